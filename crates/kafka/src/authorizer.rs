@@ -12,7 +12,7 @@ use chronik_controller::metadata::Metadata;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
 use chronik_state::access::Principal;
-use chronik_state::access::acl::{AclSettings, Client, ResourceType, Verdict};
+use chronik_state::access::acl::{AclSettings, Client, Explanation, ResourceType, Verdict};
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::{Image, Topic};
 use chronik_wire::ErrorCode;
@@ -100,6 +100,12 @@ impl Authorizer {
     /// Tells whether this node refuses the requests that the ACLs do not allow.
     pub fn is_enforced(&self) -> bool {
         self.is_enabled() && !self.live.load().acl.log_only
+    }
+
+    /// Returns the reason why this node would allow or deny an operation of a client. Nothing is logged or counted.
+    pub fn explain(&self, client: Client<'_>, operation: Operation, resource: Resource<'_>) -> Explanation {
+        let settings = AclSettings { enabled: self.is_enabled(), ..self.live.load().acl.clone() };
+        settings.explain(self.metadata.image().acls(), client, operation, resource)
     }
 
     pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {

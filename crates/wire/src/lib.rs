@@ -7,12 +7,13 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `api`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `reader`, `tier_status`, `writer`
+//! - `activity`, `api`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `reader`, `tier_status`, `writer`
 //! - `decode`, `leader_silence`, `stored_users`, `transaction_age`
 //! - `assignment`, `frame`
 //! - `api_versions`, `consumer_protocol`, `produce`, `throttle`
 //! - `fetch`
 
+mod activity;
 mod api_versions;
 #[macro_use]
 mod build;
@@ -35,6 +36,7 @@ mod tier_status;
 mod transaction_age;
 mod writer;
 
+pub use activity::{Activity, ActivityQuery};
 pub use api::{ApiKey, Versions};
 pub use api_versions::{AdvertisedApi, advertise, api_versions_response, api_versions_unsupported};
 pub use assignment::consumer_assignment;

@@ -42,6 +42,14 @@ impl PartitionLog {
             _ => Behind { bytes: first.map_or(0, bytes_from), since_ms: first.map(|batch| batch.appended_ms) },
         }
     }
+
+    /// Returns the time of the last append. For a batch that has left memory it is the newest timestamp of the active segment.
+    pub fn last_append_ms(&self) -> Option<TimestampMs> {
+        let state = self.state.lock();
+        let in_memory = state.tail.back().or(state.recent.back()).map(|batch| batch.appended_ms);
+        let active = state.active.filter(|active| active.length > 0);
+        in_memory.or_else(|| active.map(|active| active.max_timestamp.max(active.first_append_ms)))
+    }
 }
 
 impl State {

@@ -26,13 +26,13 @@ use chronik_state::metadata::Image;
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_wire::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
-use chronik_wire::{ErrorCode, StrBytes, message};
+use chronik_wire::{Activity, ActivityQuery, ErrorCode, StrBytes, message};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
-use super::ConsumeApis;
+use super::{ConsumeApis, activity};
 use crate::authorizer::{Access, Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
@@ -92,6 +92,8 @@ struct Found {
     /// Of the oldest open transaction, for the same requests.
     transaction_age_ms: Option<u64>,
     tier: Option<TierStatus>,
+    /// Only for a request with an [`ActivityQuery`].
+    activity: Option<Activity>,
 }
 
 struct Lookup<'a> {
@@ -166,14 +168,20 @@ impl Lookup<'_> {
             // A failure names the object store and quotes its answer.
             let tier = self.apis.tier.status(&partition);
             let tier = tier.filter(|_| self.access.allows(Operation::Describe, Resource::Cluster));
-            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms, tier }));
+            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms, tier, activity: None }));
         }
         let partition = self.apis.partitions.find_readable(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
         partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::fetch(&error))?;
         if self.read_committed && partition.rebuilds_transactions() {
             return Err(ErrorCode::LeaderNotAvailable);
         }
-        find(self, &partition, asked.timestamp).await
+        let mut found = find(self, &partition, asked.timestamp).await?;
+        let query = ActivityQuery::from_fields(&asked.unknown_tagged_fields).filter(|_| asked.timestamp == LATEST);
+        if let Some((found, query)) = found.as_mut().zip(query) {
+            let shows_size = self.access.allows(Operation::Describe, Resource::Cluster);
+            found.activity = Some(Box::pin(activity::describe(&self.apis.tier, &partition, &query, found.offset, shows_size)).await);
+        }
+        Ok(found)
     }
 
     fn response(
@@ -195,6 +203,9 @@ impl Lookup<'_> {
                 if let Some(TierStatus { lag_bytes, lag_ms, error }) = found.tier.filter(|_| self.version >= TAGGED_FIELDS_VERSION) {
                     let fields = &mut response.unknown_tagged_fields;
                     *fields = chronik_wire::with_tier_status(fields, lag_bytes, lag_ms, error.as_deref());
+                }
+                if let Some(activity) = found.activity {
+                    response.unknown_tagged_fields = activity.to_fields();
                 }
                 if self.version >= 4 {
                     response.leader_epoch = found.leader_epoch;

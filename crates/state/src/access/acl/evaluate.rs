@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use super::index::hash_of;
@@ -38,6 +39,22 @@ pub enum Verdict {
     NotAllowed,
 }
 
+/// The reason for a verdict.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Explanation {
+    /// The node checks no request.
+    Disabled,
+    SuperUser,
+    /// The resource has no ACL, and `allow_everyone_if_no_acl_found` is set.
+    OpenResource,
+    /// These Allow ACLs match, and no Deny ACL does.
+    AllowedBy(Vec<Acl>),
+    /// These Deny ACLs match.
+    DeniedBy(Vec<Acl>),
+    /// No ACL matches.
+    NotAllowed,
+}
+
 impl AclSettings {
     /// The value of `authorizer.class.name` that stands for `enabled`.
     pub const KAFKA_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -50,6 +67,37 @@ impl AclSettings {
             operation,
             (resource.resource_type(), PatternType::Literal, resource.name()),
         )
+    }
+
+    /// Returns the reason for the verdict of [`AclSettings::evaluate`], regardless of `log_only`.
+    pub fn explain(
+        &self,
+        acls: &Acls,
+        client: Client<'_>,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Explanation {
+        if !self.enabled {
+            return Explanation::Disabled;
+        }
+        let (resource_type, name) = (resource.resource_type(), resource.name());
+        let matching = |permission: Permission| -> Vec<Acl> {
+            let literal = acls.named(resource_type, PatternType::Literal, name);
+            let patterns = literal.into_iter().chain(acls.covering(resource_type, name));
+            let of_client = patterns.flat_map(|entries| entries.of_client(client));
+            let found: BTreeSet<&Acl> =
+                of_client.filter(|acl| acl.permission == permission && acl.covers(operation)).collect();
+            found.into_iter().cloned().collect()
+        };
+        match self.evaluate(acls, client, operation, resource) {
+            Verdict::NotAllowed => Explanation::NotAllowed,
+            Verdict::Denied => Explanation::DeniedBy(matching(Permission::Deny)),
+            Verdict::Allowed if self.super_users.contains(client.principal) => Explanation::SuperUser,
+            Verdict::Allowed => match matching(Permission::Allow) {
+                none if none.is_empty() => Explanation::OpenResource,
+                found => Explanation::AllowedBy(found),
+            },
+        }
     }
 
     /// Tells whether the client may write to at least one topic, which need not exist (KIP-679).

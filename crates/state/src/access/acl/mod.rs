@@ -13,7 +13,7 @@ use core::fmt;
 
 pub use change::CHANGES_MAX;
 pub use codes::{Operation, PatternType, Permission, ResourceType};
-pub use evaluate::{AclSettings, Client, Verdict};
+pub use evaluate::{AclSettings, Client, Explanation, Verdict};
 pub use filter::{AclFilter, NameMatch};
 pub use index::Acls;
 

@@ -1,0 +1,55 @@
+//! Answers the tagged field of ListOffsets with which the console asks for the activity of a partition.
+//!
+//! Only the count of recent records may read a file, and only in a partition that was written within the window.
+
+use chronik_replica::partition::Partition;
+use chronik_replica::tier::{TierManager, TimestampSearch};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::turn::Turns;
+use chronik_state::ids::{Offset, TimestampMs};
+use chronik_wire::{Activity, ActivityQuery};
+use tokio::time::Instant;
+
+/// Describes the records before `end_offset`. The size in the store is reported only with `shows_size`.
+pub(super) async fn describe(
+    tier: &TierManager,
+    partition: &Partition,
+    query: &ActivityQuery,
+    end_offset: Offset,
+    shows_size: bool,
+) -> Activity {
+    let start_offset = partition.start_offset();
+    let appended_ms = || partition.log.last_append_ms().or_else(|| partition.behind(end_offset - 1).since_ms);
+    let last_append_ms = (start_offset < end_offset).then(appended_ms).flatten().map(|ms| ms.min(now_ms()));
+    let since_ms = now_ms().saturating_sub(query.window_ms);
+    let recent_records = match last_append_ms {
+        _ if query.window_ms <= 0 => None,
+        Some(ms) if ms >= since_ms => Some(end_offset - first_since(tier, partition, since_ms, end_offset).await),
+        _ => Some(0),
+    };
+    let (mut ages_ms, mut turns) = (Vec::with_capacity(query.offsets.len()), Turns::default());
+    for offset in &query.offsets {
+        ages_ms.push(i64::try_from(partition.group_lag(*offset).age_ms).unwrap_or(i64::MAX));
+        turns.step().await;
+    }
+    let store_bytes = i64::try_from(partition.tiered_log().bytes()).ok().filter(|_| shows_size);
+    Activity { start_offset, store_bytes, last_append_ms, recent_records, ages_ms }
+}
+
+/// Returns the first offset since a time. The timestamps of the records decide, unless the producers write past or future
+/// times: then the leader's estimate of the append times does.
+async fn first_since(tier: &TierManager, partition: &Partition, since_ms: TimestampMs, end_offset: Offset) -> Offset {
+    let found = tier.find_by_time(partition, TimestampSearch::Since(since_ms), end_offset, Instant::now()).await;
+    if let Some(record) = found.ok().flatten().filter(|record| record.timestamp_ms <= now_ms()) {
+        return record.offset;
+    }
+    let (mut low, mut high) = (partition.start_offset().min(end_offset), end_offset);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        match partition.behind(middle).since_ms.is_some_and(|ms| ms < since_ms) {
+            true => low = middle + 1,
+            false => high = middle,
+        }
+    }
+    low
+}
