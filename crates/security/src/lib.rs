@@ -8,7 +8,7 @@
 //! - `clock`, `principal_rules`, `protocol`
 //! - `file`
 //! - `secret`
-//! - `authority`, `password_file`, `scram_hash`
+//! - `authority`, `password_file`, `scram_hash`, `seal`
 //! - `sasl`, `tls`
 //! - `nodes`, `oauth`, `scram`
 
@@ -23,6 +23,7 @@ mod protocol;
 pub mod sasl;
 pub mod scram;
 mod scram_hash;
+pub mod seal;
 mod secret;
 pub mod tls;
 

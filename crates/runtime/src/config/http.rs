@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use chronik_security::oauth::OidcClient;
 use chronik_security::tls::{ClientCertificates, TlsFiles};
 
 use super::Config;
@@ -18,13 +19,49 @@ pub struct HttpSecurity {
     pub authentication: Option<bool>,
     /// `/livez` and `/readyz` need neither TLS nor credentials.
     pub has_open_probes: bool,
+    /// The API is served on all addresses of the port, or on none.
+    pub api: Option<bool>,
+    /// The console's files are not served.
+    pub hides_console: bool,
+    /// The API serves requests without credentials, or refuses them.
+    pub anonymous: Option<bool>,
+    /// The API refuses all changes.
+    pub read_only: bool,
+    /// Further names in the header `Host`, in lower case. `*` stands for all, and `.example.com` for the names in a domain.
+    pub allowed_hosts: Vec<String>,
+    /// The scheme, host and port at which browsers reach the node, without a path.
+    pub public_url: Option<String>,
+    /// The console's registration at an identity provider.
+    pub oidc: Option<OidcClient>,
 }
+
+/// The name of the schema registry's own port in [`HttpSecurity::ports`].
+pub const SCHEMA_REGISTRY_PORT: &str = "schema_registry";
 
 impl Config {
     /// Returns whether the HTTP port at `address` demands credentials.
     pub fn http_authenticates(&self, address: SocketAddr) -> bool {
         let by_default = || !is_local(&address) && self.remote_clients_need(ListenerConfig::authenticates);
         self.security.http.authentication.unwrap_or_else(by_default)
+    }
+
+    /// Returns whether the API demands credentials. One listener that authenticates is enough: a listener that does not may be
+    /// behind a firewall that the HTTP port is not behind.
+    pub fn api_authenticates(&self) -> bool {
+        let http = &self.security.http;
+        let by_default =
+            || http.authentication == Some(true) || self.listeners().iter().any(ListenerConfig::authenticates);
+        http.anonymous.map_or_else(by_default, |is_anonymous| !is_anonymous)
+    }
+
+    /// Returns whether the HTTP port with this name serves anything but probes without credentials.
+    pub(super) fn is_http_port_open(&self, name: &str, address: SocketAddr) -> bool {
+        let has_open_api = self.security.http.api != Some(false) && !self.api_authenticates();
+        match name {
+            "metrics" => !self.http_authenticates(address),
+            SCHEMA_REGISTRY_PORT => has_open_api,
+            _ => has_open_api || !self.http_authenticates(address),
+        }
     }
 
     /// Returns whether the HTTP port at `address` demands TLS.

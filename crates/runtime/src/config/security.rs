@@ -137,7 +137,7 @@ impl Config {
                 others.push(("receiver", listen));
             }
         }
-        others.extend(self.security.http.ports.iter().filter(|(_, address)| !self.http_authenticates(*address)));
+        others.extend(self.security.http.ports.iter().filter(|(name, address)| self.is_http_port_open(name, *address)));
         ports.extend(others.into_iter().map(|(name, address)| OpenPort { name: name.to_owned(), address }));
         ports.retain(|port| !port.address.ip().to_canonical().is_loopback());
         ports

@@ -25,6 +25,7 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use crate::FileError;
+use crate::seal::SealingKey;
 use crate::tls::{Certificates, TlsFiles};
 pub use incoming::Incoming;
 use proof::Proof;
@@ -100,6 +101,12 @@ impl Transport {
     /// Tells whether this node may send anything to another node in plain text.
     pub fn connects_plain(&self) -> bool {
         self.mode < Mode::Connect
+    }
+
+    /// Returns a key for each cluster secret that counts, in the order of the file; none without a secret.
+    pub fn sealing_keys(&self) -> Vec<SealingKey> {
+        let secrets = self.credentials.iter().flat_map(|credentials| credentials.secrets.load().valid());
+        secrets.map(|secret| SealingKey::derive(&secret)).collect()
     }
 
     /// Returns the number of open connections, in both directions.

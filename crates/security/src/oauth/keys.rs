@@ -108,6 +108,6 @@ fn decode(part: &str) -> Result<Vec<u8>, LoginError> {
     BASE64_URL_SAFE_NO_PAD.decode(part).map_err(|_| MALFORMED)
 }
 
-fn object(part: &str) -> Result<Value, LoginError> {
+pub(super) fn object(part: &str) -> Result<Value, LoginError> {
     serde_json::from_slice(&decode(part)?).ok().filter(Value::is_object).ok_or(MALFORMED)
 }

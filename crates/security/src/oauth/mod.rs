@@ -1,5 +1,6 @@
 //! Checks JSON Web Tokens against the public keys of an identity provider (KIP-768).
 
+mod code_flow;
 mod key;
 mod keys;
 mod source;
@@ -10,6 +11,7 @@ mod token_source;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use code_flow::{Attempt, CodeFlow, OidcClient, Tokens};
 pub use keys::KeySet;
 pub use source::KeySource;
 pub use token_source::{ClientCredentials, TokenSource};
@@ -63,13 +65,35 @@ impl TokenVerifier {
     /// # Errors
     /// The first condition that the token does not meet.
     pub async fn check(&self, token: &Secret) -> Result<ValidToken, LoginError> {
+        self.check_against(token, &self.config).await
+    }
+
+    /// Checks that the provider has issued an ID token to this client, for the login with this nonce (OpenID Connect Core,
+    /// section 3.1.3.7).
+    ///
+    /// # Errors
+    /// The first condition that the token does not meet.
+    pub async fn check_id_token(&self, token: &Secret, client_id: &str, nonce: &str) -> Result<(), LoginError> {
+        let (audiences, subject_claim) = (vec![client_id.to_owned()], "sub".to_owned());
+        self.check_against(token, &OauthConfig { audiences, subject_claim, ..self.config.clone() }).await?;
+        let claims = keys::object(token.expose().split('.').nth(1).unwrap_or_default())?;
+        if claims["nonce"] != nonce {
+            Err(LoginError::Token("its `nonce` belongs to another login"))
+        } else if !claims["azp"].is_null() && claims["azp"] != client_id {
+            Err(LoginError::Token("its `azp` differs from `oauth.client_id`"))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn check_against(&self, token: &Secret, config: &OauthConfig) -> Result<ValidToken, LoginError> {
         let mut keys = self.keys.clone();
-        let result = keys.borrow_and_update().check(token, &self.config);
+        let result = keys.borrow_and_update().check(token, config);
         if result != Err(keys::UNKNOWN_KEY) {
             return result;
         }
         self.refresh.notify_one();
         let _ = tokio::time::timeout(REFRESH_WAIT, keys.changed()).await;
-        keys.borrow().check(token, &self.config)
+        keys.borrow().check(token, config)
     }
 }

@@ -135,7 +135,7 @@ fn describe(url: &Url, mut error: &dyn Error) -> String {
     format!("cannot use {url}: {error}. Fix: check `jwks` in [oauth], and that this machine reaches the provider")
 }
 
-fn is_loopback(url: &Url) -> bool {
+pub(super) fn is_loopback(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
