@@ -8,8 +8,9 @@ use std::ops::{ControlFlow, RangeInclusive};
 use chronik_state::ids::{Offset, TimestampMs};
 
 use super::reader::RecordError;
+use super::schema_ids::SchemaId;
 use super::unpack;
-use super::walk::{Seen, Walk};
+use super::walk::{Inspect, Seen, Walk};
 use crate::batch::{BatchView, Compression};
 
 /// As many records are named where more are at fault.
@@ -72,6 +73,13 @@ pub enum FaultKind {
     WithoutKey,
     /// Its time is not one that it may have.
     Timestamp(TimestampMs),
+    /// Its key or value has no schema that the topic accepts.
+    Schema {
+        /// Otherwise the value.
+        is_key: bool,
+        /// None for bytes without the id of a schema.
+        id: Option<SchemaId>,
+    },
 }
 
 /// Reads all records of `batch` once.
@@ -89,6 +97,16 @@ pub fn check(batch: &BatchView<'_>, rules: &Rules) -> Result<Checked, RecordErro
 pub(super) fn check_and_copy(
     batch: &BatchView<'_>,
     rules: &Rules,
+    copy: impl FnMut(&[u8]) -> Result<(), RecordError>,
+) -> Result<Checked, RecordError> {
+    check_and_inspect(batch, rules, (), copy)
+}
+
+/// As [`check_and_copy`], and shows `inspector` the fields of each record.
+pub(super) fn check_and_inspect(
+    batch: &BatchView<'_>,
+    rules: &Rules,
+    inspector: impl Inspect,
     mut copy: impl FnMut(&[u8]) -> Result<(), RecordError>,
 ) -> Result<Checked, RecordError> {
     if i64::from(batch.last_offset_delta()) != i64::from(batch.record_count()) - 1 {
@@ -105,7 +123,8 @@ pub(super) fn check_and_copy(
                 if rules.key_required && !has_key { FaultKind::WithoutKey } else { FaultKind::Timestamp(timestamp) },
             );
         }
-    });
+    })
+    .inspected_by(inspector);
     let mut unpacked_bytes = 0;
     unpack::pieces(batch, rules.unpacked_bytes_max, |piece| {
         unpacked_bytes += piece.len();
@@ -119,7 +138,7 @@ pub(super) fn check_and_copy(
 
 impl Faults {
     #[cold]
-    fn note(&mut self, index: i32, kind: FaultKind) {
+    pub(super) fn note(&mut self, index: i32, kind: FaultKind) {
         if kind == FaultKind::Timestamp(NO_TIMESTAMP) {
             return;
         }

@@ -11,6 +11,30 @@ use crate::batch::BatchView;
 
 /// No varint is longer.
 const VARINT_BYTES_MAX: usize = 10;
+/// An [`Inspect`] gets at least this many bytes of a longer field.
+const START_BYTES: usize = 24;
+
+/// Looks at the keys, values and headers during a walk.
+pub(super) trait Inspect {
+    /// If false, the walk is compiled without any work for the inspector.
+    const IS_ACTIVE: bool;
+
+    /// Gets the start of the next field; `None` if the field is null.
+    fn field(&mut self, field: Field, start: Option<&[u8]>);
+
+    /// The record with this index has no further field.
+    fn end(&mut self, index: i32);
+}
+
+impl Inspect for () {
+    const IS_ACTIVE: bool = false;
+
+    #[inline(always)]
+    fn field(&mut self, _: Field, _: Option<&[u8]>) {}
+
+    #[inline(always)]
+    fn end(&mut self, _: i32) {}
+}
 
 /// What is told of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,8 +49,9 @@ pub(super) struct Seen {
 }
 
 /// A walk under way. The records of a batch are fed to it in order.
-pub(super) struct Walk<F> {
+pub(super) struct Walk<F, I = ()> {
     see: F,
+    inspector: I,
     base_timestamp: TimestampMs,
     count: i32,
     may_have_gaps: bool,
@@ -39,9 +64,17 @@ impl<F: FnMut(Seen)> Walk<F> {
     /// `see` is told of every record that is whole.
     pub(super) fn new(batch: &BatchView<'_>, see: F) -> Self {
         let (base_timestamp, count) = (batch.base_timestamp(), batch.record_count());
-        Walk { see, base_timestamp, count, may_have_gaps: false, index: 0, partial: Partial::default() }
+        Walk { see, inspector: (), base_timestamp, count, may_have_gaps: false, index: 0, partial: Partial::default() }
     }
 
+    /// Shows `inspector` the fields of every record.
+    pub(super) fn inspected_by<I: Inspect>(self, inspector: I) -> Walk<F, I> {
+        let Walk { see, inspector: (), base_timestamp, count, may_have_gaps, index, partial } = self;
+        Walk { see, inspector, base_timestamp, count, may_have_gaps, index, partial }
+    }
+}
+
+impl<F: FnMut(Seen), I: Inspect> Walk<F, I> {
     /// Takes offsets as they come: for batches that are stored already.
     pub(super) fn with_gaps(self) -> Self {
         Walk { may_have_gaps: true, ..self }
@@ -60,7 +93,7 @@ impl<F: FnMut(Seen)> Walk<F> {
                     continue;
                 }
             }
-            let ended = self.partial.read(&mut piece).map_err(|Malformed| self.malformed())?;
+            let ended = self.partial.read(&mut piece, &mut self.inspector).map_err(|Malformed| self.malformed())?;
             if let Some(body) = ended {
                 self.partial = Partial::default();
                 self.saw(body)?;
@@ -73,7 +106,7 @@ impl<F: FnMut(Seen)> Walk<F> {
     fn feed_whole(&mut self, piece: &[u8]) -> Result<usize, RecordError> {
         let mut at = 0;
         while self.index < self.count {
-            match read_whole(piece, &mut at) {
+            match read_whole(piece, &mut at, &mut self.inspector) {
                 Ok(Some(body)) => self.saw(body)?,
                 Ok(None) => break,
                 Err(Malformed) => return Err(self.malformed()),
@@ -95,6 +128,7 @@ impl<F: FnMut(Seen)> Walk<F> {
         }
         let timestamp = self.base_timestamp.wrapping_add(timestamp_delta);
         (self.see)(Seen { index: self.index, offset_delta, timestamp, has_key });
+        self.inspector.end(self.index);
         self.index += 1;
         Ok(())
     }
@@ -116,7 +150,7 @@ struct Body {
 
 /// The record that begins at `at`, which is moved behind it; none if its end is not there.
 #[inline(always)]
-fn read_whole(piece: &[u8], at: &mut usize) -> Result<Option<Body>, Malformed> {
+fn read_whole(piece: &[u8], at: &mut usize, inspector: &mut impl Inspect) -> Result<Option<Body>, Malformed> {
     let mut next = *at;
     let Some(length) = varint(piece, &mut next) else {
         return if piece.len() - *at < VARINT_BYTES_MAX { Ok(None) } else { Err(Malformed) };
@@ -127,7 +161,7 @@ fn read_whole(piece: &[u8], at: &mut usize) -> Result<Option<Body>, Malformed> {
     }
     // Its attributes have no meaning so far.
     next += 1;
-    let body = read_body(piece, &mut next).ok_or(Malformed)?;
+    let body = read_body(piece, &mut next, inspector).ok_or(Malformed)?;
     if next != end {
         return Err(Malformed);
     }
@@ -137,25 +171,42 @@ fn read_whole(piece: &[u8], at: &mut usize) -> Result<Option<Body>, Malformed> {
 
 /// Reads on where a record is too short for what is in it: that shows at its end.
 #[inline(always)]
-fn read_body(bytes: &[u8], at: &mut usize) -> Option<Body> {
+fn read_body(bytes: &[u8], at: &mut usize, inspector: &mut impl Inspect) -> Option<Body> {
     let timestamp_delta = unzigzag(varint(bytes, at)?);
     let offset_delta = unzigzag(varint(bytes, at)?);
-    let has_key = skip(bytes, at)?;
-    skip(bytes, at)?;
+    let has_key = skip_field(bytes, at, Field::Key, inspector)?;
+    skip_field(bytes, at, Field::Value, inspector)?;
     let headers = varint(bytes, at)?;
     if headers != 0 {
-        skip_headers(bytes, at, headers)?;
+        skip_headers(bytes, at, headers, inspector)?;
     }
     Some(Body { timestamp_delta, offset_delta, has_key })
 }
 
-fn skip_headers(bytes: &[u8], at: &mut usize, count: u64) -> Option<()> {
+fn skip_headers(bytes: &[u8], at: &mut usize, count: u64, inspector: &mut impl Inspect) -> Option<()> {
     for _ in 0..u32::try_from(unzigzag(count)).ok()? {
         // A header has a name.
-        skip(bytes, at)?.then_some(())?;
-        skip(bytes, at)?;
+        skip_field(bytes, at, Field::HeaderName, inspector)?.then_some(())?;
+        skip_field(bytes, at, Field::HeaderValue, inspector)?;
     }
     Some(())
+}
+
+/// As [`skip`], and shows `inspector` the bytes.
+#[inline(always)]
+fn skip_field<I: Inspect>(bytes: &[u8], at: &mut usize, field: Field, inspector: &mut I) -> Option<bool> {
+    if !I::IS_ACTIVE {
+        return skip(bytes, at);
+    }
+    let length = varint(bytes, at)?;
+    if length & 1 == 1 {
+        inspector.field(field, None);
+        return (length == 1).then_some(false);
+    }
+    let content = bytes.get(*at..)?.get(..usize::try_from(length >> 1).ok()?)?;
+    *at += content.len();
+    inspector.field(field, Some(content));
+    Some(true)
 }
 
 /// Passes bytes with their length before them; false if they are null.
@@ -217,7 +268,7 @@ fn length_of(number: i64) -> Result<usize, Malformed> {
 
 /// Which field of a record comes next.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Field {
+pub(super) enum Field {
     #[default]
     Length,
     Attributes,
@@ -244,6 +295,10 @@ struct Partial {
     left: usize,
     headers: u32,
     body: Body,
+    /// The field whose bytes are being passed, and the start of them. Only for an active [`Inspect`].
+    inspected: Option<Field>,
+    start: [u8; START_BYTES],
+    start_bytes: usize,
 }
 
 impl Partial {
@@ -252,9 +307,12 @@ impl Partial {
     }
 
     /// Takes from `piece` what belongs to the record; some at its end.
-    fn read(&mut self, piece: &mut &[u8]) -> Result<Option<Body>, Malformed> {
+    fn read<I: Inspect>(&mut self, piece: &mut &[u8], inspector: &mut I) -> Result<Option<Body>, Malformed> {
         loop {
             let passed = self.skip.min(piece.len());
+            if I::IS_ACTIVE {
+                self.inspect(&piece[..passed], inspector);
+            }
             *piece = &piece[passed..];
             self.skip -= passed;
             self.left -= passed;
@@ -283,7 +341,26 @@ impl Partial {
             }
             let number = unzigzag(std::mem::take(&mut self.value));
             self.shift = 0;
+            let field = self.field;
             self.field = self.take(number)?;
+            if I::IS_ACTIVE && matches!(field, Field::Key | Field::Value | Field::HeaderName | Field::HeaderValue) {
+                match number {
+                    -1 => inspector.field(field, None),
+                    _ => (self.inspected, self.start_bytes) = (Some(field), 0),
+                }
+            }
+        }
+    }
+
+    /// Keeps the start of the field that `passed` continues, and shows it to `inspector` when the field ends.
+    fn inspect(&mut self, passed: &[u8], inspector: &mut impl Inspect) {
+        let Some(field) = self.inspected else { return };
+        let kept = passed.len().min(START_BYTES - self.start_bytes);
+        self.start[self.start_bytes..][..kept].copy_from_slice(&passed[..kept]);
+        self.start_bytes += kept;
+        if passed.len() == self.skip {
+            self.inspected = None;
+            inspector.field(field, Some(&self.start[..self.start_bytes]));
         }
     }
 

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use chronik_log::batch::{BatchError, BatchView, ValidBatch};
-use chronik_log::records::Faults;
+use chronik_log::records::{AcceptedIds, Faults};
 use chronik_log::{Admission, Append, AppendError, LogConfig, SyncClass};
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::reactor::Position;
@@ -64,6 +64,11 @@ pub enum ProduceError {
     NotLeader,
     #[error("the topic is being restored from a backup, and accepts records when that is complete")]
     Restoring,
+    #[error("only the schema registry writes this topic; use its REST API")]
+    StoresSchemas,
+    /// The caller tries again with [`Partition::append_with_ids`].
+    #[error("the topic demands schemas (chronik.schema.validate), and the schema registry cannot be read at present")]
+    NeedsSchemaIds,
     #[error("{0}")]
     NotEnoughReplicas(#[from] NotEnoughReplicas),
     #[error("a request with a transactional batch needs a transactional id")]
@@ -85,6 +90,18 @@ impl Partition {
         validated: Option<Validated>,
         admission: Option<Admission>,
     ) -> Result<Option<AppendInfo>, ProduceError> {
+        self.append_with_ids(records, params, validated, admission, None)
+    }
+
+    /// As [`Partition::append`], also for a topic that demands one of the `accepted` schemas.
+    pub fn append_with_ids(
+        self: &Arc<Self>,
+        records: &[u8],
+        params: ProduceParams<'_>,
+        validated: Option<Validated>,
+        admission: Option<Admission>,
+        accepted: Option<&AcceptedIds>,
+    ) -> Result<Option<AppendInfo>, ProduceError> {
         let settings = self.settings();
         if params.all_replicas {
             self.check_in_sync()?;
@@ -92,9 +109,12 @@ impl Partition {
         if settings.is_restoring {
             return self.append_restored(records, validated.is_some(), params.now_ms);
         }
+        if settings.stores_schemas {
+            return Err(ProduceError::StoresSchemas);
+        }
         let (batch, validated) = match validated {
             Some(validated) => (BatchView::parse(records).and_then(BatchView::verify).map_err(ProduceError::Corrupt)?, validated),
-            None => match validate::validate(records, params, &settings)? {
+            None => match validate::validate_with_ids(records, params, &settings, accepted)? {
                 Some(examined) => examined,
                 None => return Ok(None),
             },

@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 
 use chronik_log::batch::{BatchError, BatchView, Compression, ValidBatch};
-use chronik_log::records::{self, Codec, Fault, FaultKind, Faults, OwnedBatch, RecordError, Rules};
+use chronik_log::records::{self, AcceptedIds, Codec, Fault, FaultKind, Faults, OwnedBatch, RecordError, Rules};
 use chronik_state::ids::TimestampMs;
 use chronik_state::metadata::configs::{CompressionType, TimestampType, TopicSettings};
 
@@ -59,6 +59,19 @@ pub fn validate<'a>(
     params: ProduceParams<'_>,
     settings: &TopicSettings,
 ) -> Result<Option<(ValidBatch<'a>, Validated)>, ProduceError> {
+    validate_with_ids(records, params, settings, None)
+}
+
+/// As [`validate`], also for a topic that demands schemas. Without `accepted`, that fails with [`ProduceError::NeedsSchemaIds`].
+pub fn validate_with_ids<'a>(
+    records: &'a [u8],
+    params: ProduceParams<'_>,
+    settings: &TopicSettings,
+    accepted: Option<&AcceptedIds>,
+) -> Result<Option<(ValidBatch<'a>, Validated)>, ProduceError> {
+    if (settings.validates_keys || settings.validates_values) && accepted.is_none() {
+        return Err(ProduceError::NeedsSchemaIds);
+    }
     let view = check_header(records, params, settings)?;
     let batch = view.verify().map_err(ProduceError::Corrupt)?;
     let compression = view.compression().map_err(refuse_layout)?;
@@ -81,9 +94,12 @@ pub fn validate<'a>(
     if short.is_some() && rules.is_likely_too_large(&view) {
         return Ok(None);
     }
-    let examined = match codec {
-        None => records::check(&view, &rules).map(|checked| (checked, None)),
-        Some(codec) => {
+    let with_ids = accepted.map(|accepted| records::check_with_ids(&view, &rules, accepted));
+    let examined = match (codec, with_ids) {
+        (None, None) => records::check(&view, &rules).map(|checked| (checked, None)),
+        (None, Some(checked)) | (_, Some(checked @ Err(_))) => checked.map(|checked| (checked, None)),
+        (_, Some(Ok(checked))) if checked.faults.count > 0 => Ok((checked, None)),
+        (Some(codec), _) => {
             let rebuilt = records::rebuild(&view, &rules, codec, settings.max_message_bytes);
             rebuilt.map(|(batch, checked)| (checked, Some(batch)))
         }
@@ -201,6 +217,16 @@ pub fn describe_fault(fault: Fault, timestamps: &RangeInclusive<TimestampMs>) ->
             timestamps.start(),
             timestamps.end()
         ),
+        FaultKind::Schema { is_key, id } => {
+            let part = if is_key { "key" } else { "value" };
+            let found = match id {
+                Some(id) => format!("the schema id {id} in its {part}"),
+                None => format!("no schema id in its {part}"),
+            };
+            format!(
+                "record {index} has {found}; chronik.schema.validate demands a version of the topic's {part} subject"
+            )
+        }
     }
 }
 
@@ -216,6 +242,11 @@ pub(super) fn explain_all(faults: &Faults, timestamps: &RangeInclusive<Timestamp
 /// Returns whether one of the named records has a timestamp outside the allowed range.
 pub fn has_timestamp_fault(faults: &Faults) -> bool {
     faults.named.iter().any(|fault| matches!(fault.kind, FaultKind::Timestamp(_)))
+}
+
+/// Returns whether one of the named records has a schema id that the topic does not accept.
+pub fn has_unknown_schema_id(faults: &Faults) -> bool {
+    faults.named.iter().any(|fault| matches!(fault.kind, FaultKind::Schema { id: Some(_), .. }))
 }
 
 #[cfg(test)]

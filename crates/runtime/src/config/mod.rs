@@ -70,6 +70,8 @@ pub struct Config {
     pub tier: TierConfig,
     /// The detail and size of `/metrics`.
     pub metrics: MetricsConfig,
+    /// The REST API of the schema registry.
+    pub schema_registry: SchemaRegistryConfig,
     /// Checked settings by Kafka's names. DescribeConfigs returns them and topics inherit them.
     pub kafka: BTreeMap<String, String>,
 }
@@ -105,6 +107,15 @@ impl Default for TierConfig {
     fn default() -> Self {
         TierConfig { store: None, cache_bytes: 24 << 20 }
     }
+}
+
+/// The settings of `[schema_registry]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SchemaRegistryConfig {
+    /// This node serves the REST API. Validation and decoding do not depend on it.
+    pub is_enabled: bool,
+    /// The name of the compatibility level that applies until a client sets one.
+    pub compatibility: String,
 }
 
 /// The settings of `[metrics]`.
@@ -381,6 +392,7 @@ impl Default for Config {
             stops_on_hangup: false,
             tier: TierConfig::default(),
             metrics: MetricsConfig { detail: Detail::Partition, exporter_names: false, series_max: 50_000 },
+            schema_registry: SchemaRegistryConfig { is_enabled: true, compatibility: "BACKWARD".to_owned() },
             one_leader: None,
             kafka: BTreeMap::new(),
         }

@@ -199,6 +199,11 @@ impl Controller {
         }
         let has_site = self.image.brokers().any(|broker| broker.site.is_some());
         let is_set = |name| self.image.topics().any(|topic| topic.configs.contains_key(name));
+        if level < 8
+            && let Some(steps) = super::schemas::needs_level_8(&self.image)
+        {
+            return Some(steps.into());
+        }
         if level < 8 && is_set(super::SEARCH_CONFIG) {
             return Some("The search index needs level 8. Delete chronik.search.enable from the topics first.".into());
         }

@@ -24,6 +24,7 @@ pub mod quorum;
 mod reassign;
 pub mod record;
 mod replicas;
+pub mod schemas;
 mod search;
 mod shared_map;
 pub mod sites;

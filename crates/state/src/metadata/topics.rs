@@ -159,6 +159,9 @@ impl Controller {
 
     fn grow(&self, wanted: &TopicPartitions, placed: usize) -> Result<Vec<PartitionRecord>, MetadataError> {
         let topic = self.image.topic(&wanted.name).ok_or_else(MetadataError::unknown_topic)?;
+        if topic.stores_schemas() {
+            return Err(MetadataError::InvalidPartitions("The topic of the schema registry has one partition.".into()));
+        }
         let first = topic.partitions.len() as i32;
         let count = additional_partitions(wanted, first)?;
         check_request_size(placed + count, " additional")?;
@@ -319,6 +322,7 @@ impl CreationPart<'_, '_> {
         self.controller.check_search_config(&configs)?;
         self.controller.change_leader_site(&topic.name, &configs)?;
         let replicas = self.replicas(topic, configs.get(LEADER_SITE_CONFIG).map(String::as_str))?;
+        self.controller.check_schema_configs(&topic.name, replicas.len(), &configs)?;
         crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;
         check_request_size(self.request.placed + replicas.len(), "")?;
         let created = CreatedTopic {

@@ -20,6 +20,7 @@ use crate::ids::BrokerId;
 use crate::metadata::features::implied_level;
 use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{FeatureLevelRecord, Record};
+use crate::metadata::schemas::{REGISTRY_CONFIG, VALIDATE_CONFIG};
 use crate::metadata::{COMMIT_CONFIG, Controller, Image, MetadataError, QUORUM_DEFAULT, commit_config, members, sites};
 
 /// The feature's name.
@@ -106,6 +107,7 @@ impl Record {
             Record::Broker(broker) if broker.site.is_some() => sites::LEVEL,
             Record::Config(config) if config.name == sites::LEADER_SITE_CONFIG => sites::LEVEL,
             Record::Config(config) if config.name == super::SEARCH_CONFIG => 8,
+            Record::Config(config) if [REGISTRY_CONFIG, VALIDATE_CONFIG].contains(&&*config.name) => 8,
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,

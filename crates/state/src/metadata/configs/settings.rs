@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::topic::{BrokerName, TopicConfig, Unit, topic_config};
 use super::{BrokerLayers, ConfigMap, ConfigSource};
 use crate::ids::{BrokerId, PartitionIndex};
+use crate::metadata::schemas::{REGISTRY_CONFIG, VALIDATE_CONFIG};
 use crate::partition::compaction::Policy;
 use crate::tier::TierSettings;
 
@@ -18,6 +19,12 @@ pub struct TopicSettings {
     pub delete: bool,
     /// A restore is filling the topic, so clients can neither produce nor fetch.
     pub is_restoring: bool,
+    /// The topic of the schema registry, to which clients cannot produce.
+    pub stores_schemas: bool,
+    /// Each key needs the id of a schema of the subject `TOPIC-key`.
+    pub validates_keys: bool,
+    /// Each value needs the id of a schema of the subject `TOPIC-value`.
+    pub validates_values: bool,
     /// The newest record of each key is kept.
     pub compact: bool,
     /// When and how far the log is compacted, if `compact` is set.
@@ -135,10 +142,14 @@ impl TopicSettings {
         let policies = value("cleanup.policy");
         let named = |policy| policies.split(',').any(|item| item.trim() == policy);
         let tier = TierSettings::resolve(topic, named("delete"), number);
+        let validated = topic.get(VALIDATE_CONFIG).map_or("false", |parts| parts.trim());
         TopicSettings {
             tier,
             delete: named("delete"),
             is_restoring: topic.contains_key(crate::backup::RESTORE_CONFIG),
+            stores_schemas: topic.contains_key(REGISTRY_CONFIG),
+            validates_keys: matches!(validated, "key" | "both"),
+            validates_values: matches!(validated, "true" | "value" | "both"),
             // The default policy of the brokers can change after a topic was tiered.
             compact: named("compact") && tier.is_none(),
             compaction: Policy {

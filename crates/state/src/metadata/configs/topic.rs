@@ -93,6 +93,7 @@ pub(super) const COMPRESSION_TYPES: &[&str] = &["uncompressed", "zstd", "lz4", "
 pub(super) const CLEANUP_POLICIES: &[&str] = &["compact", "delete"];
 pub(super) const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
 pub(super) const SYNC_POLICIES: &[&str] = &["commit", "interval"];
+const VALIDATED_PARTS: &[&str] = &["false", "true", "value", "key", "both"];
 pub(super) const COMMIT_KINDS: &[&str] = &["in-sync", "quorum"];
 
 /// The largest array a Java client can be given.
@@ -107,6 +108,10 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .doc("The site in which the leaders of the topic run, as named in [cluster.datacenters]. While that site is down, another one leads."),
     key(crate::backup::RESTORE_CONFIG, String, "", Any).internal()
         .doc("Set by chronik-server backup restore until the topic is complete. Clients cannot produce or fetch while it is set."),
+    key(crate::metadata::schemas::REGISTRY_CONFIG, Boolean, "false", Any).internal()
+        .doc("Set by the schema registry on its topic __schemas. Clients cannot produce to that topic."),
+    key(crate::metadata::schemas::VALIDATE_CONFIG, String, "false", OneOf(VALIDATED_PARTS)).internal()
+        .doc("The parts of a record that need the id of a schema: value (or true), key, both, or false for none. The id must be a version of the subject TOPIC-value or TOPIC-key. Null keys and values are accepted."),
     key(crate::metadata::SEARCH_CONFIG, Boolean, "false", Any).internal()
         .doc("Whether each replica builds a search index of its records, including those that it already has. A topic without an index can be searched too, by reading its records."),
     key("chronik.sync", String, "commit", OneOf(SYNC_POLICIES))
