@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use chronik_runtime::config::{Config, Detail, MetricsConfig, SyncPolicy};
+use chronik_runtime::config::{Config, Detail, MetricsConfig, SchemaRegistryConfig, SyncPolicy};
 use chronik_state::metadata::configs::{GROUP_CONFIGS, HEARTBEATS_AND_SESSIONS};
 
 use crate::addresses::{self, Resolve};
@@ -66,6 +66,10 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
             },
             exporter_names: settings.entry(&schema::METRICS_EXPORTERS).value == Some(Value::Boolean(true)),
             series_max: number(settings.integer(&schema::METRICS_SERIES)),
+        },
+        schema_registry: SchemaRegistryConfig {
+            is_enabled: settings.entry(&schema::REGISTRY_ENABLED).value == Some(Value::Boolean(true)),
+            compatibility: settings.text(&schema::REGISTRY_COMPATIBILITY).to_owned(),
         },
         kafka: kafka(settings),
     };

@@ -29,6 +29,7 @@ const NEWCOMER: (&str, &str) = ("tests/e2e/cases/security_page.py", "a_newcomer_
 const CERTIFICATES: (&str, &str) = (TLS, "wrong_expired_foreign_and_revoked_certificates_are_refused");
 const STORES: (&str, &str) = ("tests/e2e/cases/credentials.py", "nodes_and_commands_read_the_stores_of_kafka");
 const TOKENS: (&str, &str) = (SASL, "invalid_tokens_are_refused_with_their_cause_in_the_log");
+const REGISTRY: (&str, &str) = ("tests/e2e/cases/schema_registry.py", "the_settings_choose_port_level_and_switch");
 const HTTP: &str = "crates/cli/tests/http.rs";
 
 #[rustfmt::skip]
@@ -136,6 +137,8 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("acl.log_only", ("tests/e2e/cases/acls.py", "a_running_cluster_gets_acls_without_refusing_a_client")),
     ("audit.enabled", AUDIT),
     ("audit.file", AUDIT),
+    ("schema_registry.enabled", REGISTRY),
+    ("schema_registry.compatibility", REGISTRY),
     ("metrics.detail", (HTTP, "detail_and_lines_of_metrics_are_as_they_were_set")),
     ("metrics.exporter_names", (HTTP, "names_of_other_exporters_are_told_if_they_are_asked_for")),
     ("metrics.max_series", (HTTP, "detail_and_lines_of_metrics_are_as_they_were_set")),

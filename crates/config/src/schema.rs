@@ -172,6 +172,27 @@ pub(crate) const METRICS_SERIES: Key = Key {
             are omitted, and counted in `chronik_metrics_series_dropped`.",
     ..key("metrics", "max_series")
 };
+pub(crate) const REGISTRY_ENABLED: Key = Key {
+    kind: Kind::Boolean,
+    default: Some("true"),
+    about: "Whether this node serves the REST API of the schema registry. Validation and the decoding of records do not \
+            depend on it.",
+    ..key("schema_registry", "enabled")
+};
+pub(crate) const REGISTRY_COMPATIBILITY: Key = Key {
+    kind: Kind::Choice(&[
+        "NONE",
+        "BACKWARD",
+        "BACKWARD_TRANSITIVE",
+        "FORWARD",
+        "FORWARD_TRANSITIVE",
+        "FULL",
+        "FULL_TRANSITIVE",
+    ]),
+    default: Some("BACKWARD"),
+    about: "Compatibility level of the subjects until a client sets one with `PUT /config`. Give all nodes the same value.",
+    ..key("schema_registry", "compatibility")
+};
 pub(crate) const ADVERTISE_KAFKA: Key = Key {
     kind: Kind::Address,
     default: None,
@@ -547,6 +568,8 @@ pub static KEYS: &[&Key] = &[
     &METRICS_DETAIL,
     &METRICS_EXPORTERS,
     &METRICS_SERIES,
+    &REGISTRY_ENABLED,
+    &REGISTRY_COMPATIBILITY,
     &kafka_boolean(
         "auto.create.topics.enable",
         "true",

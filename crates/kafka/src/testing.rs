@@ -154,6 +154,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 authorizer: Arc::clone(&authorizer),
                 quotas: Arc::clone(&quotas),
                 stalled: Default::default(),
+                schemas: None,
             },
             security: SecurityApis {
                 config: Arc::clone(config),

@@ -43,6 +43,22 @@ pub struct Login<'a> {
     pub mechanism: Option<&'a str>,
 }
 
+/// A change that a client has asked for over HTTP, and that is no Kafka request.
+pub struct HttpChange<'a> {
+    /// The client's principal.
+    pub principal: &'a str,
+    /// The client's address.
+    pub peer: SocketAddr,
+    /// The kind of the change.
+    pub action: &'a str,
+    /// The type and the name of the resource.
+    pub target: (&'a str, &'a str),
+    /// The request and its result.
+    pub details: &'a str,
+    /// None if the result is unknown.
+    pub result: Option<Result<(), &'a str>>,
+}
+
 /// The kinds of lines that have a budget.
 #[derive(Clone, Copy)]
 enum Limited {
@@ -119,6 +135,32 @@ impl Audit {
     pub(crate) fn admits_commit(&self, principal: &str, address: IpAddr, client_id: &str, group: &str) -> bool {
         let is_among_first = self.commits.lock().is_among_first((principal, address, client_id, group), steady_ms());
         is_among_first && self.admits(Limited::Commit, Some(principal), address, None)
+    }
+
+    /// Records a change that was made, refused, or left without a known result.
+    pub fn http_change(&self, change: &HttpChange<'_>) {
+        let (result, error) = match change.result {
+            Some(Ok(())) => ("success", None),
+            Some(Err(error)) => ("failure", Some(error)),
+            None => ("unknown", None),
+        };
+        if error.is_some() && !self.admits(Limited::FailedChange, Some(change.principal), change.peer.ip(), None) {
+            return;
+        }
+        let line = Line {
+            event: "change",
+            result,
+            principal: Some(change.principal),
+            address: Some(change.peer.ip()),
+            port: Some(change.peer.port()),
+            action: Some(change.action),
+            resource_type: Some(change.target.0),
+            resource: Some(change.target.1),
+            details: Some(change.details),
+            error,
+            ..Line::default()
+        };
+        line.write(if result == "success" { CHANGE_FIELD_BYTES_MAX } else { FIELD_BYTES_MAX });
     }
 
     /// Records that the configuration of this node has ended a protection.

@@ -21,9 +21,12 @@ pub(crate) async fn examine(
     let wanted = Arc::new(());
     let is_wanted = Arc::downgrade(&wanted);
     let (metadata, partitions) = (Arc::clone(&apis.metadata), Arc::clone(&apis.partitions));
+    let schemas = apis.schemas.clone();
     let work = move || {
         let examined =
-            produce::examine_rest(&metadata, &partitions, loan.frame(), answered, || is_wanted.strong_count() > 0);
+            produce::examine_rest(&metadata, &partitions, schemas.as_deref(), loan.frame(), answered, || {
+                is_wanted.strong_count() > 0
+            });
         (loan, examined)
     };
     apis.blocking.run(work).await

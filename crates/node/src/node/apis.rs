@@ -118,6 +118,7 @@ fn families(
             authorizer: Arc::clone(&kafka.authorizer),
             quotas: Arc::clone(&kafka.quotas),
             stalled: StalledPartitions::new(&runtime.config, controller.cluster.clone()),
+            schemas: None,
         },
         security: SecurityApis {
             config: Arc::clone(&runtime.config),

@@ -13,6 +13,7 @@
 //! KIP-890 (transactions: `produce/verify.rs`).
 
 pub(crate) mod committing;
+mod schemas;
 mod stalled;
 mod verify;
 
@@ -26,6 +27,7 @@ use chronik_controller::metadata::{Metadata, SubmitError};
 use chronik_coordinator::thread::ThreadContext;
 use chronik_coordinator::transaction::TransactionCoordinator;
 use chronik_log::batch::BatchView;
+use chronik_log::records::AcceptedIds;
 use chronik_log::{Admission, Storage};
 use chronik_replica::partition::Waiter;
 use chronik_replica::partition::append::{AppendInfo, ProduceError};
@@ -51,6 +53,8 @@ use crate::errors::{self, BadRequest};
 use crate::listeners::ClientListeners;
 use crate::quota::QuotaManager;
 use committing::{Committing, Open, Waits};
+pub use schemas::SchemaSource;
+use schemas::{Refresh, SchemaDoubt};
 pub use stalled::StalledPartitions;
 use verify::Verified;
 
@@ -80,6 +84,8 @@ pub struct ProduceApis {
     pub quotas: Arc<QuotaManager>,
     /// The partitions that cannot commit while this node is isolated.
     pub stalled: StalledPartitions,
+    /// Has the ids for topics that demand schemas. Without it, they accept no record.
+    pub schemas: Option<Arc<dyn SchemaSource>>,
 }
 
 /// What became of a produce request.
@@ -103,6 +109,7 @@ pub(crate) struct PartialProduce {
     /// Results of the checks of the partitions that follow.
     pub(crate) examined: VecDeque<Result<Validated, ProduceError>>,
     verified: Option<Box<Verified>>,
+    refresh: Refresh,
     position: Option<Position>,
     open: Vec<Open>,
     partitions: Vec<PartitionResponse>,
@@ -123,6 +130,7 @@ const REBUILT_BYTES_MAX: usize = 16 << 20;
 pub(crate) fn examine_rest(
     metadata: &Metadata,
     partitions: &PartitionRegistry,
+    schemas: Option<&dyn SchemaSource>,
     frame: &[u8],
     answered: usize,
     is_wanted: impl Fn() -> bool,
@@ -144,7 +152,10 @@ pub(crate) fn examine_rest(
             if let Some(restored) = chronik_replica::partition::restore::validate(records, &partition.settings()) {
                 return restored;
             }
-            let sound = validate::validate(records, origin, &partition.settings())?;
+            let settings = partition.settings();
+            let schemas = schemas.filter(|_| settings.validates_keys || settings.validates_values);
+            let accepted = schemas.and_then(|schemas| schemas.accepted(partition.id.topic, &settings));
+            let sound = validate::validate_with_ids(records, origin, &settings, accepted.as_deref())?;
             Ok(sound.expect("there is time for anything").1)
         });
         rebuilt_bytes += sound.as_ref().map_or(0, Validated::bytes);
@@ -201,6 +212,7 @@ pub(crate) async fn serve(
         thread,
         image,
         verified,
+        refresh: Refresh::NotAsked,
         origin,
         examined: VecDeque::new(),
         position: None,
@@ -215,14 +227,16 @@ pub(crate) async fn serve(
         Some(partial) => {
             let partial = *partial;
             since = Some(partial.since);
+            work.refresh = partial.refresh;
             (work.examined, work.verified) = (partial.examined, partial.verified);
             (work.position, work.open, work.partitions) = (partial.position, partial.open, partial.partitions);
         }
     }
     if !work.take_all(access, &request, refusal).await {
-        let Work { examined, verified, position, open, partitions, .. } = work;
+        let Work { examined, verified, refresh, position, open, partitions, .. } = work;
         let since = since.unwrap_or_else(Instant::now);
-        return Ok(Produced::TakesLong(Box::new(PartialProduce { since, examined, verified, position, open, partitions })));
+        let partial = PartialProduce { since, examined, verified, refresh, position, open, partitions };
+        return Ok(Produced::TakesLong(Box::new(partial)));
     }
     tracing::trace!(peer = %connection.peer, version = header.api_version, partitions = work.partitions.len(), "produce");
     let throttle_time_ms = apis.quotas.charge_produce(connection, &header, frame.len());
@@ -233,17 +247,18 @@ pub(crate) async fn serve(
 struct NotTaken {
     failure: errors::Failure,
     record_errors: Vec<RecordError>,
+    doubt: SchemaDoubt,
 }
 
 impl From<ErrorCode> for NotTaken {
     fn from(code: ErrorCode) -> Self {
-        NotTaken { failure: code.into(), record_errors: Vec::new() }
+        NotTaken { failure: code.into(), record_errors: Vec::new(), doubt: SchemaDoubt::None }
     }
 }
 
 impl From<errors::Failure> for NotTaken {
     fn from(failure: errors::Failure) -> Self {
-        NotTaken { failure, record_errors: Vec::new() }
+        NotTaken { failure, record_errors: Vec::new(), doubt: SchemaDoubt::None }
     }
 }
 
@@ -256,7 +271,12 @@ impl From<ProduceError> for NotTaken {
                 RecordError { batch_index: fault.index, message: Some(message.into_boxed_str()) }
             }));
         }
-        NotTaken { failure: refused.into(), record_errors }
+        let doubt = match &refused {
+            ProduceError::NeedsSchemaIds => SchemaDoubt::NeedsIds,
+            ProduceError::Records { faults, .. } if validate::has_unknown_schema_id(faults) => SchemaDoubt::UnknownId,
+            _ => SchemaDoubt::None,
+        };
+        NotTaken { failure: refused.into(), record_errors, doubt }
     }
 }
 
@@ -320,6 +340,7 @@ struct Work<'a> {
     image: Arc<Image>,
     /// Present if the request has a transactional id.
     verified: Option<Box<Verified>>,
+    refresh: Refresh,
     origin: ProduceParams<'a>,
     /// Results of another thread's checks of the next partitions.
     examined: VecDeque<Result<Validated, ProduceError>>,
@@ -358,14 +379,21 @@ impl Work<'_> {
     async fn take_topic(&mut self, topic: &Topic<'_>, id: TopicId, answered: &mut usize) -> bool {
         for partition in topic.partitions().skip(skipped(topic, answered)) {
             let mut response = PartitionResponse::new(partition.index);
-            match self.take(LogId { topic: id, partition: partition.index }, partition.records) {
+            let (log, examined) = (LogId { topic: id, partition: partition.index }, self.examined.pop_front());
+            let taken = match self.take(log, partition.records, examined, None) {
+                Err(refused) if refused.doubt != SchemaDoubt::None => {
+                    Box::pin(self.take_with_schemas(log, partition.records, refused)).await
+                }
+                taken => taken,
+            };
+            match taken {
                 Ok(None) => return false,
                 Ok(Some((taken, log_start_offset))) => {
                     response.base_offset = taken.base_offset;
                     response.log_append_time_ms = taken.log_append_time_ms;
                     response.log_start_offset = log_start_offset;
                 }
-                Err(NotTaken { failure, record_errors }) => {
+                Err(NotTaken { failure, record_errors, .. }) => {
                     response.error = failure.code;
                     response.error_message = failure.message.map(String::into_boxed_str);
                     response.record_errors = record_errors;
@@ -378,8 +406,13 @@ impl Work<'_> {
     }
 
     /// Takes what was sent for one partition. None if that takes long, and nothing happened.
-    fn take(&mut self, id: LogId, records: Option<&[u8]>) -> Result<Option<(AppendInfo, i64)>, NotTaken> {
-        let examined = self.examined.pop_front();
+    fn take(
+        &mut self,
+        id: LogId,
+        records: Option<&[u8]>,
+        examined: Option<Result<Validated, ProduceError>>,
+        accepted: Option<&AcceptedIds>,
+    ) -> Result<Option<(AppendInfo, i64)>, NotTaken> {
         if self.apis.config.follows() {
             return Err(errors::Failure::from(SubmitError::ReadOnly).into());
         }
@@ -389,7 +422,8 @@ impl Work<'_> {
         }
         let records = records.ok_or_else(|| ProduceError::Invalid("a produce request must have records".to_owned()))?;
         let admission = self.verified.as_ref().map(|verified| verified.guard(id).map(Admission::Guarded)).transpose()?;
-        let Some(taken) = partition.append(records, self.origin, examined.transpose()?, admission)? else { return Ok(None) };
+        let taken = partition.append_with_ids(records, self.origin, examined.transpose()?, admission, accepted)?;
+        let Some(taken) = taken else { return Ok(None) };
         if !taken.duplicate {
             let (bytes, count) = (records.len() as u64, (taken.end_offset - taken.base_offset).unsigned_abs());
             self.thread.metrics().count_produced(bytes, count);

@@ -125,7 +125,7 @@ fn known_topic(
     message!(DescribeTopicPartitionsResponseTopic {
         name: Some(StrBytes::from(&*topic.name)),
         topic_id: Uuid::from_bytes(topic.id.0),
-        is_internal: topic_name::is_internal(&topic.name),
+        is_internal: topic.is_internal(),
         partitions: partitions.iter().map(|(index, partition)| known_partition(**index, partition, image)).collect(),
         topic_authorized_operations: operations,
     })

@@ -15,6 +15,7 @@ use chronik_runtime::ids::random_id;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{BrokerId, TopicId};
 use chronik_state::metadata::record::NO_LEADER;
+use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::{CreatableTopic, CreateTopics, Image, Partition, Topic, topic_name};
 use chronik_wire::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -184,7 +185,8 @@ async fn create(request: &Request<'_, TopicApis>, names: &[StrBytes]) -> BTreeMa
     }
     let image = request.apis.metadata.image();
     let can_be_created = |name: &&StrBytes| {
-        image.topic(name).is_none() && topic_name::validate(name).is_ok() && !topic_name::is_internal(name)
+        let is_reserved = topic_name::is_internal(name) || name.as_str() == SCHEMAS_TOPIC;
+        image.topic(name).is_none() && topic_name::validate(name).is_ok() && !is_reserved
     };
     let mut missing: Vec<StrBytes> = names.iter().filter(can_be_created).cloned().collect();
     let mut mutations = request.mutation_quota();
@@ -230,7 +232,7 @@ async fn known_topic(topic: &Topic, image: &Image, turns: &mut Turns) -> Metadat
     message!(MetadataResponseTopic {
         name: Some(StrBytes::from(&*topic.name)),
         topic_id: Uuid::from_bytes(topic.id.0),
-        is_internal: topic_name::is_internal(&topic.name),
+        is_internal: topic.is_internal(),
         partitions,
     })
 }

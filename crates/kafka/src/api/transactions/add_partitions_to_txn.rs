@@ -86,9 +86,10 @@ fn denials(request: &Request<'_, TransactionApis>, asked: &AddPartitionsToTxnTra
         return None;
     }
     let of_id = request.check(Operation::Write, Resource::TransactionalId(&asked.transactional_id));
-    let mut codes = Vec::new();
+    let (image, mut codes) = (request.apis.metadata.image(), Vec::new());
     for topic in &asked.topics {
-        let checked = of_id.and_then(|()| match topic_name::is_internal(&topic.name) {
+        let stores_schemas = image.topic(&topic.name).is_some_and(|found| found.stores_schemas());
+        let checked = of_id.and_then(|()| match topic_name::is_internal(&topic.name) || stores_schemas {
             true => Err(ErrorCode::TopicAuthorizationFailed),
             false => request.check(Operation::Write, Resource::Topic(&topic.name)),
         });
