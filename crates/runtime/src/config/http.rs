@@ -33,6 +33,8 @@ pub struct HttpSecurity {
     pub public_url: Option<String>,
     /// The console's registration at an identity provider.
     pub oidc: Option<OidcClient>,
+    /// The responses of the Elasticsearch subset have the header `X-Elastic-Product`.
+    pub has_elastic_product_header: bool,
 }
 
 /// The name of the schema registry's own port in [`HttpSecurity::ports`].
