@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, Partition, Topics};
 use chronik_config::{Code, Problem};
+pub(crate) use chronik_operations::partitions::{PartitionId, Partitions, by_topic, named};
 use clap::Args;
 
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::named_topics::{Selected, select};
-use crate::text::{counted, escaped, listed};
-
-/// A topic and the index of one of its partitions.
-pub(crate) type PartitionId = (String, i32);
+use crate::text::{counted, escaped};
 
 #[derive(Debug, Args)]
 pub(crate) struct PartitionArguments {
@@ -63,19 +61,4 @@ pub(crate) async fn refresh<'a>(
     let names: Vec<&str> = by_topic(wanted.clone()).into_keys().collect();
     let topics = cluster.metadata(Topics::Named(&names)).await?.topics;
     Ok(wanted.filter_map(|id| Some((id.clone(), topics.get(&id.0)?.partition(id.1)?.clone()))).collect())
-}
-
-/// Groups partitions as requests list them.
-pub(crate) fn by_topic<'a>(partitions: impl Iterator<Item = &'a PartitionId>) -> BTreeMap<&'a str, Vec<i32>> {
-    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for (topic, index) in partitions {
-        topics.entry(topic).or_default().push(*index);
-    }
-    topics
-}
-
-/// ``partition `orders-0` ``, ``2 partitions (`orders-0`, `orders-1`)``.
-pub(crate) fn named<'a>(partitions: impl IntoIterator<Item = &'a PartitionId>) -> String {
-    let names: Vec<String> = partitions.into_iter().map(|(topic, index)| format!("{topic}-{index}")).collect();
-    listed("partition", &names.iter().map(String::as_str).collect::<Vec<_>>())
 }

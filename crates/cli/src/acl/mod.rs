@@ -1,13 +1,13 @@
 //! `acl`: lists, adds and removes ACLs, by Kafka's own APIs.
 
 pub(crate) mod arguments;
-mod requests;
 mod selection;
 
 use std::collections::BTreeSet;
 
 use chronik_client::Cluster;
 use chronik_config::{Code, Problem};
+use chronik_operations::acls;
 use chronik_state::access::acl::Acl;
 use serde_json::Value as Json;
 
@@ -39,16 +39,16 @@ pub(crate) fn run(command: &AclCommand, old: &OldFlags) -> Exit {
 }
 
 async fn list(arguments: &CommonArguments, cluster: &Cluster) -> Result<Exit, Failure> {
-    let existing = requests::describe(cluster).await?;
+    let existing = describe(cluster).await?;
     let rows = existing.iter().filter(|acl| arguments.selection.is_affected_by(acl)).map(|acl| row(acl, None));
     Ok(show(rows.collect(), arguments))
 }
 
 async fn add(arguments: &AddArguments, acls: &BTreeSet<Acl>, cluster: &Cluster) -> Result<Exit, Failure> {
-    let existing = requests::describe(cluster).await?;
+    let existing = describe(cluster).await?;
     if !arguments.dry_run {
         // The existing ones too: the broker that listed them may not know of a removal yet.
-        requests::create(cluster, &Vec::from_iter(acls)).await?;
+        acls::create(cluster, &Vec::from_iter(acls)).await?;
     }
     let added = if arguments.dry_run { "would be added" } else { "added" };
     let rows = acls.iter().map(|acl| row(acl, Some(if existing.contains(acl) { "exists" } else { added })));
@@ -56,7 +56,7 @@ async fn add(arguments: &AddArguments, acls: &BTreeSet<Acl>, cluster: &Cluster) 
 }
 
 async fn remove(arguments: &RemoveArguments, cluster: &Cluster) -> Result<Exit, Failure> {
-    let existing = requests::describe(cluster).await?;
+    let existing = describe(cluster).await?;
     let acls: Vec<&Acl> = existing.iter().filter(|acl| arguments.common.selection.names(acl)).collect();
     if acls.is_empty() && !arguments.if_exists {
         let problem = Problem::error(Code::NoTopic, "no ACL matches")
@@ -72,8 +72,16 @@ async fn remove(arguments: &RemoveArguments, cluster: &Cluster) -> Result<Exit, 
         table(rows(None)).lines().for_each(print::remark);
     }
     confirm(cluster, &format!("remove {}", counted(acls.len(), "ACL")), arguments.yes).await?;
-    requests::delete(cluster, &acls).await?;
+    acls::delete(cluster, &acls).await?;
     Ok(show(rows(Some("removed")), &arguments.common))
+}
+
+async fn describe(cluster: &Cluster) -> Result<BTreeSet<Acl>, Failure> {
+    let described = acls::describe(cluster).await?;
+    if described.has_unknown {
+        print::remark("warning: ACLs with a resource type or operation that this version does not know are left out");
+    }
+    Ok(described.acls)
 }
 
 fn row(acl: &Acl, result: Option<&str>) -> Vec<String> {

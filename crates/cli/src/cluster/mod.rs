@@ -3,23 +3,18 @@
 mod advice;
 pub(crate) mod arguments;
 pub(crate) mod elect;
-mod examine;
-mod gather;
 pub(crate) mod level;
 pub(crate) mod members;
-mod moving;
 mod open_ports;
 pub(crate) mod reassign;
 pub(crate) mod recover;
 mod report;
 mod sites;
-mod speaker;
-mod tier_failure;
 mod time_limit;
-mod versions;
 
 use chronik_client::Settings;
 use chronik_config::{Code, Place, Problem};
+use chronik_operations::status::{document, examine, gather, speaker, versions};
 use chronik_state::health::{NodeState, Verdict};
 
 use crate::arguments::OldFlags;
@@ -66,7 +61,9 @@ pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags, program: fn() 
                 print::remark(&format!("{}{} {silence}", target.address, of_node(target)));
             }
             match arguments.output.document() {
-                Some(output) => print::document(&report::json(&found, &health, &advice), output),
+                Some(output) => {
+                    print::document(&document::json(&found, &health, &|text| advice.complete(text)), output)
+                }
                 None => print::out(&report::table(&found, &health, &advice, arguments.output)),
             }
             if health.verdict == Verdict::Healthy { Exit::Done } else { Exit::Unhealthy }

@@ -1,99 +1,18 @@
-//! What was found, for people and for machines.
+//! The status as a table.
 
 use chronik_state::health::{Affected, Health, NodeHealth, NodeState, RaftRole, Severity, Stage};
 use chronik_state::metadata::CHRONIK_VERSION;
-use serde_json::{Value as Json, json};
 
 use super::advice::Advice;
+use super::document::{kafka, own};
 use super::examine::lags;
-use super::gather::{Found, Own, address};
-use super::open_ports::{self, OpenPorts};
-use super::{sites, versions};
+use super::gather::{Found, Own};
+use super::{open_ports, sites, versions};
 use crate::arguments::StatusOutput;
 use crate::print::{Column, aligned, bytes, harmless};
 
 /// Partitions that a table names, unless all are asked for.
 const PARTITIONS_SHOWN: usize = 10;
-
-/// One document, with the keys of `/api/v1/cluster`; what is not known is null.
-pub(super) fn json(found: &Found, health: &Health, advice: &Advice) -> Json {
-    let counts = &health.counts;
-    let problems = health.problems.iter().map(|problem| {
-        json!({
-            "code": problem.code,
-            "severity": problem.severity.as_str(),
-            "count": problem.count,
-            "title": problem.title,
-            "fix": problem.fix,
-            "examples": problem.examples,
-        })
-    });
-    let silent =
-        found.silent.iter().map(|(target, silence)| json!({ "address": target.address, "why": silence.to_string() }));
-    json!({
-        "verdict": health.verdict.as_str(),
-        "cluster_id": found.cluster.cluster_id.as_str(),
-        "answered_by": found.answered_by,
-        "chronik_version": versions::finalized(found),
-        "upgrade": versions::advice(found).map(|step| json!({ "state": step.state, "next_step": advice.complete(&step.next_step) })),
-        "metadata": {
-            "leader": health.metadata_leader,
-            "term": found.quorum.as_ref().map(|quorum| quorum.term),
-        },
-        "nodes": health.nodes.iter().map(|node| node_json(found, health, node)).collect::<Vec<_>>(),
-        "sites": health.sites.iter().map(sites::json).collect::<Vec<_>>(),
-        "topics": counts.topics,
-        "partitions": counts.partitions,
-        "offline_partitions": counts.offline,
-        "under_min_isr_partitions": counts.under_min_in_sync,
-        "under_replicated_partitions": counts.under_replicated,
-        "not_preferred_partitions": counts.not_preferred,
-        "moving_partitions": counts.moving,
-        "affected_partitions": health.affected.iter().map(affected_json).collect::<Vec<_>>(),
-        "problems": problems.collect::<Vec<_>>(),
-        "not_reached": silent.collect::<Vec<_>>(),
-    })
-}
-
-fn node_json(found: &Found, health: &Health, node: &NodeHealth) -> Json {
-    let broker = found.cluster.brokers.iter().find(|broker| broker.broker_id == node.id);
-    let own = own(found, node.id);
-    let member = found.quorum.as_ref().and_then(|quorum| quorum.members.get(&node.id));
-    json!({
-        "id": node.id,
-        "state": node.state.as_str(),
-        "stage": node.stage.as_str(),
-        "raft_role": node.raft_role.map(RaftRole::as_str),
-        "kafka": kafka(found, node.id),
-        "version": own.and_then(|own| own.version.as_ref()).map(|version| version.program.as_str()),
-        "open_ports": own.and_then(|own| own.open_ports.as_ref()).map(OpenPorts::json),
-        "security_warnings": own.and_then(|own| own.open_ports.as_ref()).map(|open| &open.warnings),
-        "rack": broker.and_then(|broker| broker.rack.as_ref()).map(|rack| rack.as_str()),
-        "leads_metadata": health.metadata_leader == Some(node.id),
-        "metadata_lag_entries": member.map(|member| member.lag_entries),
-        "heard_ms_ago": node.silent_ms,
-        "leaders": node.leaders,
-        "preferred": node.preferred,
-        "replicas": node.replicas,
-        "out_of_sync": node.replicas - node.in_sync,
-        "lag_records": lags(found).get(&node.id),
-        "log_bytes": own.map(|own| own.log_bytes),
-        "disk_total_bytes": own.and_then(|own| own.disk_total_bytes),
-        "disk_free_bytes": own.and_then(|own| own.disk_free_bytes),
-    })
-}
-
-fn affected_json(affected: &Affected) -> Json {
-    json!({
-        "topic": affected.topic,
-        "partition": affected.partition,
-        "condition": affected.condition.as_str(),
-        "leader": affected.leader,
-        "replicas": affected.replicas,
-        "in_sync": affected.in_sync,
-        "min_insync_replicas": affected.min_in_sync,
-    })
-}
 
 /// The verdict, the nodes, what is not whole, and what to do.
 pub(super) fn table(found: &Found, health: &Health, advice: &Advice, output: StatusOutput) -> String {
@@ -252,15 +171,6 @@ fn partitions(health: &Health, wide: bool) -> String {
         text.push_str(&format!("… and {} more: -o wide\n", grouped((affected.len() - shown) as u64)));
     }
     text
-}
-
-fn own(found: &Found, id: i32) -> Option<&Own> {
-    found.own.get(&id)?.as_ref().ok()
-}
-
-fn kafka(found: &Found, id: i32) -> Option<String> {
-    let broker = found.cluster.brokers.iter().find(|broker| broker.broker_id == id);
-    broker.map(|broker| address(&broker.host, broker.port))
 }
 
 fn disk(own: &Own) -> Option<String> {

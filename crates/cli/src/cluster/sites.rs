@@ -1,21 +1,8 @@
 //! The sites in the output of `cluster status`.
 
 use chronik_state::health::{Health, SiteHealth};
-use serde_json::{Value as Json, json};
 
 use crate::print::{Column, aligned};
-
-pub(super) fn json(site: &SiteHealth) -> Json {
-    json!({
-        "name": site.name,
-        "nodes": site.nodes,
-        "voters": site.voters,
-        "leaders": site.leaders,
-        "round_trips_us": site.round_trips_us,
-        "needed_for_metadata": site.is_needed_for_metadata,
-        "needed_by_partitions": site.needed_by_partitions,
-    })
-}
 
 /// Returns the table after an empty line; nothing for a cluster without sites.
 pub(super) fn section(health: &Health) -> String {

@@ -1,9 +1,6 @@
 //! `group delete`: finds all groups first, so that a wrong name deletes nothing.
 
-use std::collections::BTreeMap;
-
-use chronik_client::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
-use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_client::{Cluster, ErrorCode};
 
 use super::arguments::DeleteArguments;
 use super::catalogue::{Catalogue, Listed};
@@ -14,15 +11,13 @@ use crate::exit::Exit;
 use crate::outcome::{self, Outcome};
 use crate::text::{escaped, listed};
 
-const DELETE: Versions = Versions::new(0, 2);
-
 pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let catalogue = Catalogue::load(cluster).await?;
     let selected = catalogue.find(cluster, &arguments.groups).await?;
     let (absent, refused): (Vec<_>, Vec<_>) =
         selected.missing.into_iter().partition(|(_, failure)| arguments.if_exists && failure.exit == Exit::NotFound);
     if !refused.is_empty() {
-        catalogue.completeness();
+        super::completeness(&catalogue);
         let outcomes = refused.into_iter().map(|(name, failure)| Outcome::new(name, Err(failure)));
         return Ok(outcome::finish("GROUP", outcomes.collect(), arguments.output.output));
     }
@@ -41,27 +36,12 @@ pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Resul
     Ok(outcome::finish("GROUP", outcomes, arguments.output.output))
 }
 
-/// One request to each coordinator.
 async fn delete(cluster: &Cluster, groups: &[Listed]) -> Result<Vec<Outcome>, Failure> {
-    let mut by_coordinator: BTreeMap<i32, Vec<&Listed>> = BTreeMap::new();
-    for group in groups {
-        by_coordinator.entry(group.coordinator).or_default().push(group);
-    }
-    let mut outcomes = Vec::new();
-    for (coordinator, groups) in by_coordinator {
-        let groups_names = groups.iter().map(|group| group.name.as_str().into()).collect();
-        let request = message!(DeleteGroupsRequest { groups_names });
-        let code = |response: &DeleteGroupsResponse| response.results.first().map_or(0, |group| group.error_code);
-        let response = cluster.ask(To::Broker(coordinator), &request, DELETE, code).await?;
-        outcomes.extend(response.results.iter().map(|result| {
-            let outcome = match result.error_code {
-                0 => Ok("deleted"),
-                code => Err(explain(&result.group_id, code, result.error_message.as_deref())),
-            };
-            Outcome::new(result.group_id.as_str(), outcome)
-        }));
-    }
-    Ok(outcomes)
+    let outcomes = super::changes::delete(cluster, groups).await?.into_iter().map(|(name, (code, message))| {
+        let result = if code == 0 { Ok("deleted") } else { Err(explain(&name, code, message.as_deref())) };
+        Outcome::new(name, result)
+    });
+    Ok(outcomes.collect())
 }
 
 fn explain(group: &str, code: i16, message: Option<&str>) -> Failure {

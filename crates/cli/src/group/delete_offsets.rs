@@ -1,33 +1,24 @@
 //! `group delete --topic`: deletes the offsets of groups in some topics, and keeps the groups (KIP-496, KIP-932).
 
-use std::collections::BTreeMap;
-
-use chronik_client::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
-use chronik_client::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use chronik_client::messages::{DeleteShareGroupOffsetsRequest, OffsetDeleteRequest};
-use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_client::{Cluster, ErrorCode};
 use chronik_config::{Code, Problem};
 use serde_json::json;
 
 use super::arguments::DeleteArguments;
 use super::catalogue::Listed;
+use super::changes::{self, Codes};
 use super::committed::{self, Offsets};
-use super::scope::{self, Partitions};
-use super::share;
+use super::{scope, share};
 use crate::broker_error::refusal;
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::partitions::{self, PartitionId};
+use crate::partitions::{self, PartitionId, Partitions};
 use crate::text::{escaped, listed};
 use crate::{listing, print};
 
-const VERSIONS: Versions = Versions::new(0, 0);
 const COLUMNS: [(&str, &str); 4] =
     [("GROUP", "group"), ("TOPIC", "topic"), ("PARTITION", "partition"), ("BEFORE", "before")];
-
-/// The error code of each partition.
-type Codes = BTreeMap<PartitionId, i16>;
 
 pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster, groups: &[Listed]) -> Result<Exit, Failure> {
     if groups.is_empty() {
@@ -55,13 +46,8 @@ pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster, groups: 
     }
     let mut rows = Vec::new();
     for (group, offsets) in &found {
-        let codes = if arguments.dry_run {
-            Codes::new()
-        } else if group.kind == share::KIND {
-            delete_start_offsets(cluster, &group.name, offsets).await?
-        } else {
-            delete_committed(cluster, &group.name, offsets).await?
-        };
+        let codes =
+            if arguments.dry_run { Codes::new() } else { changes::delete_offsets(cluster, group, offsets).await? };
         for (id, before) in offsets {
             let result = match codes.get(id).copied().unwrap_or(ErrorCode::UnknownServerError.code()) {
                 _ if arguments.dry_run => Ok("would be deleted"),
@@ -88,39 +74,6 @@ async fn selected_offsets(cluster: &Cluster, group: &Listed, wanted: &Partitions
         return Err(Failure::new(Problem::error(Code::Argument, what).fix(fix), Exit::Usage));
     }
     Ok(selected)
-}
-
-async fn delete_committed(cluster: &Cluster, group: &str, offsets: &Offsets) -> Result<Codes, Failure> {
-    let partition = |partition_index: i32| message!(OffsetDeleteRequestPartition { partition_index });
-    let topics = partitions::by_topic(offsets.keys()).into_iter().map(|(name, indexes)| {
-        message!(OffsetDeleteRequestTopic {
-            name: name.into(),
-            partitions: indexes.into_iter().map(partition).collect()
-        })
-    });
-    let request = message!(OffsetDeleteRequest { group_id: group.into(), topics: topics.collect() });
-    let response = cluster.ask(To::Coordinator(group), &request, VERSIONS, |response| response.error_code).await?;
-    if response.error_code != 0 {
-        return Ok(offsets.keys().map(|id| (id.clone(), response.error_code)).collect());
-    }
-    let codes = response.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|answer| ((topic.name.to_string(), answer.partition_index), answer.error_code))
-    });
-    Ok(codes.collect())
-}
-
-async fn delete_start_offsets(cluster: &Cluster, group: &str, offsets: &Offsets) -> Result<Codes, Failure> {
-    let topics = partitions::by_topic(offsets.keys()).into_iter();
-    let topics = topics.map(|(name, _)| message!(DeleteShareGroupOffsetsRequestTopic { topic_name: name.into() }));
-    let request = message!(DeleteShareGroupOffsetsRequest { group_id: group.into(), topics: topics.collect() });
-    let response = cluster.ask(To::Coordinator(group), &request, VERSIONS, |response| response.error_code).await?;
-    let code = |topic: &str| match response.error_code {
-        0 => {
-            response.responses.iter().find(|answer| answer.topic_name.as_str() == topic).map(|answer| answer.error_code)
-        }
-        code => Some(code),
-    };
-    Ok(offsets.keys().filter_map(|id| Some((id.clone(), code(&id.0)?))).collect())
 }
 
 fn explain(group: &str, id: &PartitionId, code: i16) -> Failure {

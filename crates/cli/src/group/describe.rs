@@ -25,7 +25,7 @@ pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Res
             print::out(&texts.join("\n"));
         }
     }
-    let completeness = catalogue.completeness();
+    let completeness = super::completeness(&catalogue);
     let exits: Vec<Exit> = selected.missing.into_iter().map(|(_, failure)| failure.print()).collect();
     Ok(match exits.first() {
         None => completeness,

@@ -26,7 +26,7 @@ pub(super) async fn run(arguments: &ListArguments, cluster: &Cluster) -> Result<
         Some(output) => print::document(&groups.iter().map(json_of).collect(), output),
         None => print::out(&table(&groups, arguments.output.output == StatusOutput::Wide)),
     }
-    Ok(catalogue.completeness())
+    Ok(super::completeness(&catalogue))
 }
 
 fn table(groups: &[Listed], is_wide: bool) -> String {

@@ -1,24 +1,20 @@
 //! `group`: lists, describes, deletes and resets groups of all types, by Kafka's own APIs.
 
 pub(crate) mod arguments;
-mod catalogue;
-mod committed;
 mod delete;
 mod delete_offsets;
 mod describe;
 mod file;
-mod gather;
 mod list;
-mod members;
-mod plan;
 mod reset;
 mod scope;
-mod share;
-mod streams;
 mod table;
+
+use chronik_operations::groups::{catalogue, changes, committed, gather, members, plan, share};
 
 use crate::arguments::OldFlags;
 use crate::exit::Exit;
+use crate::print;
 use arguments::GroupCommand;
 
 pub(crate) fn run(command: &GroupCommand, old: &OldFlags) -> Exit {
@@ -41,4 +37,12 @@ pub(crate) fn run(command: &GroupCommand, old: &OldFlags) -> Exit {
 /// The names of all groups, for completions.
 pub(crate) async fn names(cluster: &chronik_client::Cluster) -> Option<Vec<String>> {
     Some(catalogue::Catalogue::load(cluster).await.ok()?.groups.into_keys().collect())
+}
+
+/// Warns of brokers that did not answer. The exit code says that the answer is incomplete.
+fn completeness(catalogue: &catalogue::Catalogue) -> Exit {
+    for (id, error) in &catalogue.silent {
+        print::remark(&print::harmless(&format!("the groups that broker {id} coordinates are missing: {error}")));
+    }
+    if catalogue.silent.is_empty() { Exit::Done } else { Exit::Incomplete }
 }

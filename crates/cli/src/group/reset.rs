@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_client::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use chronik_client::messages::{OffsetCommitRequest, OffsetCommitResponse};
-use chronik_client::{Cluster, ErrorCode, To, Versions, code_text, message};
+use chronik_client::{Cluster, ErrorCode, code_text};
 use chronik_config::{Code, Problem};
 use serde_json::{Value as Json, json};
 
@@ -13,18 +11,12 @@ use super::catalogue::Catalogue;
 use super::committed::Offsets;
 use super::gather::{Group, gather};
 use super::plan::{Step, Target, plan};
-use super::{file, scope, share};
+use super::{changes, file, scope, share};
 use crate::arguments::Output;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::{self, Column};
 use crate::text::{counted, escaped};
-
-/// From version 10 on topics go by their ids.
-const COMMIT: Versions = Versions::new(2, 9);
-/// Of a commit from outside of the group.
-const NO_GENERATION: i32 = -1;
-const NO_RETENTION_OF_ITS_OWN: i64 = -1;
 
 pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let target = target(arguments)?;
@@ -33,8 +25,7 @@ pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result
     let committed: Offsets = match group {
         Some(group) => {
             check_empty(&group)?;
-            let committed = group.partitions.into_iter();
-            committed.filter_map(|partition| Some(((partition.topic, partition.index), partition.committed?))).collect()
+            group.committed()
         }
         None => Offsets::new(),
     };
@@ -51,7 +42,7 @@ pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result
     let refused = match arguments.dry_run {
         true => BTreeMap::new(),
         false if is_share => share::alter(cluster, &arguments.group, &steps).await?,
-        false => commit(cluster, &arguments.group, &steps).await?,
+        false => changes::commit(cluster, &arguments.group, &steps).await?,
     };
     match arguments.output.output {
         Output::Table => print::out(&table(&steps, &refused)),
@@ -86,7 +77,7 @@ async fn find(cluster: &Cluster, name: &str) -> Result<Option<Group>, Failure> {
     let mut catalogue = Catalogue::load(cluster).await?;
     match catalogue.groups.remove(name) {
         Some(listed) => Ok(gather(cluster, vec![listed]).await?.pop()),
-        None if catalogue.completeness() == Exit::Done => Ok(None),
+        None if super::completeness(&catalogue) == Exit::Done => Ok(None),
         None => {
             let problem = Problem::error(Code::Unreachable, format!("group `{}` was not found", escaped(name)))
                 .why("a broker that may coordinate it does not answer")
@@ -119,39 +110,6 @@ fn nothing_to_reset(arguments: &ResetArguments) -> Failure {
     let what = format!("group `{}` has no committed offsets", escaped(&arguments.group));
     let problem = Problem::error(Code::NoTopic, what).fix("name the topics: --topic TOPIC");
     Failure::new(problem, Exit::NotFound)
-}
-
-/// Commits the new offsets. Returns the error codes of partitions that were refused.
-async fn commit(cluster: &Cluster, group: &str, steps: &[Step]) -> Result<BTreeMap<(String, i32), i16>, Failure> {
-    let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for step in steps {
-        topics.entry(&step.topic).or_default().push(message!(OffsetCommitRequestPartition {
-            partition_index: step.index,
-            committed_offset: step.after,
-            committed_leader_epoch: -1,
-            committed_metadata: Some("".into()),
-        }));
-    }
-    let topics = topics
-        .into_iter()
-        .map(|(name, partitions)| message!(OffsetCommitRequestTopic { name: name.into(), partitions }));
-    let request = message!(OffsetCommitRequest {
-        group_id: group.into(),
-        generation_id_or_member_epoch: NO_GENERATION,
-        retention_time_ms: NO_RETENTION_OF_ITS_OWN,
-        topics: topics.collect(),
-    });
-    let first = |response: &OffsetCommitResponse| {
-        response.topics.first().and_then(|topic| topic.partitions.first()).map_or(0, |partition| partition.error_code)
-    };
-    let response = cluster.ask(To::Coordinator(group), &request, COMMIT, first).await?;
-    let partitions = response.topics.iter().flat_map(|topic| {
-        topic
-            .partitions
-            .iter()
-            .map(|partition| ((topic.name.to_string(), partition.partition_index), partition.error_code))
-    });
-    Ok(partitions.filter(|(_, code)| *code != 0).collect())
 }
 
 fn table(steps: &[Step], refused: &BTreeMap<(String, i32), i16>) -> String {

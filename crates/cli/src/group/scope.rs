@@ -9,10 +9,9 @@ use super::committed::Offsets;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::named_topics::{Selected, select};
+use crate::partitions::Partitions;
 use crate::print;
 use crate::text::escaped;
-
-pub(super) type Partitions = BTreeSet<(String, i32)>;
 
 /// The partitions that `--topic` names: `orders`, `orders:0,2`, `orders*`.
 pub(super) async fn named(cluster: &Cluster, given: &[String]) -> Result<Partitions, Failure> {

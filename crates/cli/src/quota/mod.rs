@@ -2,32 +2,19 @@
 
 pub(crate) mod arguments;
 
-use std::collections::BTreeMap;
-
-use chronik_client::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use chronik_client::messages::describe_client_quotas_request::ComponentData;
-use chronik_client::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
-use chronik_client::{Cluster, To, Versions, message};
+use chronik_client::Cluster;
 use chronik_config::{Code, Problem};
+use chronik_operations::quotas::{Entity, alter, describe};
 use serde_json::{Value as Json, json};
 
 use crate::arguments::OldFlags;
-use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::listing;
 use arguments::{Common, QuotaCommand};
 
-const VERSIONS: Versions = Versions::new(0, 1);
-/// The match types of a filter.
-const EXACT: i8 = 0;
-const DEFAULT: i8 = 1;
 const COLUMNS: [(&str, &str); 5] =
     [("USER", "user"), ("CLIENT ID", "client_id"), ("IP", "ip"), ("QUOTA", "quota"), ("VALUE", "value")];
-
-/// Names by entity type; none stands for the default of the type.
-type Entity = BTreeMap<String, Option<String>>;
-type Limits = BTreeMap<String, f64>;
 
 pub(crate) fn run(command: &QuotaCommand, old: &OldFlags) -> Exit {
     let (QuotaCommand::List(common) | QuotaCommand::Set { common, .. } | QuotaCommand::Delete { common, .. }) = command;
@@ -56,8 +43,8 @@ async fn list(common: &Common, cluster: &Cluster) -> Result<Exit, Failure> {
 
 async fn set(values: &[(&str, f64)], dry_run: bool, common: &Common, cluster: &Cluster) -> Result<Exit, Failure> {
     let entity = common.entity();
-    let changes = values.iter().map(|(name, value)| message!(OpData { key: (*name).into(), value: *value }));
-    alter(cluster, &entity, changes.collect(), dry_run).await?;
+    let changes = values.iter().map(|(name, value)| (*name, Some(*value)));
+    alter(cluster, &entity, &Vec::from_iter(changes), dry_run).await?;
     let done = if dry_run { "would be set" } else { "set" };
     let rows = values.iter().map(|(name, value)| (row(&entity, name, Some(*value)), Ok(done)));
     Ok(listing::finish(&COLUMNS, rows.collect(), common.output.output))
@@ -80,8 +67,8 @@ async fn delete(
         return Err(Failure::new(problem.fix("list the quotas: chronik-server quota list"), Exit::NotFound));
     }
     if !present.is_empty() {
-        let changes = present.iter().map(|name| message!(OpData { key: (*name).into(), remove: true }));
-        alter(cluster, &entity, changes.collect(), dry_run).await?;
+        let changes = present.iter().map(|name| (*name, None));
+        alter(cluster, &entity, &Vec::from_iter(changes), dry_run).await?;
     }
     let rows = names.iter().map(|name| {
         let value = limits.get(*name).copied();
@@ -89,51 +76,6 @@ async fn delete(
         (row(&entity, name, value), Ok(if value.is_some() { done } else { "was not set" }))
     });
     Ok(listing::finish(&COLUMNS, rows.collect(), common.output.output))
-}
-
-/// Returns the quotas of the entities that have these parts; if `strict`, no others.
-async fn describe(cluster: &Cluster, filter: &Entity, strict: bool) -> Result<BTreeMap<Entity, Limits>, Failure> {
-    let components = filter.iter().map(|(kind, name)| {
-        message!(ComponentData {
-            entity_type: kind.as_str().into(),
-            match_type: if name.is_some() { EXACT } else { DEFAULT },
-            match_: name.as_deref().map(Into::into),
-        })
-    });
-    let request = message!(DescribeClientQuotasRequest { components: components.collect(), strict });
-    let response = cluster.ask(To::Any, &request, VERSIONS, |response| response.error_code).await?;
-    if response.error_code != 0 {
-        return Err(refusal(
-            "the quotas cannot be listed".to_owned(),
-            response.error_code,
-            response.error_message.as_deref(),
-        ));
-    }
-    let found = response.entries.iter().flatten().map(|entry| {
-        let parts = entry
-            .entity
-            .iter()
-            .map(|part| (part.entity_type.to_string(), part.entity_name.as_deref().map(str::to_owned)));
-        (parts.collect(), entry.values.iter().map(|limit| (limit.key.to_string(), limit.value)).collect())
-    });
-    Ok(found.collect())
-}
-
-async fn alter(cluster: &Cluster, entity: &Entity, ops: Vec<OpData>, validate_only: bool) -> Result<(), Failure> {
-    let parts = entity.iter().map(|(kind, name)| {
-        message!(EntityData { entity_type: kind.as_str().into(), entity_name: name.as_deref().map(Into::into) })
-    });
-    let entries = vec![message!(EntryData { entity: parts.collect(), ops })];
-    let request = message!(AlterClientQuotasRequest { entries, validate_only });
-    let asked = cluster.ask(To::Controller, &request, VERSIONS, |response| {
-        response.entries.first().map_or(0, |entry| entry.error_code)
-    });
-    match asked.await?.entries.iter().find(|entry| entry.error_code != 0) {
-        Some(entry) => {
-            Err(refusal("no quota was changed".to_owned(), entry.error_code, entry.error_message.as_deref()))
-        }
-        None => Ok(()),
-    }
 }
 
 fn row(entity: &Entity, quota: &str, value: Option<f64>) -> Json {

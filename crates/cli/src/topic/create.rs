@@ -1,12 +1,11 @@
 //! `topic create`: one request for all topics, then a wait for their leaders.
 
-use chronik_client::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use chronik_client::messages::create_topics_response::CreatableTopicResult;
-use chronik_client::messages::{CreateTopicsRequest, CreateTopicsResponse};
-use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_client::{Cluster, ErrorCode};
 use serde_json::{Value as Json, json};
 
 use super::arguments::CreateArguments;
+use super::changes::{self, NewTopic};
 use super::words::TopicConfig;
 use crate::broker_error::refusal;
 use crate::connection::Failure;
@@ -14,17 +13,14 @@ use crate::exit::Exit;
 use crate::outcome::{self, Outcome};
 use crate::text::escaped;
 
-/// Before version 4 a broker does not choose the number of partitions and replicas itself (KIP-464).
-const WITH_DEFAULTS: Versions = Versions::new(4, 7);
-const EXPLICIT: Versions = Versions::new(2, 7);
-const BROKERS_DEFAULT: i16 = -1;
-
 pub(super) async fn run(
     arguments: &CreateArguments,
     configs: &[TopicConfig],
     cluster: &Cluster,
 ) -> Result<Exit, Failure> {
-    let response = create(arguments, configs, cluster).await?;
+    let configs = configs.iter().map(|config| (config.name.clone(), config.value.clone())).collect();
+    let new = NewTopic { partitions: arguments.partitions, replicas: arguments.replicas, configs };
+    let response = changes::create(cluster, &arguments.topics, &new, arguments.dry_run).await?;
     let outcomes: Vec<Outcome> = response.topics.iter().map(|topic| outcome_of(topic, arguments)).collect();
     let is_created = |outcome: &&Outcome| matches!(outcome.result, Ok("created"));
     let created: Vec<String> = outcomes.iter().filter(is_created).map(|outcome| outcome.name.clone()).collect();
@@ -34,40 +30,6 @@ pub(super) async fn run(
         Ok(()) => Ok(exit),
         Err(failure) => Ok(failure.print()),
     }
-}
-
-async fn create(
-    arguments: &CreateArguments,
-    configs: &[TopicConfig],
-    cluster: &Cluster,
-) -> Result<CreateTopicsResponse, Failure> {
-    let mut names: Vec<&String> = arguments.topics.iter().collect();
-    names.sort();
-    names.dedup();
-    let topics = names.into_iter().map(|name| {
-        let configs = configs.iter().map(|config| {
-            message!(CreatableTopicConfig {
-                name: config.name.as_str().into(),
-                value: Some(config.value.as_str().into())
-            })
-        });
-        message!(CreatableTopic {
-            name: name.as_str().into(),
-            num_partitions: arguments.partitions.unwrap_or(BROKERS_DEFAULT.into()),
-            replication_factor: arguments.replicas.unwrap_or(BROKERS_DEFAULT),
-            configs: configs.collect(),
-        })
-    });
-    let request = message!(CreateTopicsRequest {
-        topics: topics.collect(),
-        timeout_ms: super::timeout_ms(cluster),
-        validate_only: arguments.dry_run,
-    });
-    let is_explicit = arguments.partitions.is_some() && arguments.replicas.is_some();
-    let versions = if is_explicit { EXPLICIT } else { WITH_DEFAULTS };
-    // A broker that is not the controller refuses all topics alike.
-    let code = |response: &CreateTopicsResponse| response.topics.first().map_or(0, |topic| topic.error_code);
-    Ok(cluster.ask(To::Controller, &request, versions, code).await?)
 }
 
 fn outcome_of(topic: &CreatableTopicResult, arguments: &CreateArguments) -> Outcome {

@@ -1,9 +1,6 @@
 //! `topic delete`: finds all topics first, so that a wrong name deletes nothing.
 
-use std::collections::BTreeMap;
-
-use chronik_client::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
-use chronik_client::{Cluster, To, Topic, Versions, message};
+use chronik_client::{Cluster, Topic};
 
 use super::arguments::DeleteArguments;
 use crate::broker_error::refusal;
@@ -13,9 +10,6 @@ use crate::exit::Exit;
 use crate::named_topics::select;
 use crate::outcome::{self, Outcome};
 use crate::text::{escaped, listed};
-
-/// Version 6 names topics also by their ids, in another field (KIP-516).
-const DELETE: Versions = Versions::new(1, 5);
 
 pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let selected = select(cluster, &arguments.topics).await?;
@@ -38,25 +32,16 @@ pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Resul
 }
 
 async fn delete(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<Outcome>, Failure> {
-    let request = message!(DeleteTopicsRequest {
-        topic_names: topics.iter().map(|topic| topic.name.as_str().into()).collect(),
-        timeout_ms: super::timeout_ms(cluster),
-    });
-    let code = |response: &DeleteTopicsResponse| response.responses.first().map_or(0, |topic| topic.error_code);
-    let response = cluster.ask(To::Controller, &request, DELETE, code).await?;
-    let results: BTreeMap<String, _> =
-        response.responses.iter().filter_map(|result| Some((result.name.as_ref()?.to_string(), result))).collect();
-    let outcome = |topic: &Topic| {
-        let result = match results.get(&topic.name) {
-            Some(result) if result.error_code == 0 => Ok("deleted"),
-            Some(result) => Err(refusal(
-                format!("topic `{}` was not deleted", escaped(&topic.name)),
-                result.error_code,
-                result.error_message.as_deref(),
-            )),
-            None => Err(refusal(format!("topic `{}` was not deleted", escaped(&topic.name)), -1, None)),
+    let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let mut answers = super::changes::delete(cluster, &names).await?;
+    let outcome = |name: &str| {
+        let result = match answers.remove(name).unwrap_or((-1, None)) {
+            (0, _) => Ok("deleted"),
+            (code, message) => {
+                Err(refusal(format!("topic `{}` was not deleted", escaped(name)), code, message.as_deref()))
+            }
         };
-        Outcome::new(&topic.name, result)
+        Outcome::new(name, result)
     };
-    Ok(topics.iter().map(outcome).collect())
+    Ok(names.into_iter().map(outcome).collect())
 }

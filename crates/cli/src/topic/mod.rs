@@ -1,17 +1,15 @@
 //! `topic`: lists, describes, creates, changes and deletes topics, by Kafka's own APIs.
 
 pub(crate) mod arguments;
-mod configs;
 mod create;
 mod delete;
 mod describe;
 mod list;
-mod ready;
 mod set;
 mod tier_cost;
 mod words;
 
-use chronik_client::Cluster;
+use chronik_operations::topics::{changes, configs, ready};
 
 use crate::arguments::OldFlags;
 use crate::exit::Exit;
@@ -41,9 +39,4 @@ pub(crate) fn run(command: &TopicCommand, old: &OldFlags) -> Exit {
             Err(failure) => failure.print(),
         },
     }
-}
-
-/// How long a broker may take for a change: a little less than the command, so that its answer arrives.
-pub(crate) fn timeout_ms(cluster: &Cluster) -> i32 {
-    i32::try_from(cluster.time_left().as_millis() * 9 / 10).unwrap_or(i32::MAX)
 }

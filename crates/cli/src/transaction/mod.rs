@@ -2,7 +2,6 @@
 
 mod abort;
 pub(crate) mod arguments;
-mod coordinators;
 mod hidden;
 mod producers;
 
@@ -11,6 +10,7 @@ use std::collections::BTreeMap;
 use chronik_client::Cluster;
 use chronik_config::{Code, Problem};
 use chronik_lines::timestamp::rfc3339;
+use chronik_operations::transactions as coordinators;
 use serde_json::{Value as Json, json};
 
 use crate::arguments::OldFlags;

@@ -2,16 +2,16 @@
 
 pub(crate) mod arguments;
 mod client_config;
-mod credentials;
 mod password;
 
 use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, To};
 use chronik_config::{Code, Problem};
+use chronik_operations::credentials;
 use chronik_security::Secret;
 use chronik_security::sasl::Mechanism;
-use chronik_security::scram::{Hash, ITERATIONS};
+use chronik_security::scram::Hash;
 use serde_json::json;
 
 use crate::arguments::{OldFlags, Output};
@@ -22,7 +22,6 @@ use crate::outcome::{self, Outcome};
 use crate::print::{self, Column};
 use crate::text::{escaped, listed};
 use arguments::{DeleteArguments, PasswordArguments, UserCommand};
-use credentials::Credentials;
 
 pub(crate) fn run(command: &UserCommand, old: &OldFlags) -> Exit {
     match command {
@@ -55,7 +54,8 @@ async fn add(user: &PasswordArguments, may_exist: bool, session: &Session) -> Re
 
 async fn set_password(user: &PasswordArguments, old: &[(Hash, u32)], session: &Session) -> Result<Exit, Failure> {
     user.write_client_config.iter().try_for_each(|path| client_config::check(path, user.overwrite))?;
-    let (new, password) = (new_credentials(user, old), password::read(&escaped(&user.name))?);
+    let new = credentials::after_change(old, &user.mechanism, user.iterations);
+    let password = password::read(&escaped(&user.name))?;
     session.cluster.restart_deadline();
     credentials::replace(&session.cluster, &user.name, old, &new, &password).await?;
     let exit = report(user, if old.is_empty() { "created" } else { "password changed" });
@@ -67,15 +67,6 @@ async fn set_password(user: &PasswordArguments, old: &[(Hash, u32)], session: &S
         written.map_err(|failure| Failure { exit: Exit::Partly, ..failure })?;
     }
     Ok(exit)
-}
-
-fn new_credentials(user: &PasswordArguments, old: &[(Hash, u32)]) -> Credentials {
-    let before = |hash: Hash| old.iter().find(|(known, _)| *known == hash).map(|(_, iterations)| *iterations);
-    let wanted = Hash::ALL.into_iter().filter(|hash| match user.mechanism.is_empty() {
-        true => old.is_empty() || before(*hash).is_some(),
-        false => user.mechanism.contains(hash),
-    });
-    wanted.map(|hash| (hash, user.iterations.or(before(hash)).unwrap_or(ITERATIONS))).collect()
 }
 
 fn report(user: &PasswordArguments, result: &'static str) -> Exit {

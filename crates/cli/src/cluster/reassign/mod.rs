@@ -8,13 +8,13 @@
 pub(crate) mod arguments;
 mod follow;
 mod plan;
-mod requests;
 mod throttle;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::Cluster;
 use chronik_config::{Code, Problem, Severity};
+use chronik_operations::moves as requests;
 use serde_json::{Value as Json, json};
 
 use crate::arguments::OldFlags;

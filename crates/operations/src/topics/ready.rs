@@ -12,7 +12,7 @@ use crate::exit::Exit;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns when every partition of these topics has a leader that answers for it.
-pub(super) async fn wait(cluster: &Cluster, topics: &[String]) -> Result<(), Failure> {
+pub async fn wait(cluster: &Cluster, topics: &[String]) -> Result<(), Failure> {
     if topics.is_empty() {
         return Ok(());
     }

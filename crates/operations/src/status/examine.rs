@@ -12,7 +12,7 @@ use super::gather::{Found, Own};
 use super::speaker::Silence;
 
 /// The verdict upon what was found.
-pub(super) fn examine(found: &Found) -> Health {
+pub fn examine(found: &Found) -> Health {
     let leader = found.quorum.as_ref().and_then(|quorum| quorum.leader);
     let mut examination = Examination::new(leader, nodes(found)).with_listed_peers(found.listed_peers.iter().copied());
     if let Some(follower) = found.quorum.as_ref().and_then(|quorum| quorum.follower.as_ref()) {
@@ -116,7 +116,7 @@ fn nodes(found: &Found) -> Vec<NodeFacts> {
     nodes.into_values().collect()
 }
 
-pub(super) fn stage(member: &MemberNode) -> Stage {
+pub fn stage(member: &MemberNode) -> Stage {
     match member.stage() {
         members::Stage::Member => Stage::Member,
         members::Stage::Joining => Stage::Joining,
@@ -127,7 +127,7 @@ pub(super) fn stage(member: &MemberNode) -> Stage {
     }
 }
 
-pub(super) fn raft_role(member: &MemberNode) -> RaftRole {
+pub fn raft_role(member: &MemberNode) -> RaftRole {
     match member.raft_role() {
         members::RaftRole::Absent => RaftRole::Absent,
         members::RaftRole::Voter => RaftRole::Voter,
@@ -143,7 +143,7 @@ fn shortage(own: &Own) -> Option<Shortage> {
 }
 
 /// Records that each node's replicas lack, where both it and the leaders told.
-pub(super) fn lags(found: &Found) -> BTreeMap<i32, u64> {
+pub fn lags(found: &Found) -> BTreeMap<i32, u64> {
     let mut lags: BTreeMap<i32, u64> = BTreeMap::new();
     for id in found.own.iter().filter(|(_, own)| own.is_ok()).map(|(id, _)| *id) {
         lags.insert(id, 0);

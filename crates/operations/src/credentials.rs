@@ -13,7 +13,7 @@ use chronik_client::messages::{
 use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
 use chronik_security::Secret;
 use chronik_security::sasl::Mechanism;
-use chronik_security::scram::{Hash, new_salt};
+use chronik_security::scram::{Hash, ITERATIONS, new_salt};
 use tokio::time::{sleep, timeout};
 
 use crate::broker_error::refusal;
@@ -24,9 +24,9 @@ const VERSIONS: Versions = Versions::new(0, 0);
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The hash functions of a user with their iterations, in the order of [`Hash::ALL`].
-pub(super) type Credentials = Vec<(Hash, u32)>;
+pub type Credentials = Vec<(Hash, u32)>;
 
-pub(super) async fn list(cluster: &Cluster, to: To<'_>) -> Result<BTreeMap<String, Credentials>, Failure> {
+pub async fn list(cluster: &Cluster, to: To<'_>) -> Result<BTreeMap<String, Credentials>, Failure> {
     // Null means all users too, but Apache Kafka 4.3 then closes the connection instead of answering a denial.
     let request = message!(DescribeUserScramCredentialsRequest { users: Some(Vec::new()) });
     let response = cluster.ask(to, &request, VERSIONS, |response| response.error_code).await?;
@@ -42,8 +42,18 @@ pub(super) async fn list(cluster: &Cluster, to: To<'_>) -> Result<BTreeMap<Strin
     Ok(users.collect())
 }
 
+/// Returns the credentials for a new password. Without `mechanisms` a user keeps its own, and a new user gets all.
+pub fn after_change(old: &[(Hash, u32)], mechanisms: &[Hash], iterations: Option<u32>) -> Credentials {
+    let before = |hash: Hash| old.iter().find(|(known, _)| *known == hash).map(|(_, iterations)| *iterations);
+    let wanted = Hash::ALL.into_iter().filter(|hash| match mechanisms.is_empty() {
+        true => old.is_empty() || before(*hash).is_some(),
+        false => mechanisms.contains(hash),
+    });
+    wanted.map(|hash| (hash, iterations.or(before(hash)).unwrap_or(ITERATIONS))).collect()
+}
+
 /// Changes the credentials of a user from `old` to `new`. Kafka takes one change of a user per request.
-pub(super) async fn replace(
+pub async fn replace(
     cluster: &Cluster,
     user: &str,
     old: &[(Hash, u32)],

@@ -19,30 +19,51 @@ use super::plan::Step;
 use crate::connection::Failure;
 
 /// The type of these groups in ListGroups.
-pub(super) const KIND: &str = "share";
+pub const KIND: &str = "share";
 
 const DESCRIBE: Versions = Versions::new(1, 1);
 const DESCRIBE_OFFSETS: Versions = Versions::new(0, 1);
 const ALTER_OFFSETS: Versions = Versions::new(0, 0);
 
-pub(super) async fn describe(cluster: &Cluster, group: &Listed) -> Result<Option<Membership>, Failure> {
-    let request = message!(ShareGroupDescribeRequest { group_ids: vec![group.name.as_str().into()] });
-    let asked = cluster.ask(To::Broker(group.coordinator), &request, DESCRIBE, |response| {
+pub(super) async fn describe(
+    cluster: &Cluster,
+    coordinator: i32,
+    groups: &[&Listed],
+) -> Result<Vec<(String, Membership)>, Failure> {
+    let group_ids = groups.iter().map(|group| group.name.as_str().into()).collect();
+    let request = message!(ShareGroupDescribeRequest { group_ids });
+    let asked = cluster.ask(To::Broker(coordinator), &request, DESCRIBE, |response| {
         response.groups.first().map_or(0, |group| group.error_code)
     });
-    Ok(asked.await?.groups.pop().filter(|group| group.error_code == 0).map(membership))
+    let found = asked.await?.groups.into_iter().filter(|group| group.error_code == 0);
+    Ok(found.map(|group| (group.group_id.to_string(), membership(group))).collect())
 }
 
 /// Returns the start offsets, and the lags, which leave out acknowledged records behind the start offset (KIP-1226).
-pub(super) async fn offsets(cluster: &Cluster, group: &Listed) -> Result<(Offsets, Offsets), Failure> {
-    let wanted = message!(DescribeShareGroupOffsetsRequestGroup { group_id: group.name.as_str().into(), topics: None });
-    let request = message!(DescribeShareGroupOffsetsRequest { groups: vec![wanted] });
-    let asked = cluster.ask(To::Broker(group.coordinator), &request, DESCRIBE_OFFSETS, |response| {
+pub async fn offsets(cluster: &Cluster, group: &Listed) -> Result<(Offsets, Offsets), Failure> {
+    let mut found = offsets_of_each(cluster, group.coordinator, &[group]).await?;
+    found.remove(&group.name).unwrap_or_else(|| Ok(Default::default()))
+}
+
+/// The same for several groups of one coordinator. The refusal of a group concerns only that group.
+pub(super) async fn offsets_of_each(
+    cluster: &Cluster,
+    coordinator: i32,
+    groups: &[&Listed],
+) -> Result<BTreeMap<String, Result<(Offsets, Offsets), Failure>>, Failure> {
+    let mut found = BTreeMap::new();
+    if groups.is_empty() {
+        return Ok(found);
+    }
+    let wanted = groups.iter().map(|group| {
+        message!(DescribeShareGroupOffsetsRequestGroup { group_id: group.name.as_str().into(), topics: None })
+    });
+    let request = message!(DescribeShareGroupOffsetsRequest { groups: wanted.collect() });
+    let asked = cluster.ask(To::Broker(coordinator), &request, DESCRIBE_OFFSETS, |response| {
         response.groups.first().map_or(0, |group| group.error_code)
     });
-    let (mut starts, mut lags) = (Offsets::new(), Offsets::new());
     for described in asked.await?.groups {
-        check(&group.name, described.error_code)?;
+        let (mut starts, mut lags) = (Offsets::new(), Offsets::new());
         for topic in described.topics {
             for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
                 let known = |value: i64| {
@@ -52,16 +73,14 @@ pub(super) async fn offsets(cluster: &Cluster, group: &Listed) -> Result<(Offset
                 lags.extend(known(partition.lag));
             }
         }
+        let offsets = check(&described.group_id, described.error_code).map(|()| (starts, lags));
+        found.insert(described.group_id.to_string(), offsets);
     }
-    Ok((starts, lags))
+    Ok(found)
 }
 
 /// Sets the start offsets. Returns the error codes of partitions that were refused.
-pub(super) async fn alter(
-    cluster: &Cluster,
-    group: &str,
-    steps: &[Step],
-) -> Result<BTreeMap<(String, i32), i16>, Failure> {
+pub async fn alter(cluster: &Cluster, group: &str, steps: &[Step]) -> Result<BTreeMap<(String, i32), i16>, Failure> {
     let partition = |step: &Step| {
         message!(AlterShareGroupOffsetsRequestPartition { partition_index: step.index, start_offset: step.after })
     };

@@ -10,20 +10,20 @@ use super::gather::ask_metadata;
 use super::speaker::Speaker;
 
 /// By topic and index.
-pub(super) type Moves = BTreeMap<(String, i32), Move>;
+pub type Moves = BTreeMap<(String, i32), Move>;
 
 /// Both lists are part of the partition's replicas.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Move {
-    pub(super) adding: Vec<i32>,
-    pub(super) removing: Vec<i32>,
+pub struct Move {
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
 }
 
 /// Returns the moves, and metadata that fits them.
 ///
 /// A move may have ended since `earlier` was read, and its new replica would look out of sync without a reason. So
 /// metadata with such a replica is read again.
-pub(super) async fn ask(speaker: &mut Speaker, earlier: MetadataResponse) -> (Moves, MetadataResponse) {
+pub async fn ask(speaker: &mut Speaker, earlier: MetadataResponse) -> (Moves, MetadataResponse) {
     let response = speaker.ask(0, &message!(ListPartitionReassignmentsRequest { topics: None })).await;
     let mut listed = Moves::new();
     for topic in response.into_iter().flat_map(|response| response.topics) {

@@ -1,13 +1,10 @@
 //! Starts, cancels and lists moves (KIP-455), and measures their progress.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use chronik_client::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use chronik_client::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use chronik_client::messages::{
-    AlterPartitionReassignmentsRequest, DescribeClusterRequest, DescribeLogDirsRequest,
-    ListPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsRequest, DescribeClusterRequest, ListPartitionReassignmentsRequest,
 };
 use chronik_client::{Cluster, ClusterError, To, Versions, message};
 use futures_util::future::join_all;
@@ -15,36 +12,34 @@ use futures_util::future::join_all;
 use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::partitions::{self, PartitionId};
+use crate::request::timeout_ms;
+use crate::sizes::Sizes;
 
 const REASSIGNMENTS: Versions = Versions::new(0, 0);
-const DESCRIBE_LOG_DIRS: Versions = Versions::new(1, 4);
 /// The version that also lists brokers that are down (KIP-1073).
 const DESCRIBE_CLUSTER: Versions = Versions::new(2, 2);
-/// A node that hangs delays a report of the progress by this much.
-const SIZES_WITHIN: Duration = Duration::from_secs(2);
 
-pub(super) type Moves = BTreeMap<PartitionId, Move>;
+pub type Moves = BTreeMap<PartitionId, Move>;
 
 /// A move that is under way. `replicas` has those from before and after.
-pub(super) struct Move {
-    pub(super) replicas: Vec<i32>,
-    pub(super) adding: Vec<i32>,
-    pub(super) removing: Vec<i32>,
+pub struct Move {
+    pub replicas: Vec<i32>,
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
 }
 
 impl Move {
-    pub(super) fn origin(&self) -> Vec<i32> {
+    pub fn origin(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
     }
 
-    pub(super) fn target(&self) -> Vec<i32> {
+    pub fn target(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
     }
 }
 
-pub(super) async fn list(cluster: &Cluster) -> Result<Moves, Failure> {
-    let request =
-        message!(ListPartitionReassignmentsRequest { timeout_ms: crate::topic::timeout_ms(cluster), topics: None });
+pub async fn list(cluster: &Cluster) -> Result<Moves, Failure> {
+    let request = message!(ListPartitionReassignmentsRequest { timeout_ms: timeout_ms(cluster), topics: None });
     let response = cluster.ask(To::Controller, &request, REASSIGNMENTS, |response| response.error_code).await?;
     if response.error_code != 0 {
         return Err(refusal(
@@ -64,7 +59,7 @@ pub(super) async fn list(cluster: &Cluster) -> Result<Moves, Failure> {
 }
 
 /// Moves each partition to its nodes, or cancels its move. Returns the partitions that were refused.
-pub(super) async fn alter(
+pub async fn alter(
     cluster: &Cluster,
     changes: &[(&PartitionId, Option<&Vec<i32>>)],
 ) -> Result<BTreeMap<PartitionId, Failure>, Failure> {
@@ -78,10 +73,8 @@ pub(super) async fn alter(
         });
         message!(ReassignableTopic { name: changes[0].0.0.as_str().into(), partitions: partitions.collect() })
     });
-    let request = message!(AlterPartitionReassignmentsRequest {
-        timeout_ms: crate::topic::timeout_ms(cluster),
-        topics: topics.collect(),
-    });
+    let request =
+        message!(AlterPartitionReassignmentsRequest { timeout_ms: timeout_ms(cluster), topics: topics.collect() });
     let asked = cluster.ask(To::Controller, &request, REASSIGNMENTS, |response| {
         let first = response.responses.iter().flat_map(|topic| &topic.partitions).next();
         if response.error_code == 0 { first.map_or(0, |partition| partition.error_code) } else { response.error_code }
@@ -105,7 +98,7 @@ pub(super) async fn alter(
 }
 
 /// Returns the ids of all nodes, also of those that are down; none if the cluster is too old to list these.
-pub(super) async fn registered(cluster: &Cluster) -> Result<Option<BTreeSet<i32>>, Failure> {
+pub async fn registered(cluster: &Cluster) -> Result<Option<BTreeSet<i32>>, Failure> {
     let request = message!(DescribeClusterRequest { endpoint_type: 1, include_fenced_brokers: true });
     match cluster.ask(To::Controller, &request, DESCRIBE_CLUSTER, |response| response.error_code).await {
         Ok(response) => {
@@ -116,31 +109,33 @@ pub(super) async fn registered(cluster: &Cluster) -> Result<Option<BTreeSet<i32>
     }
 }
 
-/// Returns the bytes that the new replicas of each partition lack. A node that does not answer counts as empty.
-pub(super) async fn bytes_left(cluster: &Cluster, moves: &Moves) -> BTreeMap<PartitionId, u64> {
+/// The bytes that the new replicas of a partition need, and those that they still lack.
+#[derive(Clone, Copy, Default)]
+pub struct Progress {
+    pub total_bytes: u64,
+    pub left_bytes: u64,
+}
+
+/// Returns the bytes that the new replicas of each partition lack.
+pub async fn bytes_left(cluster: &Cluster, moves: &Moves) -> BTreeMap<PartitionId, u64> {
+    progress(cluster, moves).await.into_iter().map(|(id, progress)| (id, progress.left_bytes)).collect()
+}
+
+/// Returns the progress of each move. A node that does not answer counts as empty.
+pub async fn progress(cluster: &Cluster, moves: &Moves) -> BTreeMap<PartitionId, Progress> {
     let nodes: BTreeSet<i32> = moves.values().flat_map(|moving| moving.replicas.iter().copied()).collect();
-    let cluster = cluster.with_total_timeout(SIZES_WITHIN);
-    let sizes = join_all(nodes.iter().map(|node| sizes(&cluster, *node, moves))).await;
+    let sizes = join_all(nodes.iter().map(|node| sizes(cluster, *node, moves))).await;
     let sizes: BTreeMap<i32, _> = nodes.into_iter().zip(sizes).collect();
     let left = moves.iter().map(|(id, moving)| {
-        let size = |node: &i32| sizes.get(node).and_then(|sizes| sizes.get(id)).copied().unwrap_or_default();
+        let size = |node: &i32| sizes.get(node).and_then(|sizes| sizes.of(&id.0, id.1)).unwrap_or_default();
         let whole = moving.replicas.iter().map(size).max().unwrap_or_default();
-        (id.clone(), moving.adding.iter().map(|node| whole.saturating_sub(size(node))).sum())
+        let left_bytes = moving.adding.iter().map(|node| whole.saturating_sub(size(node))).sum();
+        (id.clone(), Progress { total_bytes: whole.saturating_mul(moving.adding.len() as u64), left_bytes })
     });
     left.collect()
 }
 
-async fn sizes(cluster: &Cluster, node: i32, moves: &Moves) -> BTreeMap<PartitionId, u64> {
+async fn sizes(cluster: &Cluster, node: i32, moves: &Moves) -> Sizes {
     let held = moves.iter().filter(|(_, moving)| moving.replicas.contains(&node)).map(|(id, _)| id);
-    let topics = partitions::by_topic(held).into_iter();
-    let topics = topics.map(|(topic, partitions)| message!(DescribableLogDirTopic { topic: topic.into(), partitions }));
-    let request = message!(DescribeLogDirsRequest { topics: Some(topics.collect()) });
-    let response = cluster.ask(To::Broker(node), &request, DESCRIBE_LOG_DIRS, |_| 0).await.unwrap_or_default();
-    let topics = response.results.iter().flat_map(|directory| &directory.topics);
-    let sizes = topics.flat_map(|topic| {
-        topic.partitions.iter().map(|partition| {
-            ((topic.name.to_string(), partition.partition_index), partition.partition_size.try_into().unwrap_or(0))
-        })
-    });
-    sizes.collect()
+    Sizes::on_node(cluster, node, partitions::by_topic(held)).await.unwrap_or_default()
 }

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_node::health::TierStatus;
 use chronik_client::members::{MemberCommand, MemberReport};
 use chronik_client::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
@@ -17,6 +16,7 @@ use chronik_client::messages::{
     DescribeQuorumRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse,
 };
 use chronik_client::{ErrorCode, Settings, disk_silence, leader_silence, message, tier_status, transaction_age};
+use chronik_state::health::TierStatus;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -36,7 +36,7 @@ const LATEST: i64 = -1;
 const ASKED_TOGETHER: usize = 64;
 /// Topics and brokers, among the resources that have configs (KIP-133).
 const TOPIC: i8 = 2;
-pub(super) const BROKER: i8 = 4;
+pub const BROKER: i8 = 4;
 /// The name of the free space of `wal_dir` there.
 const WAL_DISK_FREE: &str = "chronik.wal.disk.free.bytes";
 /// The name of `disk_reserve` there.
@@ -45,88 +45,88 @@ const MIN_IN_SYNC: &str = "min.insync.replicas";
 const COMMIT: &str = "chronik.commit";
 
 /// What was found.
-pub(super) struct Found {
+pub struct Found {
     /// Who answered the questions about all.
-    pub(super) answered_by: String,
-    pub(super) cluster: DescribeClusterResponse,
-    pub(super) metadata: MetadataResponse,
+    pub answered_by: String,
+    pub cluster: DescribeClusterResponse,
+    pub metadata: MetadataResponse,
     /// None while nobody leads.
-    pub(super) quorum: Option<Quorum>,
+    pub quorum: Option<Quorum>,
     /// Of the topics whose health depends on it.
-    pub(super) minima: BTreeMap<String, Minimum>,
+    pub minima: BTreeMap<String, Minimum>,
     /// Partitions that move, by topic and index.
-    pub(super) moves: Moves,
+    pub moves: Moves,
     /// The nodes of `[[peers]]`, if the addresses came from there.
-    pub(super) listed_peers: Vec<i32>,
+    pub listed_peers: Vec<i32>,
     /// By broker: what it said itself, or why it said nothing.
-    pub(super) own: BTreeMap<i32, Result<Own, Silence>>,
+    pub own: BTreeMap<i32, Result<Own, Silence>>,
     /// Addresses of the list that did not answer, without those that are no longer a member's.
-    pub(super) silent: Vec<(Target, Silence)>,
+    pub silent: Vec<(Target, Silence)>,
     /// The ids of other clusters, by the addresses of the list or of members at which they answer.
-    pub(super) other_clusters: BTreeMap<String, String>,
+    pub other_clusters: BTreeMap<String, String>,
 }
 
 /// The configs of a topic that say how many replicas have to be in sync.
-pub(super) struct Minimum {
-    pub(super) min_in_sync: i32,
-    pub(super) commits_by_quorum: bool,
+pub struct Minimum {
+    pub min_in_sync: i32,
+    pub commits_by_quorum: bool,
 }
 
 /// The metadata's Raft group.
-pub(super) struct Quorum {
+pub struct Quorum {
     /// None if a read-only follower has lost its configured leader.
-    pub(super) leader: Option<i32>,
-    pub(super) term: i32,
+    pub leader: Option<i32>,
+    pub term: i32,
     /// Voters, learners and observers.
-    pub(super) members: BTreeMap<i32, Member>,
+    pub members: BTreeMap<i32, Member>,
     /// Set if a read-only follower of a configured leader has answered.
-    pub(super) follower: Option<Follower>,
+    pub follower: Option<Follower>,
 }
 
 /// A node that copies a configured leader.
-pub(super) struct Follower {
-    pub(super) id: i32,
+pub struct Follower {
+    pub id: i32,
     /// For how long it has had no contact with its leader; 0 while it has.
-    pub(super) leader_silent_ms: u64,
+    pub leader_silent_ms: u64,
 }
 
-pub(super) struct Member {
-    pub(super) votes: bool,
+pub struct Member {
+    pub votes: bool,
     /// Entries that it has not acknowledged yet.
-    pub(super) lag_entries: i64,
+    pub lag_entries: i64,
     /// Since the leader heard it.
-    pub(super) heard_ms_ago: Option<u64>,
+    pub heard_ms_ago: Option<u64>,
     /// For how long its disk has not answered.
-    pub(super) disk_silent_ms: Option<u64>,
+    pub disk_silent_ms: Option<u64>,
 }
 
 /// What a node says of itself.
 #[derive(Default)]
-pub(super) struct Own {
-    pub(super) disk_total_bytes: Option<u64>,
-    pub(super) disk_free_bytes: Option<u64>,
+pub struct Own {
+    pub disk_total_bytes: Option<u64>,
+    pub disk_free_bytes: Option<u64>,
     /// Free space that its configuration reserves on that disk, if it reports it.
-    pub(super) disk_reserve_bytes: Option<u64>,
-    pub(super) wal_disk_free_bytes: Option<u64>,
+    pub disk_reserve_bytes: Option<u64>,
+    pub wal_disk_free_bytes: Option<u64>,
     /// All partitions together.
-    pub(super) log_bytes: u64,
+    pub log_bytes: u64,
     /// None if it did not answer that question.
-    pub(super) version: Option<Version>,
-    pub(super) open_ports: Option<OpenPorts>,
+    pub version: Option<Version>,
+    pub open_ports: Option<OpenPorts>,
     /// The end of each replica that it keeps, where it told.
-    pub(super) ends: BTreeMap<(String, i32), i64>,
+    pub ends: BTreeMap<(String, i32), i64>,
     /// Replicas with records that are damaged on its disk.
-    pub(super) damaged: BTreeSet<(String, i32)>,
+    pub damaged: BTreeSet<(String, i32)>,
     /// The age of the oldest open transaction, for the partitions that it leads.
-    pub(super) transaction_ages_ms: BTreeMap<(String, i32), u64>,
-    pub(super) tiered: BTreeMap<(String, i32), TierStatus>,
-    pub(super) tier_failure: Option<String>,
+    pub transaction_ages_ms: BTreeMap<(String, i32), u64>,
+    pub tiered: BTreeMap<(String, i32), TierStatus>,
+    pub tier_failure: Option<String>,
     /// Its observations of the connections between nodes.
-    pub(super) report: MemberReport,
+    pub report: MemberReport,
 }
 
 /// Asks the targets; if none answers, why.
-pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Found, Vec<(Target, Silence)>> {
+pub async fn gather(targets: &[Target], settings: &Settings) -> Result<Found, Vec<(Target, Silence)>> {
     let (mut speakers, silent) = greet(targets, settings).await;
     if speakers.is_empty() {
         return Err(silent);
@@ -148,8 +148,9 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
         ways.forget_old_addresses(&cluster, &silent).await;
         // Both may take as long as a node is given to answer.
         let (quorum, unheard) = tokio::join!(quorum(&heard, settings), unheard(&cluster, &ways, &heard, &silent));
-        let leader =
-            quorum.as_ref().and_then(|quorum| cluster.brokers.iter().find(|broker| Some(broker.broker_id) == quorum.leader));
+        let leader = quorum
+            .as_ref()
+            .and_then(|quorum| cluster.brokers.iter().find(|broker| Some(broker.broker_id) == quorum.leader));
         let at_leader = match leader {
             Some(leader) if !unheard.contains_key(&leader.broker_id) => ask_leader(&ways.to(leader), settings).await,
             _ => None,
@@ -160,23 +161,39 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
             None => (target.address, speaker, cluster, metadata),
         };
         // Only a metadata leader lists the moves.
-        let (moves, metadata) = if quorum.is_some() { moving::ask(&mut speaker, metadata).await } else { (Moves::new(), metadata) };
+        let (moves, metadata) =
+            if quorum.is_some() { moving::ask(&mut speaker, metadata).await } else { (Moves::new(), metadata) };
         let members = MemberReport::from_fields(&cluster.unknown_tagged_fields).unwrap_or_default().nodes;
         // The effect of a site's loss depends on the minimum of every topic.
         let may_skip = quorum.is_some() && members.iter().all(|node| node.site.is_none());
         let minima = minima(&mut speaker, &metadata, may_skip, cluster.brokers.len()).await;
         let own = ask_each(&cluster, &metadata, &ways, unheard).await;
-        let is_current = |id| ways.listed.contains_key(&id) && cluster.brokers.iter().any(|broker| broker.broker_id == id);
+        let is_current =
+            |id| ways.listed.contains_key(&id) && cluster.brokers.iter().any(|broker| broker.broker_id == id);
         silent.retain(|(target, _)| target.id.is_none_or(is_current));
         let listed_peers = targets.iter().filter_map(|target| target.id).collect();
-        let of_members = cluster.brokers.iter().filter_map(|broker| Some((ways.to(broker), own.get(&broker.broker_id)?.as_ref().err()?)));
+        let of_members = cluster
+            .brokers
+            .iter()
+            .filter_map(|broker| Some((ways.to(broker), own.get(&broker.broker_id)?.as_ref().err()?)));
         let all = of_members.chain(silent.iter().map(|(target, silence)| (target.address.clone(), silence)));
         let other_clusters = all.filter_map(|(address, silence)| match silence {
             Silence::OtherCluster(id) => Some((address, id.clone())),
             _ => None,
         });
         let other_clusters = other_clusters.collect();
-        return Ok(Found { answered_by, cluster, metadata, quorum, minima, moves, listed_peers, own, silent, other_clusters });
+        return Ok(Found {
+            answered_by,
+            cluster,
+            metadata,
+            quorum,
+            minima,
+            moves,
+            listed_peers,
+            own,
+            silent,
+            other_clusters,
+        });
     }
 }
 
@@ -191,7 +208,8 @@ async fn keep_one_cluster(speakers: &mut Speakers, silent: &mut Vec<(Target, Sil
     }
     let mut answers = questions.join_all().await;
     answers.sort_by_key(|(at, ..)| *at);
-    let ids: Vec<String> = answers.iter().filter_map(|(_, id, ..)| id.as_ref().ok().filter(|id| !id.is_empty()).cloned()).collect();
+    let ids: Vec<String> =
+        answers.iter().filter_map(|(_, id, ..)| id.as_ref().ok().filter(|id| !id.is_empty()).cloned()).collect();
     let chosen = ids.iter().rev().max_by_key(|id| ids.iter().filter(|other| other == id).count());
     for (_, id, target, speaker) in answers {
         match id {
@@ -219,16 +237,24 @@ impl Ways {
     async fn forget_old_addresses(&mut self, cluster: &DescribeClusterResponse, silent: &[(Target, Silence)]) {
         let mut questions = JoinSet::new();
         for broker in cluster.brokers.iter().filter(|broker| !broker.is_fenced) {
-            let (id, advertised, settings) = (broker.broker_id, address(&broker.host, broker.port), self.settings.clone());
+            let (id, advertised, settings) =
+                (broker.broker_id, address(&broker.host, broker.port), self.settings.clone());
             let is_old = |target: &Target| target.id == Some(id) && target.address != advertised;
-            if silent.iter().any(|(target, silence)| is_old(target) && matches!(silence, Silence::NotReached(_) | Silence::OtherCluster(_))) {
+            if silent.iter().any(|(target, silence)| {
+                is_old(target) && matches!(silence, Silence::NotReached(_) | Silence::OtherCluster(_))
+            }) {
                 questions.spawn(async move {
                     // Each node names itself as the controller.
-                    ask_cluster(&mut Speaker::greet(&advertised, &settings).await.ok()?).await.ok().filter(|answer| answer.controller_id == id)
+                    ask_cluster(&mut Speaker::greet(&advertised, &settings).await.ok()?)
+                        .await
+                        .ok()
+                        .filter(|answer| answer.controller_id == id)
                 });
             }
         }
-        for answer in questions.join_all().await.into_iter().flatten().filter(|answer| answer.cluster_id == cluster.cluster_id) {
+        for answer in
+            questions.join_all().await.into_iter().flatten().filter(|answer| answer.cluster_id == cluster.cluster_id)
+        {
             self.listed.remove(&answer.controller_id);
         }
     }
@@ -303,9 +329,8 @@ async fn ask_quorum(address: &str, settings: &Settings) -> Option<Quorum> {
     let response = speaker.ask(2, &request).await.ok()?;
     let partition = response.topics.first()?.partitions.first()?;
     // Learners are observers, too. Only a read-only follower sends this field.
-    let follower = leader_silence(&partition.unknown_tagged_fields).and_then(|leader_silent_ms| {
-        Some(Follower { id: partition.observers.first()?.replica_id, leader_silent_ms })
-    });
+    let follower = leader_silence(&partition.unknown_tagged_fields)
+        .and_then(|leader_silent_ms| Some(Follower { id: partition.observers.first()?.replica_id, leader_silent_ms }));
     let leader = Some(partition.leader_id).filter(|id| *id >= 0);
     if response.error_code != 0 || partition.error_code != 0 || (leader.is_none() && follower.is_none()) {
         return None;
@@ -318,7 +343,15 @@ async fn ask_quorum(address: &str, settings: &Settings) -> Option<Quorum> {
         let heard_ms_ago = (member.last_fetch_timestamp >= 0 && now_ms > 0)
             .then(|| u64::try_from(now_ms.saturating_sub(member.last_fetch_timestamp)).unwrap_or(0));
         let disk_silent_ms = disk_silence(&member.unknown_tagged_fields);
-        (member.replica_id, Member { votes, lag_entries: end.saturating_sub(member.log_end_offset).max(0), heard_ms_ago, disk_silent_ms })
+        (
+            member.replica_id,
+            Member {
+                votes,
+                lag_entries: end.saturating_sub(member.log_end_offset).max(0),
+                heard_ms_ago,
+                disk_silent_ms,
+            },
+        )
     });
     Some(Quorum { leader, term: partition.leader_epoch, members: members.collect(), follower })
 }
@@ -355,18 +388,24 @@ async fn ask_cluster(speaker: &mut Speaker) -> Result<DescribeClusterResponse, S
     }
 }
 
-pub(super) async fn ask_metadata(speaker: &mut Speaker) -> Option<MetadataResponse> {
+pub async fn ask_metadata(speaker: &mut Speaker) -> Option<MetadataResponse> {
     let request = message!(MetadataRequest { topics: None, allow_auto_topic_creation: false });
     speaker.ask(12, &request).await.ok().filter(|metadata| metadata.error_code == 0)
 }
 
 /// Returns the minima of the topics that lack in-sync replicas, or have fewer replicas than there are `nodes`. Without a metadata
 /// leader the in-sync sets may be old, so all topics are asked for.
-async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, may_skip: bool, nodes: usize) -> BTreeMap<String, Minimum> {
+async fn minima(
+    speaker: &mut Speaker,
+    metadata: &MetadataResponse,
+    may_skip: bool,
+    nodes: usize,
+) -> BTreeMap<String, Minimum> {
     let lacking = metadata.topics.iter().filter(|topic| {
         !may_skip
             || topic.partitions.iter().any(|partition| {
-                partition.isr_nodes.len() < partition.replica_nodes.len().max(nodes) || !partition.offline_replicas.is_empty()
+                partition.isr_nodes.len() < partition.replica_nodes.len().max(nodes)
+                    || !partition.offline_replicas.is_empty()
             })
     });
     let resources: Vec<_> = lacking
@@ -382,14 +421,16 @@ async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, may_skip: bo
     if resources.is_empty() {
         return BTreeMap::new();
     }
-    let Ok(response) = speaker.ask(4, &message!(DescribeConfigsRequest { resources })).await
-    else {
+    let Ok(response) = speaker.ask(4, &message!(DescribeConfigsRequest { resources })).await else {
         return BTreeMap::new();
     };
     let minimum = |result: &chronik_client::messages::describe_configs_response::DescribeConfigsResult| {
         let value = |name| result.configs.iter().find(|config| config.name.as_str() == name)?.value.as_ref();
         let commits_by_quorum = value(COMMIT).is_some_and(|value| value.as_str() == "quorum");
-        Some((result.resource_name.to_string(), Minimum { min_in_sync: value(MIN_IN_SYNC)?.parse().ok()?, commits_by_quorum }))
+        Some((
+            result.resource_name.to_string(),
+            Minimum { min_in_sync: value(MIN_IN_SYNC)?.parse().ok()?, commits_by_quorum },
+        ))
     };
     response.results.iter().filter_map(minimum).collect()
 }
@@ -456,7 +497,13 @@ fn kept(
     topics.filter(|(_, partitions)| !partitions.is_empty()).collect()
 }
 
-async fn ask_own(id: i32, cluster_id: &str, address: &str, settings: &Settings, led: Partitions) -> Result<(Speaker, Own), Silence> {
+async fn ask_own(
+    id: i32,
+    cluster_id: &str,
+    address: &str,
+    settings: &Settings,
+    led: Partitions,
+) -> Result<(Speaker, Own), Silence> {
     let mut speaker = Speaker::greet(address, settings).await?;
     let mut own = Own::default();
     if let Ok(answer) = ask_cluster(&mut speaker).await {
@@ -537,7 +584,7 @@ async fn ends(speaker: &mut Speaker, partitions: Partitions) -> Vec<((String, i3
 }
 
 /// `host:port`, an IPv6 host in brackets.
-pub(super) fn address(host: &str, port: i32) -> String {
+pub fn address(host: &str, port: i32) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use chronik_client::messages::OffsetFetchRequest;
 use chronik_client::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use chronik_client::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use chronik_client::{Cluster, ClusterError, To, Versions, message};
 
 use super::catalogue::Listed;
@@ -17,66 +17,57 @@ const MANY: Versions = Versions::new(8, 9);
 const ONE: Versions = Versions::new(2, 7);
 
 /// Offsets by topic and partition.
-pub(super) type Offsets = BTreeMap<(String, i32), i64>;
+pub type Offsets = BTreeMap<(String, i32), i64>;
+/// The offsets of each group, or the reason why they cannot be read.
+pub type ByGroup = BTreeMap<String, Result<Offsets, Failure>>;
 
 /// All committed offsets of these groups of one coordinator: one request, or one for each group where the broker knows
 /// no other way.
-pub(super) async fn fetch(
+pub async fn fetch(
     cluster: &Cluster,
     coordinator: i32,
     groups: &[&Listed],
 ) -> Result<BTreeMap<String, Offsets>, Failure> {
+    let found = fetch_each(cluster, coordinator, groups).await?;
+    found.into_iter().map(|(name, offsets)| Ok((name, offsets?))).collect()
+}
+
+/// The same, where the refusal of a group concerns only that group.
+pub async fn fetch_each(cluster: &Cluster, coordinator: i32, groups: &[&Listed]) -> Result<ByGroup, ClusterError> {
     if groups.is_empty() {
         return Ok(BTreeMap::new());
     }
     match fetch_many(cluster, coordinator, groups).await {
-        Err(Asked::Cluster(ClusterError::Version { .. })) => {
+        Err(ClusterError::Version { .. }) => {
             let mut found = BTreeMap::new();
             for group in groups {
-                found.insert(group.name.clone(), fetch_one(cluster, coordinator, &group.name).await?);
+                found.insert(group.name.clone(), fetch_one(cluster, coordinator, &group.name).await);
             }
             Ok(found)
         }
-        found => Ok(found?),
+        found => found,
     }
 }
 
-enum Asked {
-    Cluster(ClusterError),
-    Refused(Failure),
-}
-
-impl From<Asked> for Failure {
-    fn from(asked: Asked) -> Failure {
-        match asked {
-            Asked::Cluster(error) => error.into(),
-            Asked::Refused(failure) => failure,
-        }
-    }
-}
-
-async fn fetch_many(
-    cluster: &Cluster,
-    coordinator: i32,
-    groups: &[&Listed],
-) -> Result<BTreeMap<String, Offsets>, Asked> {
+async fn fetch_many(cluster: &Cluster, coordinator: i32, groups: &[&Listed]) -> Result<ByGroup, ClusterError> {
     let wanted = groups.iter().map(|group| {
         message!(OffsetFetchRequestGroup { group_id: group.name.as_str().into(), member_epoch: -1, topics: None })
     });
     let request = message!(OffsetFetchRequest { groups: wanted.collect() });
-    let answer = cluster.ask(To::Broker(coordinator), &request, MANY, |response| {
+    let answer = cluster.ask(To::Broker(coordinator), &request, MANY, |response: &OffsetFetchResponse| {
         response.groups.first().map_or(0, |group| group.error_code)
     });
-    let response = answer.await.map_err(Asked::Cluster)?;
+    let response = answer.await?;
     let mut offsets = BTreeMap::new();
     for group in response.groups {
         let name = group.group_id.to_string();
-        check(&name, group.error_code).map_err(Asked::Refused)?;
-        let of_group: &mut Offsets = offsets.entry(name).or_default();
+        let mut of_group = Offsets::new();
         for topic in group.topics {
             let partitions = topic.partitions.iter().map(|found| (found.partition_index, found.committed_offset));
             of_group.extend(committed(&topic.name, partitions));
         }
+        let of_group = check(&name, group.error_code).map(|()| of_group);
+        offsets.insert(name, of_group);
     }
     Ok(offsets)
 }
@@ -98,7 +89,7 @@ fn committed(topic: &str, partitions: impl Iterator<Item = (i32, i64)>) -> impl 
     partitions.filter(|(_, offset)| *offset >= 0).map(move |(index, offset)| ((topic.to_owned(), index), offset))
 }
 
-pub(super) fn check(group: &str, code: i16) -> Result<(), Failure> {
+pub fn check(group: &str, code: i16) -> Result<(), Failure> {
     match code {
         0 => Ok(()),
         code => Err(refusal(format!("the offsets of group `{}` cannot be read", escaped(group)), code, None)),

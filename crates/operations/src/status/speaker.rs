@@ -6,15 +6,15 @@ use chronik_client::messages::RequestResponsePair;
 use chronik_client::{ApiKey, ClientError, ClusterError, ErrorCode, NodeClient, Settings, Versions};
 
 /// How long a connection, and the first answer, may take: it comes from the node itself. A node that hangs costs a command so long, once.
-pub(super) const GREET_WITHIN: Duration = Duration::from_secs(3);
+pub const GREET_WITHIN: Duration = Duration::from_secs(3);
 /// How long an answer may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(8);
 
-pub(super) struct Speaker(NodeClient, Settings);
+pub struct Speaker(NodeClient, Settings);
 
 /// Why a node was not heard.
 #[derive(Clone, Debug)]
-pub(super) enum Silence {
+pub enum Silence {
     /// Nobody listens there.
     NotReached(String),
     /// Somebody listens, and does not answer.
@@ -27,7 +27,7 @@ pub(super) enum Silence {
 
 impl Speaker {
     /// Connects to `host:port`, and asks which versions are spoken there.
-    pub(super) async fn greet(address: &str, settings: &Settings) -> Result<Speaker, Silence> {
+    pub async fn greet(address: &str, settings: &Settings) -> Result<Speaker, Silence> {
         let settings = Settings {
             connect_timeout: GREET_WITHIN.min(settings.total_timeout),
             request_timeout: ANSWER_WITHIN.min(settings.total_timeout),
@@ -44,7 +44,7 @@ impl Speaker {
     }
 
     /// Returns the error for a client that may not describe the cluster.
-    pub(super) fn denial(&self) -> Silence {
+    pub fn denial(&self) -> Silence {
         let (address, code) = (self.0.address().to_owned(), ErrorCode::ClusterAuthorizationFailed.code());
         let message = Some("the status needs the operation Describe on the cluster".to_owned());
         Silence::Denied(ClusterError::Refused { api: ApiKey::DescribeCluster, address, code, message }.into())
@@ -52,7 +52,7 @@ impl Speaker {
 
     /// Asks in the highest version up to `highest` that is spoken there. A node without a metadata leader closes its
     /// connections now and then, so a closed connection is opened again.
-    pub(super) async fn ask<R: RequestResponsePair>(
+    pub async fn ask<R: RequestResponsePair>(
         &mut self,
         highest: i16,
         request: &R,

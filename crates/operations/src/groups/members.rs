@@ -19,27 +19,27 @@ const CONSUMER: &str = "consumer";
 
 /// State and members of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Membership {
-    pub(super) state: String,
+pub struct Membership {
+    pub state: String,
     /// How partitions are given to members, e.g. `range`; may be empty.
-    pub(super) assignor: String,
-    pub(super) members: Vec<Member>,
+    pub assignor: String,
+    pub members: Vec<Member>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Member {
-    pub(super) id: String,
+pub struct Member {
+    pub id: String,
     /// `group.instance.id`.
-    pub(super) instance: Option<String>,
-    pub(super) client: String,
-    pub(super) host: String,
+    pub instance: Option<String>,
+    pub client: String,
+    pub host: String,
     /// Partitions by topic.
-    pub(super) assigned: BTreeMap<String, Vec<i32>>,
+    pub assigned: BTreeMap<String, Vec<i32>>,
 }
 
 impl Member {
     /// Returns a member without partitions. `host` is an address as Java writes it.
-    pub(super) fn new(id: &str, instance: Option<&str>, client: &str, host: &str) -> Self {
+    pub fn new(id: &str, instance: Option<&str>, client: &str, host: &str) -> Self {
         let host = host.trim_start_matches('/').to_owned();
         Member {
             id: id.to_owned(),
@@ -52,21 +52,27 @@ impl Member {
 }
 
 /// Asks a coordinator for these groups of its own. Each type of group has its own request.
-pub(super) async fn describe(
+pub async fn describe(
     cluster: &Cluster,
     coordinator: i32,
     groups: &[&Listed],
 ) -> Result<BTreeMap<String, Membership>, Failure> {
     let names = |groups: &[&Listed]| groups.iter().map(|group| group.name.as_str().into()).collect::<Vec<_>>();
-    let (mut found, mut newer, mut classic) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let (mut sharing, mut streaming, mut newer, mut classic) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for group in groups.iter().copied() {
-        let named = |membership| (group.name.clone(), membership);
         match group.kind.as_str() {
-            share::KIND => found.extend(share::describe(cluster, group).await?.map(named)),
-            streams::KIND => found.extend(streams::describe(cluster, group).await?.map(named)),
+            share::KIND => sharing.push(group),
+            streams::KIND => streaming.push(group),
             CONSUMER => newer.push(group),
             _ => classic.push(group),
         }
+    }
+    let mut found = BTreeMap::new();
+    if !sharing.is_empty() {
+        found.extend(share::describe(cluster, coordinator, &sharing).await?);
+    }
+    if !streaming.is_empty() {
+        found.extend(streams::describe(cluster, coordinator, &streaming).await?);
     }
     if !classic.is_empty() {
         let request = message!(DescribeGroupsRequest { groups: names(&classic) });

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use chronik_client::message;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::messages::{ApiVersionsRequest, DescribeConfigsRequest};
-use chronik_client::message;
 use chronik_state::metadata::CHRONIK_VERSION;
 
 use super::gather::Found;
@@ -18,16 +18,16 @@ const FIRST: &str = "0.1";
 
 /// What a node says of its program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Version {
+pub struct Version {
     /// With the commit, if it is known.
-    pub(super) program: String,
+    pub program: String,
     /// The finalized level of `chronik.version`, as it knows it.
-    pub(super) finalized: i16,
+    pub finalized: i16,
     /// The highest level that it understands.
-    pub(super) newest: i16,
+    pub newest: i16,
 }
 
-pub(super) async fn ask(speaker: &mut Speaker, id: i32) -> Option<Version> {
+pub async fn ask(speaker: &mut Speaker, id: i32) -> Option<Version> {
     let configuration_keys = Some(vec![PROGRAM.into()]);
     let broker = message!(DescribeConfigsResource {
         resource_type: BROKER,
@@ -40,7 +40,7 @@ pub(super) async fn ask(speaker: &mut Speaker, id: i32) -> Option<Version> {
     let program = config.and_then(|config| config.value.as_ref()).map_or(FIRST, |value| value.as_str()).to_owned();
     let request = message!(ApiVersionsRequest {
         client_software_name: "chronik-server".into(),
-        client_software_version: crate::version::VERSION.into()
+        client_software_version: env!("CARGO_PKG_VERSION").into()
     });
     let response = speaker.ask(4, &request).await.ok()?;
     let finalized = response.finalized_features.iter().find(|feature| feature.name.as_str() == CHRONIK_VERSION);
@@ -53,18 +53,18 @@ pub(super) async fn ask(speaker: &mut Speaker, id: i32) -> Option<Version> {
 }
 
 /// The finalized level, as the nodes know it.
-pub(super) fn finalized(found: &Found) -> Option<i16> {
+pub fn finalized(found: &Found) -> Option<i16> {
     told(found).map(|(_, version)| version.finalized).max()
 }
 
 /// An upgrade that has not ended.
-pub(super) struct Advice {
-    pub(super) state: String,
-    pub(super) next_step: String,
+pub struct Advice {
+    pub state: String,
+    pub next_step: String,
 }
 
 /// Returns none if all nodes run one version, and its newest level is finalized.
-pub(super) fn advice(found: &Found) -> Option<Advice> {
+pub fn advice(found: &Found) -> Option<Advice> {
     let mut nodes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (id, version) in told(found) {
         nodes.entry(&version.program).or_default().push(id.to_string());
@@ -74,18 +74,28 @@ pub(super) fn advice(found: &Found) -> Option<Advice> {
     let newest = told(found).map(|(_, version)| version.newest).max()?;
     if nodes.len() > 1 {
         let next_step = match told(found).find(|(_, version)| version.newest < newest) {
-            Some((id, _)) => format!("when the cluster is HEALTHY, stop node {id}, install the new program, and start it"),
+            Some((id, _)) => {
+                format!("when the cluster is HEALTHY, stop node {id}, install the new program, and start it")
+            }
             None => "install the same version on all nodes, one node at a time".to_owned(),
         };
-        return Some(Advice { state: format!("the nodes run different versions: {listed}. {CHRONIK_VERSION} is {level}"), next_step });
+        return Some(Advice {
+            state: format!("the nodes run different versions: {listed}. {CHRONIK_VERSION} is {level}"),
+            next_step,
+        });
     }
     let next_step = match found.own.iter().find(|(_, own)| own.is_err()) {
-        Some((id, _)) => format!("start node {id} with this version: every node has to support a level before it is finalized"),
+        Some((id, _)) => {
+            format!("start node {id} with this version: every node has to support a level before it is finalized")
+        }
         None => "finalize the level, unless `finalize_after` does it; earlier versions then need a downgrade first: \
                  chronik-server cluster upgrade"
             .to_owned(),
     };
-    (newest > level).then(|| Advice { state: format!("{CHRONIK_VERSION} is {level}, and version {listed} supports level {newest}"), next_step })
+    (newest > level).then(|| Advice {
+        state: format!("{CHRONIK_VERSION} is {level}, and version {listed} supports level {newest}"),
+        next_step,
+    })
 }
 
 fn told(found: &Found) -> impl Iterator<Item = (i32, &Version)> {

@@ -9,7 +9,7 @@ use chronik_client::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
     DescribeAclsResponse,
 };
-use chronik_client::{Cluster, To, Versions, message};
+use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 use chronik_state::access::acl::{Acl, AclFilter, CHANGES_MAX, Operation, PatternType, Permission, ResourceType};
 
 use crate::broker_error::refusal;
@@ -17,32 +17,46 @@ use crate::connection::Failure;
 
 const VERSIONS: Versions = Versions::new(1, 3);
 
+/// The ACLs of a cluster.
+pub struct Described {
+    pub acls: BTreeSet<Acl>,
+    /// Further ACLs have a resource type or an operation that this version does not know.
+    pub has_unknown: bool,
+}
+
 /// Returns all ACLs of the cluster.
-pub(super) async fn describe(cluster: &Cluster) -> Result<BTreeSet<Acl>, Failure> {
+pub async fn describe(cluster: &Cluster) -> Result<Described, Failure> {
+    parse_all(&ask(cluster, None).await?)
+}
+
+/// Returns the ACLs of one principal, or all; none if the broker has ACLs disabled.
+pub async fn describe_if_enabled(cluster: &Cluster, principal: Option<&str>) -> Result<Option<Described>, Failure> {
+    let response = ask(cluster, principal).await?;
+    (response.error_code != ErrorCode::SecurityDisabled.code()).then(|| parse_all(&response)).transpose()
+}
+
+async fn ask(cluster: &Cluster, principal: Option<&str>) -> Result<DescribeAclsResponse, Failure> {
     let request = message!(DescribeAclsRequest {
         resource_type_filter: AclFilter::ANY,
         resource_name_filter: None,
         pattern_type_filter: AclFilter::ANY,
-        principal_filter: None,
+        principal_filter: principal.map(Into::into),
         host_filter: None,
         operation: AclFilter::ANY,
         permission_type: AclFilter::ANY,
     });
-    let response =
-        cluster.ask(To::Any, &request, VERSIONS, |response: &DescribeAclsResponse| response.error_code).await?;
+    Ok(cluster.ask(To::Any, &request, VERSIONS, |response: &DescribeAclsResponse| response.error_code).await?)
+}
+
+fn parse_all(response: &DescribeAclsResponse) -> Result<Described, Failure> {
     check("the ACLs cannot be listed", response.error_code, response.error_message.as_deref())?;
     let acls =
         response.resources.iter().flat_map(|resource| resource.acls.iter().map(move |entry| parse(resource, entry)));
     let acls: Vec<_> = acls.collect();
-    if acls.contains(&None) {
-        crate::print::remark(
-            "warning: ACLs with a resource type or operation that this version does not know are left out",
-        );
-    }
-    Ok(acls.into_iter().flatten().collect())
+    Ok(Described { has_unknown: acls.contains(&None), acls: acls.into_iter().flatten().collect() })
 }
 
-pub(super) async fn create(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
+pub async fn create(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
     for part in acls.chunks(CHANGES_MAX) {
         let request = message!(CreateAclsRequest { creations: part.iter().copied().map(creation).collect() });
         let code = |response: &CreateAclsResponse| response.results.first().map_or(0, |result| result.error_code);
@@ -54,7 +68,7 @@ pub(super) async fn create(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failu
 }
 
 /// Each filter matches one ACL, so that an ACL that was added after the confirmation stays.
-pub(super) async fn delete(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
+pub async fn delete(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
     for part in acls.chunks(CHANGES_MAX) {
         let request = message!(DeleteAclsRequest { filters: part.iter().copied().map(exact_filter).collect() });
         let code =

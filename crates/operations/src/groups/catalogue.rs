@@ -11,7 +11,6 @@ use tokio::task::JoinSet;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::patterns::{Patterns, SUGGESTIONS_MAX, is_pattern};
-use crate::print;
 use crate::text::escaped;
 
 /// States came with version 4, types with version 5.
@@ -19,33 +18,33 @@ const LIST: Versions = Versions::new(0, 5);
 
 /// A group as its coordinator lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Listed {
-    pub(super) name: String,
+pub struct Listed {
+    pub name: String,
     /// Broker id.
-    pub(super) coordinator: i32,
+    pub coordinator: i32,
     /// `consumer` for consumers, `connect` for workers of Kafka Connect.
-    pub(super) protocol_type: String,
+    pub protocol_type: String,
     /// Empty where the broker is too old to tell.
-    pub(super) state: String,
+    pub state: String,
     /// `classic`, `consumer`, `share` or `streams`; empty where the broker is too old to tell.
-    pub(super) kind: String,
+    pub kind: String,
 }
 
-pub(super) struct Catalogue {
-    pub(super) groups: BTreeMap<String, Listed>,
+pub struct Catalogue {
+    pub groups: BTreeMap<String, Listed>,
     /// Brokers that did not answer: their groups are missing.
-    silent: Vec<(i32, ClusterError)>,
+    pub silent: Vec<(i32, ClusterError)>,
 }
 
 /// The groups that arguments name, and an error for each argument that names none.
-pub(super) struct Selected {
-    pub(super) groups: Vec<Listed>,
-    pub(super) missing: Vec<(String, Failure)>,
+pub struct Selected {
+    pub groups: Vec<Listed>,
+    pub missing: Vec<(String, Failure)>,
 }
 
 impl Catalogue {
     /// One request to each broker, all at the same time.
-    pub(super) async fn load(cluster: &Cluster) -> Result<Catalogue, Failure> {
+    pub async fn load(cluster: &Cluster) -> Result<Catalogue, Failure> {
         let brokers = cluster.metadata(Topics::None).await?.brokers;
         let mut questions = JoinSet::new();
         for id in brokers.into_keys() {
@@ -83,15 +82,7 @@ impl Catalogue {
         Ok(catalogue)
     }
 
-    /// Warns of brokers that did not answer. The exit code says that the answer is incomplete.
-    pub(super) fn completeness(&self) -> Exit {
-        for (id, error) in &self.silent {
-            print::remark(&print::harmless(&format!("the groups that broker {id} coordinates are missing: {error}")));
-        }
-        if self.silent.is_empty() { Exit::Done } else { Exit::Incomplete }
-    }
-
-    pub(super) fn select(&self, given: &[String]) -> Selected {
+    pub fn select(&self, given: &[String]) -> Selected {
         let chosen = Patterns::new(given).choose(self.groups.keys().cloned(), |_| false);
         let missing = chosen.without_match.iter().enumerate();
         let missing =
@@ -103,17 +94,11 @@ impl Catalogue {
     }
 
     /// The same, and asks about each missing name: brokers do not list the groups that ACLs hide.
-    pub(super) async fn find(&self, cluster: &Cluster, given: &[String]) -> Result<Selected, Failure> {
-        let (mut selected, denied) = (self.select(given), ErrorCode::GroupAuthorizationFailed.code());
+    pub async fn find(&self, cluster: &Cluster, given: &[String]) -> Result<Selected, Failure> {
+        let mut selected = self.select(given);
         for (name, failure) in selected.missing.iter_mut().filter(|(name, _)| !is_pattern(name)) {
-            let request = message!(DescribeGroupsRequest { groups: vec![name.as_str().into()] });
-            let response = cluster.ask(To::Any, &request, Versions::new(0, 5), |_| 0).await?;
-            if response.groups.iter().any(|group| group.error_code == denied) {
-                *failure = crate::broker_error::refusal(
-                    format!("group `{}` cannot be described", escaped(name)),
-                    denied,
-                    None,
-                );
+            if let Some(denial) = denial(cluster, name).await? {
+                *failure = denial;
             }
         }
         Ok(selected)
@@ -130,4 +115,14 @@ impl Catalogue {
         };
         Failure::new(Problem::error(Code::NoTopic, what).fix(fix), Exit::NotFound)
     }
+}
+
+/// Returns the error for a group that the ACLs hide, whether or not it exists.
+pub async fn denial(cluster: &Cluster, name: &str) -> Result<Option<Failure>, Failure> {
+    let request = message!(DescribeGroupsRequest { groups: vec![name.into()] });
+    let response = cluster.ask(To::Any, &request, Versions::new(0, 5), |_| 0).await?;
+    let denied = ErrorCode::GroupAuthorizationFailed.code();
+    let what = || format!("group `{}` cannot be described", escaped(name));
+    let is_denied = response.groups.iter().any(|group| group.error_code == denied);
+    Ok(is_denied.then(|| crate::broker_error::refusal(what(), denied, None)))
 }

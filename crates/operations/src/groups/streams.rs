@@ -15,12 +15,18 @@ pub(super) const KIND: &str = "streams";
 
 const DESCRIBE: Versions = Versions::new(0, 0);
 
-pub(super) async fn describe(cluster: &Cluster, group: &Listed) -> Result<Option<Membership>, Failure> {
-    let request = message!(StreamsGroupDescribeRequest { group_ids: vec![group.name.as_str().into()] });
-    let asked = cluster.ask(To::Broker(group.coordinator), &request, DESCRIBE, |response| {
+pub(super) async fn describe(
+    cluster: &Cluster,
+    coordinator: i32,
+    groups: &[&Listed],
+) -> Result<Vec<(String, Membership)>, Failure> {
+    let group_ids = groups.iter().map(|group| group.name.as_str().into()).collect();
+    let request = message!(StreamsGroupDescribeRequest { group_ids });
+    let asked = cluster.ask(To::Broker(coordinator), &request, DESCRIBE, |response| {
         response.groups.first().map_or(0, |group| group.error_code)
     });
-    Ok(asked.await?.groups.pop().filter(|group| group.error_code == 0).map(membership))
+    let found = asked.await?.groups.into_iter().filter(|group| group.error_code == 0);
+    Ok(found.map(|group| (group.group_id.to_string(), membership(group))).collect())
 }
 
 fn membership(group: DescribedGroup) -> Membership {

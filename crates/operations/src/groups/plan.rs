@@ -6,15 +6,15 @@ use chronik_client::{Cluster, ClusterError, ListedOffset, OffsetQuery};
 use chronik_config::{Code, Problem};
 
 use super::committed::Offsets;
-use super::scope::Partitions;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::partitions::Partitions;
 use crate::position::{Position, is_like_time};
 use crate::text::escaped;
 
 /// Where a group is to go on.
 #[derive(Clone, Debug)]
-pub(super) enum Target {
+pub enum Target {
     To(Position),
     /// So many offsets after the committed ones; before them if negative.
     ShiftBy(i64),
@@ -23,14 +23,14 @@ pub(super) enum Target {
 
 /// The change of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Step {
-    pub(super) topic: String,
-    pub(super) index: i32,
-    pub(super) before: Option<i64>,
-    pub(super) after: i64,
-    pub(super) end: i64,
+pub struct Step {
+    pub topic: String,
+    pub index: i32,
+    pub before: Option<i64>,
+    pub after: i64,
+    pub end: i64,
     /// The requested offset, if the log does not hold it.
-    pub(super) missed: Option<i64>,
+    pub missed: Option<i64>,
 }
 
 type Answers = BTreeMap<(String, i32), Result<ListedOffset, ClusterError>>;
@@ -51,7 +51,7 @@ impl Log {
 }
 
 /// Looks up the logs of these partitions and decides on an offset within each.
-pub(super) async fn plan(
+pub async fn plan(
     cluster: &Cluster,
     partitions: &Partitions,
     committed: &Offsets,

@@ -22,27 +22,27 @@ const ANY_ID: &str = "chronik-server-access-check";
 
 /// The last transaction of a transactional id.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Transaction {
-    pub(super) id: String,
-    pub(super) coordinator: i32,
-    pub(super) state: String,
-    pub(super) producer_id: i64,
+pub struct Transaction {
+    pub id: String,
+    pub coordinator: i32,
+    pub state: String,
+    pub producer_id: i64,
     /// The fields from here on are known only after [`describe`].
-    pub(super) producer_epoch: i16,
-    pub(super) timeout_ms: i32,
-    pub(super) start_ms: i64,
-    pub(super) partitions: BTreeSet<PartitionId>,
+    pub producer_epoch: i16,
+    pub timeout_ms: i32,
+    pub start_ms: i64,
+    pub partitions: BTreeSet<PartitionId>,
 }
 
-pub(super) struct Catalogue {
-    pub(super) transactions: BTreeMap<String, Transaction>,
+pub struct Catalogue {
+    pub transactions: BTreeMap<String, Transaction>,
     /// The reason why transactional ids may be missing.
-    pub(super) gap: Option<Failure>,
+    pub gap: Option<Failure>,
 }
 
 impl Catalogue {
     /// Asks all brokers at the same time.
-    pub(super) async fn load(cluster: &Cluster) -> Result<Catalogue, Failure> {
+    pub async fn load(cluster: &Cluster) -> Result<Catalogue, Failure> {
         let (brokers, before) = coordinators(cluster).await?;
         // A broker that hangs leaves time for the transactions of the others.
         let hasty = cluster.with_total_timeout(cluster.time_left() * 3 / 4);
@@ -83,7 +83,7 @@ impl Catalogue {
     }
 
     /// Returns the transactions that the arguments name. Fails for an argument that names none.
-    pub(super) fn select(mut self, given: &[String]) -> Result<(Vec<Transaction>, Option<Failure>), Failure> {
+    pub fn select(mut self, given: &[String]) -> Result<(Vec<Transaction>, Option<Failure>), Failure> {
         let chosen = Patterns::new(given).choose(self.transactions.keys().cloned(), |_| false);
         let Some(name) = chosen.without_match.first() else {
             return Ok((chosen.names.iter().filter_map(|id| self.transactions.remove(id)).collect(), self.gap));
@@ -106,7 +106,7 @@ async fn coordinators(cluster: &Cluster) -> Result<(Vec<i32>, Vec<(Option<i32>, 
 }
 
 /// Returns the present details of these transactions, with one request to each coordinator. Expired ids are left out.
-pub(super) async fn describe(cluster: &Cluster, listed: &[Transaction]) -> Result<Vec<Transaction>, Failure> {
+pub async fn describe(cluster: &Cluster, listed: &[Transaction]) -> Result<Vec<Transaction>, Failure> {
     let mut by_coordinator: BTreeMap<i32, Vec<_>> = BTreeMap::new();
     for transaction in listed {
         by_coordinator.entry(transaction.coordinator).or_default().push(transaction.id.as_str().into());
@@ -145,7 +145,7 @@ pub(super) async fn describe(cluster: &Cluster, listed: &[Transaction]) -> Resul
 }
 
 /// Fails if ACLs hide transactional ids or their coordinators. A running transaction would then seem to hang.
-pub(super) async fn require_full_view(cluster: &Cluster) -> Result<(), Failure> {
+pub async fn require_full_view(cluster: &Cluster) -> Result<(), Failure> {
     let request = message!(DescribeTransactionsRequest { transactional_ids: vec![ANY_ID.into()] });
     let of_id = cluster.ask(To::Any, &request, VERSIONS, |_| 0).await?.transaction_states.pop();
     let of_topic = cluster.metadata(Topics::Named(&[TRANSACTION_STATE])).await?.refused.into_values();

@@ -14,42 +14,70 @@ use crate::connection::Failure;
 /// Ends of partitions without a leader are left out rather than waited for.
 const ENDS_WITHIN: Duration = Duration::from_secs(3);
 
-pub(super) struct Group {
-    pub(super) listed: Listed,
-    pub(super) membership: Membership,
+pub struct Group {
+    pub listed: Listed,
+    pub membership: Membership,
     /// Partitions with a committed offset, and those that a member reads, in order.
-    pub(super) partitions: Vec<Partition>,
+    pub partitions: Vec<Partition>,
+    /// The reason why its offsets cannot be read.
+    pub refusal: Option<Failure>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Partition {
-    pub(super) topic: String,
-    pub(super) index: i32,
-    pub(super) committed: Option<i64>,
+pub struct Partition {
+    pub topic: String,
+    pub index: i32,
+    pub committed: Option<i64>,
     /// None where its leader did not tell.
-    pub(super) end: Option<i64>,
+    pub end: Option<i64>,
     /// Position in the group's members of the one that reads it.
-    pub(super) member: Option<usize>,
+    pub member: Option<usize>,
     /// The lag of a share group, which only the broker knows.
-    pub(super) share_lag: Option<i64>,
+    pub share_lag: Option<i64>,
+    /// The age of the oldest record that the group has not passed. Only [`measure`](super::lag::measure) sets it.
+    pub lag_ms: Option<i64>,
 }
 
 impl Partition {
     /// Records between the committed offset and the end. A committed offset may lie behind the end of a log that was cut.
-    pub(super) fn lag(&self) -> Option<i64> {
+    pub fn lag(&self) -> Option<i64> {
         self.share_lag.or_else(|| Some((self.end? - self.committed?).max(0)))
     }
 }
 
 impl Group {
+    /// Returns the committed offsets.
+    pub fn committed(&self) -> Offsets {
+        let entry = |partition: &Partition| Some(((partition.topic.clone(), partition.index), partition.committed?));
+        self.partitions.iter().filter_map(entry).collect()
+    }
+
     /// The lag of all partitions whose lag is known; none where there is no such partition.
-    pub(super) fn lag(&self) -> Option<i64> {
+    pub fn lag(&self) -> Option<i64> {
         let known: Vec<i64> = self.partitions.iter().filter_map(Partition::lag).collect();
         (!known.is_empty()).then(|| known.iter().sum())
     }
 }
 
-pub(super) async fn gather(cluster: &Cluster, groups: Vec<Listed>) -> Result<Vec<Group>, Failure> {
+/// Describes these groups, with the ends of their partitions.
+pub async fn gather(cluster: &Cluster, groups: Vec<Listed>) -> Result<Vec<Group>, Failure> {
+    let mut found = ask_coordinators(cluster, groups, Parts::WithMembers).await?;
+    if let Some(refusal) = found.iter_mut().find_map(|group| group.refusal.take()) {
+        return Err(refusal);
+    }
+    take_ends(cluster, &mut found).await;
+    Ok(found)
+}
+
+/// The parts of a group that its coordinator is asked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Parts {
+    Offsets,
+    WithMembers,
+}
+
+/// Describes these groups, in their order, without the ends of their partitions.
+pub async fn ask_coordinators(cluster: &Cluster, groups: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, Failure> {
     let mut by_coordinator: BTreeMap<i32, Vec<&Listed>> = BTreeMap::new();
     for group in &groups {
         by_coordinator.entry(group.coordinator).or_default().push(group);
@@ -59,31 +87,33 @@ pub(super) async fn gather(cluster: &Cluster, groups: Vec<Listed>) -> Result<Vec
     for (coordinator, groups) in by_coordinator {
         let (sharing, committing): (Vec<&Listed>, Vec<_>) =
             groups.iter().copied().partition(|group| group.kind == share::KIND);
-        for group in sharing {
-            let (starts, lags) = share::offsets(cluster, group).await?;
-            offsets.insert(group.name.clone(), starts);
-            share_lags.insert(group.name.clone(), lags);
+        for (name, found) in share::offsets_of_each(cluster, coordinator, &sharing).await? {
+            let starts = found.map(|(starts, lags)| {
+                share_lags.insert(name.clone(), lags);
+                starts
+            });
+            offsets.insert(name, starts);
         }
+        let with_members = if parts == Parts::WithMembers { &groups[..] } else { &[] };
         let (described, committed) = tokio::join!(
-            members::describe(cluster, coordinator, &groups),
-            committed::fetch(cluster, coordinator, &committing)
+            members::describe(cluster, coordinator, with_members),
+            committed::fetch_each(cluster, coordinator, &committing)
         );
         memberships.extend(described?);
         offsets.extend(committed?);
     }
-    let mut found: Vec<Group> = groups
-        .into_iter()
-        .map(|listed| {
-            let membership = memberships
-                .remove(&listed.name)
-                .unwrap_or_else(|| Membership { state: listed.state.clone(), ..Membership::default() });
-            let committed = offsets.remove(&listed.name).unwrap_or_default();
-            let partitions = partitions(&membership, &committed, share_lags.get(&listed.name));
-            Group { listed, membership, partitions }
-        })
-        .collect();
-    take_ends(cluster, &mut found).await;
-    Ok(found)
+    let found = groups.into_iter().map(|listed| {
+        let membership = memberships
+            .remove(&listed.name)
+            .unwrap_or_else(|| Membership { state: listed.state.clone(), ..Membership::default() });
+        let (committed, refusal) = match offsets.remove(&listed.name).transpose() {
+            Ok(committed) => (committed.unwrap_or_default(), None),
+            Err(refusal) => (Offsets::new(), Some(refusal)),
+        };
+        let partitions = partitions(&membership, &committed, share_lags.get(&listed.name));
+        Group { listed, membership, partitions, refusal }
+    });
+    Ok(found.collect())
 }
 
 /// Committed and assigned partitions together.
@@ -104,6 +134,7 @@ fn partitions(membership: &Membership, committed: &Offsets, share_lags: Option<&
         end: None,
         member: assigned.get(key).copied(),
         share_lag: share_lags.and_then(|lags| lags.get(key).copied()),
+        lag_ms: None,
     };
     all.into_iter().map(partition).collect()
 }
@@ -152,6 +183,7 @@ mod tests {
             end: Some(4),
             member: None,
             share_lag: None,
+            lag_ms: None,
         };
         assert_eq!(partition.lag(), Some(0));
         assert_eq!(Partition { committed: None, ..partition }.lag(), None);

@@ -1,0 +1,11 @@
+//! Groups of all types: their members, offsets and lag, and changes of their offsets.
+
+pub mod catalogue;
+pub mod changes;
+pub mod committed;
+pub mod gather;
+pub mod lag;
+pub mod members;
+pub mod plan;
+pub mod share;
+mod streams;

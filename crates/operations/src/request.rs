@@ -1,0 +1,13 @@
+//! The time limit of a request for a change, and its results.
+
+use std::collections::BTreeMap;
+
+use chronik_client::Cluster;
+
+/// An error code with the broker's words, by the name of a topic or group.
+pub type Answers = BTreeMap<String, (i16, Option<String>)>;
+
+/// How long a broker may take for a change: a little less than the command, so that its answer arrives.
+pub fn timeout_ms(cluster: &Cluster) -> i32 {
+    i32::try_from(cluster.time_left().as_millis() * 9 / 10).unwrap_or(i32::MAX)
+}

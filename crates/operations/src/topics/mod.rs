@@ -1,0 +1,5 @@
+//! Topics: their configs, their creation, change and deletion.
+
+pub mod changes;
+pub mod configs;
+pub mod ready;
