@@ -19,6 +19,7 @@ use crate::group::arguments::GroupCommand;
 use crate::produce::arguments::ProduceArguments;
 use crate::quota::arguments::QuotaCommand;
 use crate::repair::RepairArguments;
+use crate::schema::arguments::SchemaCommand;
 use crate::setting::arguments::SettingCommand;
 use crate::topic::arguments::TopicCommand;
 use crate::transaction::arguments::TransactionCommand;
@@ -68,6 +69,9 @@ pub(crate) enum Command {
     Produce(Box<ProduceArguments>),
     /// Read records of topics, from any position, alone or as a member of a group
     Consume(Box<ConsumeArguments>),
+    /// List, print, register, check, delete and import the schemas of the registry
+    #[command(subcommand, visible_alias = "schemas")]
+    Schema(Box<SchemaCommand>),
     /// Create, list and delete users, and change their passwords
     #[command(subcommand, visible_alias = "users")]
     User(UserCommand),
@@ -133,6 +137,7 @@ impl Command {
             Command::Topic(command) => command.complete(before),
             Command::Group(command) => command.complete(before),
             Command::Quota(command) => command.complete(before),
+            Command::Schema(command) => command.complete(before),
             Command::Setting(command) => command.complete(before),
             Command::Transaction(command) => command.complete(before),
             Command::Bench(command) => command.complete(before),

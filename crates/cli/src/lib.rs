@@ -3,9 +3,9 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `members_note`, `refuse`, `start_failure`, `version`
+//! - `members_note`, `refuse`, `registry`, `start_failure`, `version`
 //! - `configuration`
-//! - `acl`, `certs`, `compact`, `consume`, `produce`, `setting`, `user`
+//! - `acl`, `certs`, `compact`, `consume`, `produce`, `schema`, `setting`, `user`
 //! - `bench`, `partitions`, `repair`, `topic`
 //! - `cluster`, `group`, `transaction`
 //! - `complete`, `quota`, `start`
@@ -26,7 +26,9 @@ mod partitions;
 mod produce;
 mod quota;
 mod refuse;
+mod registry;
 mod repair;
+mod schema;
 mod setting;
 mod start;
 mod start_failure;
@@ -79,6 +81,7 @@ pub fn main() -> ExitCode {
         Command::Topic(command) => topic::run(&command, &old),
         Command::Group(command) => group::run(&command, &old),
         Command::Quota(command) => quota::run(&command, &old),
+        Command::Schema(command) => schema::run(&command, &old),
         Command::Setting(command) => setting::run(&command, &old),
         Command::Transaction(command) => transaction::run(&command, &old),
         Command::Produce(arguments) => produce::run(&arguments, &old),

@@ -5,11 +5,12 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `suggest`, `timestamp`, `unescape`
+//! - `encode`, `suggest`, `timestamp`, `unescape`
 //! - `record_json`
 //! - `consume`, `produce`
 
 pub mod consume;
+pub mod encode;
 pub mod produce;
 mod record_json;
 pub mod suggest;

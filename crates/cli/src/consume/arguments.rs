@@ -1,5 +1,7 @@
 //! Arguments of `consume`.
 
+use chronik_command::http::HttpArguments;
+use chronik_lines::consume::decode::Decoder;
 use chronik_lines::consume::format::{Format, Style};
 use chronik_lines::consume::lines::Lines;
 use clap::{Args, ValueEnum};
@@ -52,6 +54,14 @@ pub(crate) struct ConsumeArguments {
     /// Also records of transactions that are open or were aborted
     #[arg(long)]
     pub(crate) uncommitted: bool,
+    /// Print values that name a schema of the registry as JSON, and the others as they are. --grep searches that JSON
+    #[arg(long)]
+    pub(crate) decode: bool,
+    /// The same for keys. --key is compared with that JSON
+    #[arg(long)]
+    pub(crate) decode_key: bool,
+    #[command(flatten)]
+    pub(crate) http: HttpArguments,
     /// Does nothing, as this is the default; from kafka-console-consumer
     #[arg(long, hide = true, conflicts_with = "from")]
     pub(crate) from_beginning: bool,
@@ -64,6 +74,7 @@ Examples:
   chronik-server consume orders                           from the start, and on and on
   chronik-server consume orders --last 10
   chronik-server consume orders --from @-1h -e -f '%d %k %v\\n'
+  chronik-server consume orders --decode                  Avro, Protobuf or JSON Schema as JSON
   chronik-server consume orders -e -o json | jq .value";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -83,12 +94,13 @@ pub(super) enum IsolationLevel {
 
 impl ConsumeArguments {
     /// Returns the filter and the format that the arguments ask for.
-    pub(super) fn lines(&self, is_terminal: bool) -> Lines {
+    pub(super) fn lines(&self, is_terminal: bool, decoder: Option<Decoder>) -> Lines {
         let format = match (&self.format, self.output) {
             (Some(format), _) => Some(format.clone()),
             (None, RecordOutput::Text) => Some(Format::values()),
             (None, RecordOutput::Json) => None,
         };
         Lines::new(format, Style { is_terminal, null: self.null.clone() }, self.key.as_deref(), self.grep.as_deref())
+            .with_decoder(decoder)
     }
 }

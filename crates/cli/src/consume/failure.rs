@@ -15,6 +15,8 @@ pub(super) fn of_end(ended: Ended, is_short: bool) -> Result<Exit, Failure> {
     match ended {
         Ended::Input if is_short => Ok(Exit::Incomplete),
         Ended::Input | Ended::Enough | Ended::PipeClosed => Ok(Exit::Done),
+        // `decoding` has the reason.
+        Ended::Registry => Ok(Exit::Failed),
         Ended::Write(error) => Err(of_output(&error)),
         Ended::Batch { topic, partition, error } => Err(of_batch(&topic, partition, &error)),
     }

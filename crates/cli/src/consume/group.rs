@@ -7,6 +7,7 @@ use std::time::Duration;
 use chronik_client::consumer::{Consumer, Cursor, Isolation};
 use chronik_client::group::{HEARTBEAT, Member, Membership};
 use chronik_client::{Cluster, Topic};
+use chronik_lines::consume::decode::Decoder;
 use chronik_lines::consume::printer::Ended;
 use tokio::time::{interval, timeout};
 
@@ -32,13 +33,14 @@ pub(super) async fn consume(
     group: &str,
     topics: &[Topic],
     isolation: Isolation,
+    decoder: Option<Decoder>,
 ) -> Result<Exit, Failure> {
     let mut reader = Reader {
         arguments,
         cluster,
         isolation,
         member: Member::new(cluster, group, topics.iter().map(|topic| topic.name.clone())),
-        output: Output::start(arguments)?,
+        output: Output::start(arguments, decoder)?,
         short: BTreeSet::new(),
     };
     let outcome = tokio::select! {

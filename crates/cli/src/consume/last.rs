@@ -4,10 +4,12 @@
 //! most may not be wanted. So each partition is read from further and further back, until it has N or begins.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::panic::resume_unwind;
 
 use chronik_client::Cluster;
 use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
 use chronik_lines::consume::lines::{Kept, Lines, keep_last, merge};
+use tokio::task::spawn_blocking;
 
 use super::range::{self, Partition, Wanted};
 use crate::connection::Failure;
@@ -22,14 +24,14 @@ struct Tail {
     records: VecDeque<Kept>,
 }
 
-/// Returns the printed records in the order in which they are to stand.
+/// Returns the printed records in the order in which they are to stand; none if a schema could not be fetched.
 pub(super) async fn last(
     cluster: &Cluster,
     partitions: &[Partition],
-    lines: &Lines,
+    mut lines: Lines,
     isolation: Isolation,
     count: usize,
-) -> Result<Vec<Vec<u8>>, Failure> {
+) -> Result<Option<Vec<Vec<u8>>>, Failure> {
     let whole = Wanted { from: Position::Start, to: None, stops_at_end: true };
     let bounds = range::bounds(cluster, partitions, whole).await?;
     let tail = |start, end| Tail { start, from: end, step: count as i64, records: VecDeque::new() };
@@ -39,15 +41,22 @@ pub(super) async fn last(
         let cursors: Vec<Cursor> =
             tails.iter_mut().filter_map(|(partition, tail)| tail.step_back(partition, count)).collect();
         if cursors.is_empty() {
-            return Ok(merge(tails.into_values().map(|tail| tail.records).collect(), count));
+            return Ok(Some(merge(tails.into_values().map(|tail| tail.records).collect(), count)));
         }
         let mut found: BTreeMap<Partition, VecDeque<Kept>> = BTreeMap::new();
         let mut consumer = Consumer::new(cluster, isolation, cursors);
         while let Some(event) = consumer.next().await? {
             let Event::Records(fetched) = event else { continue };
-            let kept = found.entry((fetched.topic.to_string(), fetched.partition)).or_default();
-            let read = lines.append_last(&fetched, kept, count);
-            read.map_err(|error| super::failure::of_batch(&fetched.topic, fetched.partition, &error))?;
+            let partition = (fetched.topic.to_string(), fetched.partition);
+            let mut kept = found.remove(&partition).unwrap_or_default();
+            // A decoder waits for schemas that this thread fetches.
+            let task = spawn_blocking(move || (lines.append_last(&fetched, &mut kept, count), lines, kept));
+            let read;
+            (read, lines, kept) = task.await.unwrap_or_else(|error| resume_unwind(error.into_panic()));
+            if read.map_err(|error| super::failure::of_batch(&partition.0, partition.1, &error))?.is_err() {
+                return Ok(None);
+            }
+            found.insert(partition, kept);
         }
         for (partition, records) in found {
             tails.get_mut(&partition).expect("it was asked for").put_before(records, count);

@@ -5,6 +5,7 @@
 //! ```
 
 pub(crate) mod arguments;
+mod decoding;
 mod failure;
 mod group;
 mod last;
@@ -17,6 +18,8 @@ use std::io::IsTerminal;
 
 use chronik_client::Cluster;
 use chronik_client::consumer::{Consumer, Cursor, Isolation};
+use chronik_lines::consume::decode::Decoder;
+use chronik_lines::consume::printer::Ended;
 
 use crate::arguments::OldFlags;
 use crate::connection::{Failure, Session};
@@ -24,6 +27,7 @@ use crate::exit::Exit;
 use crate::interrupt::interrupted;
 use crate::position::{Position, is_like_time};
 use crate::print;
+use crate::registry::Registry;
 use crate::text::escaped;
 use arguments::{ConsumeArguments, IsolationLevel};
 use output::{Copied, Output};
@@ -32,28 +36,38 @@ use range::{Partition, Range, Wanted};
 pub(crate) fn run(arguments: &ConsumeArguments, old: &OldFlags) -> Exit {
     arguments.connection.run(old, async |session| {
         tokio::select! {
-            outcome = consume(arguments, &session) => outcome,
+            outcome = decode_and_consume(arguments, &session, old) => outcome,
             // A group is left before the command ends.
             _ = interrupted(), if arguments.group.is_none() => Ok(Exit::Interrupted),
         }
     })
 }
 
-async fn consume(arguments: &ConsumeArguments, session: &Session) -> Result<Exit, Failure> {
+async fn decode_and_consume(arguments: &ConsumeArguments, session: &Session, old: &OldFlags) -> Result<Exit, Failure> {
+    if !arguments.decode && !arguments.decode_key {
+        return consume(arguments, session, None).await;
+    }
+    let connection = &arguments.connection;
+    let client = arguments.http.client(session, &connection.brokers, connection.config.as_ref(), old).await?;
+    let work = async |decoder| consume(arguments, session, Some(decoder)).await;
+    decoding::with_decoder(arguments, Registry::new(client), work).await
+}
+
+async fn consume(arguments: &ConsumeArguments, session: &Session, decoder: Option<Decoder>) -> Result<Exit, Failure> {
     let cluster = &session.cluster;
     let topics = topics::find(cluster, &arguments.topic).await?;
     let partitions = topics::partitions(&topics, &arguments.partition)?;
     let isolation = isolation(arguments, session)?;
     cluster.lift_deadline();
     match (&arguments.group, arguments.last) {
-        (Some(group), _) => group::consume(arguments, cluster, group, &topics, isolation).await,
-        (None, Some(count)) => print_last(arguments, cluster, &partitions, isolation, count).await,
+        (Some(group), _) => group::consume(arguments, cluster, group, &topics, isolation, decoder).await,
+        (None, Some(count)) => print_last(arguments, cluster, &partitions, isolation, count, decoder).await,
         (None, None) => {
             let ranges = range::ranges(cluster, &partitions, wanted(arguments)).await?;
             ranges.iter().for_each(|(partition, range)| warn(partition, range));
             let is_short = ranges.values().any(|range| range.short_of.is_some());
             let mut consumer = Consumer::new(cluster, isolation, cursors(ranges));
-            let mut output = Output::start(arguments)?;
+            let mut output = Output::start(arguments, decoder)?;
             let ended = match output.copy(&mut consumer, &mut None).await? {
                 Copied::All => output.finish().await,
                 Copied::Ended(ended) => ended,
@@ -69,9 +83,12 @@ async fn print_last(
     partitions: &[Partition],
     isolation: Isolation,
     count: usize,
+    decoder: Option<Decoder>,
 ) -> Result<Exit, Failure> {
-    let lines = arguments.lines(std::io::stdout().is_terminal());
-    let last = last::last(cluster, partitions, &lines, isolation, count).await?;
+    let lines = arguments.lines(std::io::stdout().is_terminal(), decoder);
+    let Some(last) = last::last(cluster, partitions, lines, isolation, count).await? else {
+        return failure::of_end(Ended::Registry, false);
+    };
     print::bytes_out(&last.concat()).map_or_else(|error| Err(failure::of_output(&error)), |()| Ok(Exit::Done))
 }
 

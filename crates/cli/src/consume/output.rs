@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use chronik_client::ClusterError;
 use chronik_client::consumer::{Consumer, Event, Fetched};
+use chronik_lines::consume::decode::Decoder;
 use chronik_lines::consume::printer::{self, Ended, Job, Positions, Printer};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -37,10 +38,10 @@ pub(super) enum Copied {
 }
 
 impl Output {
-    pub(super) fn start(arguments: &ConsumeArguments) -> Result<Output, Failure> {
+    pub(super) fn start(arguments: &ConsumeArguments, decoder: Option<Decoder>) -> Result<Output, Failure> {
         let file = printer::standard_output().map_err(|error| failure::of_output(&error))?;
         let output = file.try_clone().map_err(|error| failure::of_output(&error))?;
-        let lines = arguments.lines(file.is_terminal());
+        let lines = arguments.lines(file.is_terminal(), decoder);
         let positions = Positions::default();
         let printer = Printer::new(lines, arguments.num, output, positions.clone());
         let (sender, receiver) = mpsc::channel(ANSWERS_AHEAD);

@@ -7,6 +7,7 @@ use chronik_client::records::Compression;
 use chronik_lines::unescape::unescape;
 use clap::{Args, ValueEnum};
 
+use super::encoding::EncodingArguments;
 use crate::arguments::OutputArgument;
 use crate::connection::ConnectionArguments;
 use crate::position;
@@ -69,6 +70,8 @@ pub(crate) struct ProduceArguments {
     pub(crate) output: OutputArgument,
     #[command(flatten)]
     pub(crate) connection: ConnectionArguments,
+    #[command(flatten)]
+    pub(crate) encoding: EncodingArguments,
 }
 
 const EXAMPLES: &str = "\
@@ -76,6 +79,7 @@ Examples:
   echo hello | chronik-server produce greetings
   chronik-server produce orders -K : orders.txt          lines like `key:value`
   chronik-server produce images --key cat --whole cat.jpg
+  chronik-server produce orders --encode orders.jsonl    JSON as Avro, Protobuf or JSON Schema
   chronik-server consume a -e -o json | chronik-server produce b --json";
 
 /// Bytes of an argument; an alias, since clap would take `Vec<u8>` for a list of numbers.

@@ -5,6 +5,7 @@
 //! ```
 
 pub(crate) mod arguments;
+mod encoding;
 mod failure;
 mod plan;
 mod summary;
@@ -13,6 +14,7 @@ mod topic;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use chronik_client::producer::Producer;
+use chronik_lines::encode::Encoders;
 use chronik_lines::produce::batches::Batches;
 use chronik_lines::produce::reader::{Reader, Sink};
 use tokio::sync::{mpsc, oneshot};
@@ -22,6 +24,7 @@ use crate::connection::{Failure, Session};
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
 use crate::print;
+use crate::registry::Registry;
 use arguments::ProduceArguments;
 use plan::Plan;
 use summary::Summary;
@@ -32,11 +35,13 @@ const BATCH_BYTES_MAX: usize = 1_000_000;
 const BATCHES_AHEAD: usize = 4;
 
 pub(crate) fn run(arguments: &ProduceArguments, old: &OldFlags) -> Exit {
-    arguments.connection.run(old, async |session| produce(arguments, session).await)
+    arguments.connection.run(old, async |session| produce(arguments, session, old).await)
 }
 
-async fn produce(arguments: &ProduceArguments, session: Session) -> Result<Exit, Failure> {
+async fn produce(arguments: &ProduceArguments, session: Session, old: &OldFlags) -> Result<Exit, Failure> {
     let plan = Plan::of(arguments, &session.properties)?;
+    // Before the topic is created, so that a wrong subject changes nothing.
+    let encoders = encoders(arguments, &session, old).await?;
     let cluster = &session.cluster;
     let topic = topic::find_or_create(cluster, &arguments.topic).await?;
     let partition = plan.partition(&topic)?;
@@ -52,6 +57,7 @@ async fn produce(arguments: &ProduceArguments, session: Session) -> Result<Exit,
     let reader = Reader {
         source: plan.source,
         shape: plan.shape,
+        encoders,
         partition,
         ignores_partitions: plan.ignores_partitions,
         partitions,
@@ -94,6 +100,15 @@ async fn produce(arguments: &ProduceArguments, session: Session) -> Result<Exit,
             Ok(Exit::Interrupted)
         }
     }
+}
+
+async fn encoders(arguments: &ProduceArguments, session: &Session, old: &OldFlags) -> Result<Encoders, Failure> {
+    let ProduceArguments { encoding, connection, topic, .. } = arguments;
+    if !encoding.needs_registry() {
+        return Ok(Encoders::default());
+    }
+    let client = encoding.http.client(session, &connection.brokers, connection.config.as_ref(), old).await?;
+    encoding.encoders(&Registry::new(client), topic).await
 }
 
 /// How writing ended.

@@ -2,11 +2,14 @@
 
 use std::collections::{BinaryHeap, VecDeque};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use chronik_client::consumer::Fetched;
 use chronik_client::records::{BatchError, Record};
+use chronik_schema::SchemaId;
 use memchr::memmem::Finder;
 
+use super::decode::{Decoder, Unavailable};
 use super::format::{Format, Style};
 use crate::record_json;
 
@@ -14,44 +17,101 @@ use crate::record_json;
 pub type Kept = (i64, Vec<u8>);
 
 /// The records that are printed, and how.
-#[derive(Clone, Debug)]
 pub struct Lines {
     /// None for documents.
     format: Option<Format>,
     style: Style,
     key: Option<Vec<u8>>,
     text: Option<Finder<'static>>,
+    /// With one, records are chosen and printed as it returns them.
+    decoder: Option<Box<Decoder>>,
 }
 
 impl Lines {
     /// Chooses the records that have `key` and contain `text`. Without a `format`, they are written as JSON.
     pub fn new(format: Option<Format>, style: Style, key: Option<&str>, text: Option<&str>) -> Lines {
-        Lines { format, style, key: key.map(Vec::from), text: text.map(|text| Finder::new(text).into_owned()) }
+        let text = text.map(|text| Finder::new(text).into_owned());
+        Lines { format, style, key: key.map(Vec::from), text, decoder: None }
+    }
+
+    pub fn with_decoder(self, decoder: Option<Decoder>) -> Lines {
+        Lines { decoder: decoder.map(Box::new), ..self }
     }
 
     /// Appends the chosen records of `fetched` to `kept`, and keeps the last `count` of all.
-    pub fn append_last(&self, fetched: &Fetched, kept: &mut VecDeque<Kept>, count: usize) -> Result<(), BatchError> {
+    /// The inner error says that a schema could not be fetched.
+    pub fn append_last(
+        &mut self,
+        fetched: &Fetched,
+        kept: &mut VecDeque<Kept>,
+        count: usize,
+    ) -> Result<Result<(), Unavailable>, BatchError> {
+        let mut outcome = Ok(());
         fetched.visit(|record| {
-            if self.chooses(record) {
-                let mut line = Vec::new();
-                self.write(&mut line, &fetched.topic, fetched.partition, record);
-                kept.push_back((record.timestamp_ms, line));
-                keep_last(kept, count);
+            let mut line = Vec::new();
+            match self.append(&mut line, &fetched.topic, fetched.partition, record) {
+                Ok(true) => {
+                    kept.push_back((record.timestamp_ms, line));
+                    keep_last(kept, count);
+                }
+                Ok(false) => {}
+                Err(unavailable) => outcome = Err(unavailable),
             }
-            ControlFlow::Continue(())
-        })
+            if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        Ok(outcome)
     }
 
-    pub(super) fn chooses(&self, record: &Record<'_>) -> bool {
+    /// Appends the record to `out` if it is chosen, and returns whether it is.
+    #[inline]
+    pub(super) fn append(
+        &mut self,
+        out: &mut Vec<u8>,
+        topic: &Arc<str>,
+        partition: i32,
+        record: &Record<'_>,
+    ) -> Result<bool, Unavailable> {
+        if self.decoder.is_some() {
+            return self.append_decoded(out, topic, partition, record);
+        }
+        let is_chosen = self.chooses(record);
+        if is_chosen {
+            self.write(out, topic, partition, record, [None; 2]);
+        }
+        Ok(is_chosen)
+    }
+
+    #[inline(never)]
+    fn append_decoded(
+        &mut self,
+        out: &mut Vec<u8>,
+        topic: &Arc<str>,
+        partition: i32,
+        record: &Record<'_>,
+    ) -> Result<bool, Unavailable> {
+        // The result borrows from the decoder while the other fields are in use.
+        let mut decoder = self.decoder.take().expect("the caller has looked");
+        let is_chosen = decoder.decode(topic, partition, record).map(|decoded| {
+            let is_chosen = self.chooses(&decoded.record);
+            if is_chosen {
+                self.write(out, topic, partition, &decoded.record, decoded.ids);
+            }
+            is_chosen
+        });
+        self.decoder = Some(decoder);
+        is_chosen
+    }
+
+    fn chooses(&self, record: &Record<'_>) -> bool {
         let has_key = self.key.as_deref().is_none_or(|key| record.key == Some(key));
         has_key && self.text.as_ref().is_none_or(|text| text.find(record.value.unwrap_or_default()).is_some())
     }
 
-    /// Appends the record to `out`.
-    pub(super) fn write(&self, out: &mut Vec<u8>, topic: &str, partition: i32, record: &Record<'_>) {
+    #[inline]
+    fn write(&self, out: &mut Vec<u8>, topic: &str, partition: i32, record: &Record<'_>, ids: [Option<SchemaId>; 2]) {
         match &self.format {
             Some(format) => format.write(out, &self.style, topic, partition, record),
-            None => record_json::write(out, topic, partition, record),
+            None => record_json::write(out, topic, partition, record, ids),
         }
     }
 }

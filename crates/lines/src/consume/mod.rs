@@ -1,5 +1,6 @@
-//! Filters, formats and prints the records of `consume`.
+//! Decodes, filters, formats and prints the records of `consume`.
 
+pub mod decode;
 pub mod format;
 pub mod lines;
 pub mod printer;

@@ -13,6 +13,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::{Receiver, error::TryRecvError};
 use tokio::sync::oneshot;
 
+use super::decode::Unavailable;
 use super::lines::Lines;
 
 /// Bytes that are written at once.
@@ -35,6 +36,8 @@ pub enum Ended {
     Enough,
     /// The reader of the output is gone, as `head` is when it has seen enough.
     PipeClosed,
+    /// The schema of the next record could not be fetched.
+    Registry,
     Write(io::Error),
     Batch {
         topic: Arc<str>,
@@ -125,10 +128,14 @@ impl Printer {
         let key = || (Arc::clone(&fetched.topic), fetched.partition);
         let mut stopped = None;
         let read = fetched.visit(|record| {
-            if !self.lines.chooses(record) {
-                return ControlFlow::Continue(());
+            match self.lines.append(&mut self.buffer, &fetched.topic, fetched.partition, record) {
+                Ok(true) => {}
+                Ok(false) => return ControlFlow::Continue(()),
+                Err(Unavailable) => {
+                    stopped = Some(Ended::Registry);
+                    return ControlFlow::Break(());
+                }
             }
-            self.lines.write(&mut self.buffer, &fetched.topic, fetched.partition, record);
             self.reached.insert(key(), record.offset + 1);
             self.left = self.left.map(|left| left - 1);
             if self.left == Some(0) {

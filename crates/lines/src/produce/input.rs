@@ -150,6 +150,10 @@ impl Input {
         !matches!(poll(&mut descriptors, Some(&timeout)), Ok(0))
     }
 
+    pub(super) fn is_whole(&self) -> bool {
+        self.split == Split::Whole
+    }
+
     fn is_whole_and_unread(&self) -> bool {
         self.split == Split::Whole && self.is_at_start
     }

@@ -10,6 +10,7 @@ use super::batches::{Batches, Closed};
 use super::input::{Input, InputError, Split};
 use super::place::Place;
 use super::text::Shape;
+use crate::encode::{Encoder, Encoders};
 use crate::record_json::Document;
 
 /// Where records come from.
@@ -43,6 +44,7 @@ pub enum ReadError {
 pub struct Reader {
     pub source: Source,
     pub shape: Shape,
+    pub encoders: Encoders,
     /// Of all records, unless their key or document chooses another.
     pub partition: Option<usize>,
     /// Documents go by their keys, whatever partition they name.
@@ -90,10 +92,14 @@ impl Reader {
     }
 
     fn file(&mut self, input: &mut Input, next: &mut Place, format: Format) -> Result<(), Stop> {
+        // Files of JSON lines often end with an empty one.
+        let skips_blank_lines = self.encoders.value.is_some() && !self.shape.empty_is_null && !input.is_whole();
         while !input.is_over() {
             let now_ms = now_ms();
             while let Some(line) = input.next() {
-                self.line(line, *next, now_ms, format)?;
+                if !(skips_blank_lines && line.trim_ascii().is_empty()) {
+                    self.line(line, *next, now_ms, format)?;
+                }
                 next.0 += 1;
             }
             if !input.is_over() {
@@ -109,17 +115,27 @@ impl Reader {
         match format {
             // With keys, an empty line cannot be a record.
             Format::Text if line.is_empty() && self.shape.key_separator.is_some() => Ok(()),
+            Format::Text if !self.encoders.is_empty() => self.encoded_line(line, place, now_ms),
             Format::Text => {
                 let record = self.shape.record(line, now_ms).map_err(refuse)?;
                 Ok(self.sink.add(&record, self.partition, place)?)
             }
             Format::Json if line.trim_ascii().is_empty() => Ok(()),
             Format::Json => {
-                let document = Document::read(line).map_err(refuse)?;
+                let document = Document::read(line, &self.encoders).map_err(refuse)?;
                 let partition = self.partition_of(&document).map_err(refuse)?;
                 Ok(self.sink.add(&document.record(now_ms), partition, place)?)
             }
         }
+    }
+
+    fn encoded_line(&mut self, line: &[u8], place: Place, now_ms: i64) -> Result<(), Stop> {
+        let refuse = |what| Stop::Error(ReadError::Line { place, what });
+        let record = self.shape.record(line, now_ms).map_err(refuse)?;
+        let key = encoded(self.encoders.key.as_ref(), "key", record.key).map_err(refuse)?;
+        let value = encoded(self.encoders.value.as_ref(), "value", record.value).map_err(refuse)?;
+        let record = Record { key: key.as_deref().or(record.key), value: value.as_deref().or(record.value), ..record };
+        Ok(self.sink.add(&record, self.partition, place)?)
     }
 
     fn partition_of(&self, document: &Document) -> Result<Option<usize>, String> {
@@ -143,7 +159,10 @@ impl Reader {
 
     fn tombstone(&mut self) -> Result<(), Stop> {
         let place = Place::first(0);
-        self.sink.add(&self.shape.tombstone(now_ms()), self.partition, place)?;
+        let record = self.shape.tombstone(now_ms());
+        let key = encoded(self.encoders.key.as_ref(), "key", record.key);
+        let key = key.map_err(|what| Stop::Error(ReadError::Line { place, what }))?;
+        self.sink.add(&Record { key: key.as_deref().or(record.key), ..record }, self.partition, place)?;
         Ok(self.sink.batches.flush(place.0 + 1)?)
     }
 }
@@ -159,6 +178,11 @@ impl From<Closed> for Stop {
     fn from(_: Closed) -> Stop {
         Stop::Closed
     }
+}
+
+/// Returns none for null, and without an encoder.
+fn encoded(encoder: Option<&Encoder>, part: &str, json: Option<&[u8]>) -> Result<Option<Vec<u8>>, String> {
+    encoder.zip(json).map(|(encoder, json)| encoder.encode(part, json)).transpose()
 }
 
 fn now_ms() -> i64 {

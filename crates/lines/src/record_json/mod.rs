@@ -5,6 +5,7 @@
 //! {"topic":"t","partition":0,"offset":7,"timestamp":"2026-12-20T10:00:00.000Z","key":"k","value":"v","headers":[{"key":"h","value":"1"}]}
 //! ```
 //! Bytes that are not UTF-8 stand as `key_base64` or `value_base64`; null is null, and not the empty string.
+//! A key or value that was decoded stands as JSON, and is followed by `key_schema_id` or `value_schema_id`.
 
 mod fields;
 mod read;
@@ -36,10 +37,10 @@ mod tests {
         ] {
             let record = Record { offset: 1 << 60, timestamp_ms, key, value, headers };
             let mut line = Vec::new();
-            write(&mut line, "t", 3, &record);
+            write(&mut line, "t", 3, &record, [None; 2]);
             assert_eq!(line.pop(), Some(b'\n'));
             assert!(!line.contains(&b'\n'));
-            let document = Document::read(&line).unwrap();
+            let document = Document::read(&line, &Default::default()).unwrap();
             assert_eq!(document.partition, Some(3));
             assert_eq!(document.record(5), Record { offset: 0, ..record });
         }

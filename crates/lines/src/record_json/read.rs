@@ -1,11 +1,15 @@
 //! Reads a document as a record. Unknown fields are errors: a misspelt one would otherwise be a record without it.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chronik_client::records::{Header, Record};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value as Json};
 
 use super::fields::Fields;
+use crate::encode::{Encoder, Encoders};
 use crate::suggest::closest;
 use crate::timestamp;
 
@@ -14,6 +18,17 @@ const FIELDS: [&str; 8] =
 
 /// Numbers of 8 to 12 digits: seconds, or dates without separators. `consume` writes such times as text.
 const NOT_MILLISECONDS: std::ops::Range<i64> = 10_000_000..1_000_000_000_000;
+
+const KEY: Names = Names { plain: "key", base64: "key_base64", schema_id: "key_schema_id", flag: "--encode-key" };
+const VALUE: Names = Names { plain: "value", base64: "value_base64", schema_id: "value_schema_id", flag: "--encode" };
+
+/// The fields for the key or the value, and the option that encodes it.
+struct Names {
+    plain: &'static str,
+    base64: &'static str,
+    schema_id: &'static str,
+    flag: &'static str,
+}
 
 /// The fields of a document that make a record; topic and offset are left to the new place.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -26,8 +41,8 @@ pub(crate) struct Document {
 }
 
 impl Document {
-    /// Reads one line. An error says what is wrong with it.
-    pub(crate) fn read(line: &[u8]) -> Result<Document, String> {
+    /// Reads one line. An error says what is wrong with it. A key or value that has an encoder is JSON of any type.
+    pub(crate) fn read(line: &[u8], encoders: &Encoders) -> Result<Document, String> {
         let Fields { mut fields, repeated } = serde_json::from_slice(line).map_err(|error| {
             if error.is_data() {
                 return "a JSON document, but not an object like {\"key\":\"k\",\"value\":\"v\"}".to_owned();
@@ -46,8 +61,8 @@ impl Document {
         let document = Document {
             partition: fields.remove("partition").map(partition).transpose()?.flatten(),
             timestamp_ms: fields.remove("timestamp").map(timestamp).transpose()?,
-            key: bytes(&mut fields, "key", "key_base64")?,
-            value: bytes(&mut fields, "value", "value_base64")?,
+            key: part(line, &mut fields, KEY, encoders.key.as_ref())?,
+            value: part(line, &mut fields, VALUE, encoders.value.as_ref())?,
             headers: headers(fields.remove("headers"))?,
         };
         match fields.keys().next() {
@@ -95,6 +110,27 @@ fn timestamp(field: Json) -> Result<i64, String> {
     found.ok_or_else(|| format!("`timestamp` is {field}, not a time like \"2026-12-20T10:00:00Z\" or milliseconds"))
 }
 
+fn part(
+    line: &[u8],
+    fields: &mut Map<String, Json>,
+    Names { plain, base64, schema_id, flag }: Names,
+    encoder: Option<&Encoder>,
+) -> Result<Option<Vec<u8>>, String> {
+    let was_decoded = fields.remove(schema_id).is_some();
+    // Null is the absence of a key or value, unless it is the result of decoding.
+    let is_json = || fields.get(plain).is_some_and(|json| was_decoded || !json.is_null());
+    match encoder {
+        Some(encoder) if is_json() && !fields.contains_key(base64) => {
+            fields.remove(plain);
+            // From the text: a parsed number has lost the digits of a long decimal.
+            let texts: BTreeMap<String, &RawValue> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+            encoder.encode(plain, texts[plain].get().as_bytes()).map(Some)
+        }
+        None if was_decoded => Err(format!("`{plain}` was decoded by a schema; to encode it again, add {flag}")),
+        _ => bytes(fields, plain, base64),
+    }
+}
+
 fn bytes(fields: &mut Map<String, Json>, plain: &str, base64: &str) -> Result<Option<Vec<u8>>, String> {
     match (fields.remove(plain), fields.remove(base64)) {
         (Some(_), Some(_)) => Err(format!("`{plain}` and `{base64}` exclude each other")),
@@ -140,9 +176,11 @@ mod tests {
 
     #[test]
     fn a_line_by_hand_needs_no_more_than_a_value() {
-        let document = Document::read(br#"{"value":"v"}"#).unwrap();
+        let document = Document::read(br#"{"value":"v"}"#, &Default::default()).unwrap();
         assert_eq!(document.record(5), Record { timestamp_ms: 5, value: Some(b"v"), ..Record::default() });
-        let document = Document::read(br#"{"key":"k","value":null,"timestamp":17,"partition":null}"#).unwrap();
+        let document =
+            Document::read(br#"{"key":"k","value":null,"timestamp":17,"partition":null}"#, &Default::default())
+                .unwrap();
         assert_eq!(document.record(5), Record { timestamp_ms: 17, key: Some(b"k"), ..Record::default() });
     }
 
@@ -165,7 +203,7 @@ mod tests {
             (r#"{"value":"#, "not a JSON document: EOF"),
             ("7", "not an object"),
         ] {
-            let error = Document::read(line.as_bytes()).unwrap_err();
+            let error = Document::read(line.as_bytes(), &Default::default()).unwrap_err();
             assert!(error.contains(expected), "{line}: {error}");
         }
     }

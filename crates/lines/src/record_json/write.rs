@@ -5,6 +5,7 @@ use std::io::Write;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chronik_client::records::Record;
+use chronik_schema::SchemaId;
 
 use crate::timestamp;
 
@@ -12,8 +13,8 @@ use crate::timestamp;
 const EXACT_BELOW: i64 = 1 << 53;
 const MEMORY: &str = "memory takes what is written";
 
-/// Appends the document and a line feed.
-pub(crate) fn write(out: &mut Vec<u8>, topic: &str, partition: i32, record: &Record<'_>) {
+/// Appends the document and a line feed. `ids` has the schema of the key and of the value, where they are decoded JSON.
+pub(crate) fn write(out: &mut Vec<u8>, topic: &str, partition: i32, record: &Record<'_>, ids: [Option<SchemaId>; 2]) {
     out.extend_from_slice(b"{\"topic\":");
     put_text(out, topic);
     write!(out, ",\"partition\":{partition},\"offset\":").expect(MEMORY);
@@ -24,9 +25,9 @@ pub(crate) fn write(out: &mut Vec<u8>, topic: &str, partition: i32, record: &Rec
     out.extend_from_slice(b",\"timestamp\":");
     put_timestamp(out, record.timestamp_ms);
     out.push(b',');
-    put_field(out, "key", record.key);
+    put_part(out, "key", record.key, ids[0]);
     out.push(b',');
-    put_field(out, "value", record.value);
+    put_part(out, "value", record.value, ids[1]);
     out.extend_from_slice(b",\"headers\":[");
     for (index, header) in record.headers.iter().enumerate() {
         out.extend_from_slice(if index == 0 { b"{" } else { b",{" });
@@ -46,6 +47,16 @@ fn put_timestamp(out: &mut Vec<u8>, timestamp_ms: i64) {
             write!(out, "\"{}\"", timestamp::rfc3339(timestamp_ms)).expect(MEMORY);
         }
         timestamp_ms => write!(out, "{timestamp_ms}").expect(MEMORY),
+    }
+}
+
+fn put_part(out: &mut Vec<u8>, name: &str, bytes: Option<&[u8]>, id: Option<SchemaId>) {
+    let (Some(id), Some(json)) = (id, bytes) else { return put_field(out, name, bytes) };
+    write!(out, "\"{name}\":").expect(MEMORY);
+    out.extend_from_slice(json);
+    match id {
+        SchemaId::Id(id) => write!(out, ",\"{name}_schema_id\":{id}").expect(MEMORY),
+        SchemaId::Guid(guid) => write!(out, ",\"{name}_schema_id\":\"{guid}\"").expect(MEMORY),
     }
 }
 

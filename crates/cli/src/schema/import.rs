@@ -1,0 +1,275 @@
+//! `schema import`: copies the versions that this registry lacks, each after those that it refers to, then the settings.
+//!
+//! A subject has the mode `IMPORT` only while it is changed. Clients can register under all other subjects meanwhile.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use chronik_command::http::{HttpClient, Method, segment};
+use chronik_config::{Code, Problem};
+use serde_json::{Map, Value as Json, json};
+
+use super::arguments::ImportArguments;
+use super::file::read_text;
+use super::source::{self, Scope, setting_path};
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::interrupt::interrupted;
+use crate::listing;
+use crate::print::{self, harmless};
+use crate::registry::{Registry, format_name, references};
+
+const IMPORT: &str = "IMPORT";
+const TIMEOUT: Duration = Duration::from_secs(30);
+const COLUMNS: [(&str, &str); 3] = [("SUBJECT", "subject"), ("VERSIONS", "versions"), ("COPIED", "copied")];
+
+/// A subject and the number of a version.
+type Key<'a> = (&'a str, i64);
+
+struct Import<'a> {
+    target: &'a Registry,
+    scopes: &'a BTreeMap<String, Scope>,
+    /// The versions that the target had at the start.
+    present: BTreeMap<(String, i64), Json>,
+    is_dry_run: bool,
+    progress: BTreeMap<&'a str, Progress>,
+    /// The versions that the target lacks, or has with another schema.
+    failed: BTreeSet<Key<'a>>,
+}
+
+#[derive(Default)]
+struct Progress {
+    copied: usize,
+    has_new_settings: bool,
+    /// While the subject has the mode `IMPORT`: the mode that it had before.
+    opened: Option<Option<String>>,
+    /// The first of the subject.
+    failure: Option<Failure>,
+}
+
+pub(super) async fn import(arguments: &ImportArguments, target: &Registry) -> Result<Exit, Failure> {
+    let source = Registry::new(source_client(arguments)?);
+    let scopes = source::read(&source).await.map_err(|mut failure| {
+        failure.problem.what = format!("cannot read the registry at {}: {}", source.url(), failure.problem.what);
+        if failure.problem.code == Code::Login {
+            failure.problem.fix = "write the user into the URL, https://USER@HOST, and give --password-file".to_owned();
+        }
+        failure
+    })?;
+    let listed = target.list("/schemas?subjectPrefix=:*:&deleted=true").await?.into_iter();
+    let keyed = listed
+        .filter_map(|version| Some(((version["subject"].as_str()?.to_owned(), version["version"].as_i64()?), version)));
+    let mut import = Import {
+        target,
+        scopes: &scopes,
+        present: keyed.collect(),
+        is_dry_run: arguments.dry_run,
+        progress: BTreeMap::new(),
+        failed: BTreeSet::new(),
+    };
+    let outcome = tokio::select! {
+        outcome = import.run() => outcome.map(|()| Exit::Done),
+        _ = interrupted() => Ok(Exit::Interrupted),
+    };
+    if !matches!(outcome, Ok(Exit::Done)) {
+        if import.progress.values().any(|progress| progress.opened.is_some()) {
+            print::remark(
+                "warning: subjects may be left in the mode IMPORT, and refuse new schemas; repeat the import",
+            );
+        }
+        return outcome;
+    }
+    Ok(listing::finish(&COLUMNS, import.into_rows(), arguments.common.output.output))
+}
+
+fn source_client(arguments: &ImportArguments) -> Result<HttpClient, Failure> {
+    let timeout = arguments.common.connection.brokers.timeout.unwrap_or(TIMEOUT);
+    let Some(file) = &arguments.password_file else { return HttpClient::of_url(&arguments.url, timeout) };
+    let Some((user, host)) = arguments.url.split_once('@').filter(|(user, _)| user.matches(':').count() == 1) else {
+        let problem = Problem::error(Code::Argument, "--password-file needs a URL with a user and no password");
+        return Err(Failure::new(problem.fix("write https://USER@HOST:PORT"), Exit::Usage));
+    };
+    let password = segment(read_text(file)?.trim_end_matches('\n'));
+    HttpClient::of_url(&format!("{user}:{password}@{host}"), timeout)
+}
+
+impl<'a> Import<'a> {
+    /// Fails if the target stops answering. Other failures concern one subject, and are noted.
+    async fn run(&mut self) -> Result<(), Failure> {
+        for key in in_order(self.scopes) {
+            let outcome = self.copy_version(key).await;
+            if outcome.is_err() {
+                self.failed.insert(key);
+            }
+            self.note(key.0, outcome.map_err(|failure| about(key, failure)))?;
+        }
+        for (name, scope) in self.scopes {
+            let outcome = self.copy_config(name, scope).await;
+            self.note(name, outcome)?;
+            if !scope.versions.is_empty() {
+                let outcome = self.close(name, scope).await;
+                self.note(name, outcome)?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn copy_version(&mut self, (subject, number): Key<'a>) -> Result<(), Failure> {
+        let body = &self.scopes[subject].versions[&number];
+        // The name of a reference could mean another schema here.
+        if let Some((other, number)) = targets(self.scopes, (subject, number)).find(|key| self.failed.contains(key)) {
+            return Err(conflict(
+                format!("it refers to version {number} of subject `{other}`, which was not copied"),
+                "",
+            ));
+        }
+        if let Some(present) = self.present.get(&(subject.to_owned(), number)) {
+            if present["id"] != body["id"] || !self.is_same(subject, present, body).await? {
+                let fix =
+                    format!("delete it here: chronik-server schema delete {subject} --version {number} --permanent");
+                return Err(conflict(
+                    format!("this registry has another schema there, with the id {}", present["id"]),
+                    &fix,
+                ));
+            }
+            if (present["deleted"] == true) == (body["deleted"] == true) {
+                return Ok(());
+            }
+        }
+        self.open(subject).await?;
+        self.change(Method::POST, &format!("/subjects/{}/versions", segment(subject)), Some(body)).await?;
+        self.progress.entry(subject).or_default().copied += 1;
+        Ok(())
+    }
+
+    /// The two registries may print one schema differently. The target then decides.
+    async fn is_same(&self, subject: &str, present: &Json, body: &Json) -> Result<bool, Failure> {
+        let has_same = |key: &str| present[key] == body[key] || (present[key].is_null() && body[key] == json!([]));
+        if format_name(present) == format_name(body) && has_same("schema") && has_same("references") {
+            return Ok(true);
+        }
+        let keys = ["schema", "schemaType", "references", "metadata", "ruleSet"].into_iter();
+        let wanted: Json = keys.filter_map(|key| Some((key, body.get(key)?.clone()))).collect();
+        let path = format!("/subjects/{}?deleted=true", segment(subject));
+        Ok(self.target.ask(Method::POST, &path, Some(&wanted)).await?.is_ok_and(|found| found["id"] == body["id"]))
+    }
+
+    async fn copy_config(&mut self, name: &'a str, scope: &Scope) -> Result<(), Failure> {
+        let Some(config) = &scope.config else { return Ok(()) };
+        let own = source::config(self.target, name).await?;
+        let is_equal = |own: &Map<String, Json>| config.iter().all(|(key, value)| own.get(key) == Some(value));
+        if own.as_ref().is_some_and(is_equal) {
+            return Ok(());
+        }
+        if !scope.versions.is_empty() {
+            self.open(name).await?;
+        }
+        self.change(Method::PUT, &setting_path("config", name), Some(&config.clone().into())).await?;
+        self.progress.entry(name).or_default().has_new_settings = true;
+        Ok(())
+    }
+
+    async fn open(&mut self, subject: &'a str) -> Result<(), Failure> {
+        if self.is_dry_run || self.progress.get(subject).is_some_and(|progress| progress.opened.is_some()) {
+            return Ok(());
+        }
+        let before = source::mode(self.target, subject).await?;
+        self.set_mode(subject, Some(IMPORT)).await?;
+        self.progress.entry(subject).or_default().opened = Some(before);
+        Ok(())
+    }
+
+    /// Gives a subject the mode of the source, else its own earlier one. `IMPORT` is left from an interrupted run.
+    async fn close(&mut self, subject: &'a str, scope: &Scope) -> Result<(), Failure> {
+        let opened = self.progress.get(subject).and_then(|progress| progress.opened.clone());
+        let (current, before) = match opened {
+            Some(before) => (Some(IMPORT.to_owned()), before),
+            None => source::mode(self.target, subject).await.map(|mode| (mode.clone(), mode))?,
+        };
+        let wanted = [&scope.mode, &before].into_iter().flatten().map(String::as_str).find(|mode| *mode != IMPORT);
+        if wanted != current.as_deref() {
+            self.set_mode(subject, wanted).await?;
+        }
+        let progress = self.progress.entry(subject).or_default();
+        progress.has_new_settings |= wanted != before.as_deref();
+        progress.opened = None;
+        Ok(())
+    }
+
+    async fn set_mode(&self, subject: &str, mode: Option<&str>) -> Result<(), Failure> {
+        let path = setting_path("mode", subject);
+        match mode {
+            Some(mode) => self.change(Method::PUT, &format!("{path}?force=true"), Some(&json!({ "mode": mode }))).await,
+            None => self.change(Method::DELETE, &path, None).await,
+        }
+    }
+
+    async fn change(&self, method: Method, path: &str, body: Option<&Json>) -> Result<(), Failure> {
+        if self.is_dry_run { Ok(()) } else { self.target.call(method, path, body).await.map(drop) }
+    }
+
+    fn note(&mut self, name: &'a str, outcome: Result<(), Failure>) -> Result<(), Failure> {
+        match outcome {
+            Err(failure) if matches!(failure.exit, Exit::Unreachable | Exit::Unhealthy) => return Err(failure),
+            Err(failure) => _ = self.progress.entry(name).or_default().failure.get_or_insert(failure),
+            Ok(()) => {}
+        }
+        Ok(())
+    }
+
+    /// A context has a row only if its settings have changed.
+    fn into_rows(mut self) -> Vec<listing::Changed> {
+        let done = if self.is_dry_run { "would be copied" } else { "copied" };
+        let rows = self.scopes.iter().filter_map(|(name, scope)| {
+            let Progress { copied, has_new_settings, failure, .. } =
+                self.progress.remove(name.as_str()).unwrap_or_default();
+            let has_row = !scope.versions.is_empty() || has_new_settings || failure.is_some();
+            let result = match (copied, has_new_settings) {
+                (0, false) => "unchanged",
+                (0, true) if self.is_dry_run => "settings would be copied",
+                (0, true) => "settings copied",
+                _ => done,
+            };
+            let name = if name.is_empty() { ":.:" } else { name };
+            let row = json!({ "subject": name, "versions": scope.versions.len(), "copied": copied });
+            has_row.then(|| (row, failure.map_or(Ok(result), Err)))
+        });
+        rows.collect()
+    }
+}
+
+/// Returns all versions, each after those that it refers to.
+fn in_order(scopes: &BTreeMap<String, Scope>) -> Vec<Key<'_>> {
+    let (mut ordered, mut seen) = (Vec::new(), BTreeSet::new());
+    let all = scopes.iter().flat_map(|(name, scope)| scope.versions.keys().map(|number| (name.as_str(), *number)));
+    // A version is on the stack twice: before its references are, and again below them.
+    let mut stack: Vec<(Key<'_>, bool)> = all.rev().map(|key| (key, false)).collect();
+    while let Some((key, has_references_ordered)) = stack.pop() {
+        if has_references_ordered {
+            ordered.push(key);
+        } else if seen.insert(key) {
+            stack.push((key, true));
+            stack.extend(targets(scopes, key).map(|target| (target, false)));
+        }
+    }
+    ordered
+}
+
+/// Returns the versions of the source that a version refers to.
+fn targets<'a>(scopes: &'a BTreeMap<String, Scope>, (subject, number): Key<'a>) -> impl Iterator<Item = Key<'a>> {
+    references(&scopes[subject].versions[&number], subject).into_iter().filter_map(|reference| {
+        let (name, scope) = scopes.get_key_value(&reference.subject)?;
+        let number = if reference.version == -1 { *scope.versions.keys().next_back()? } else { reference.version };
+        scope.versions.contains_key(&number).then_some((name.as_str(), number))
+    })
+}
+
+fn about((subject, number): Key<'_>, mut failure: Failure) -> Failure {
+    let cause = &failure.problem.what;
+    failure.problem.what = harmless(&format!("version {number} of subject `{subject}` is not copied: {cause}"));
+    failure
+}
+
+fn conflict(what: String, fix: &str) -> Failure {
+    Failure::new(Problem::error(Code::SafetyCheck, what).fix(harmless(fix)), Exit::Refused)
+}

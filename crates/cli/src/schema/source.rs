@@ -1,0 +1,107 @@
+//! Reads all of another registry, with the requests that every implementation of Confluent's API serves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_command::http::{Method, segment};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use serde_json::{Map, Value as Json};
+
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::registry::{Registry, context_of};
+
+/// Subjects that are read at the same time.
+const CONCURRENCY: usize = 8;
+/// The keys of a version that an import takes.
+const KEYS: [&str; 9] = ["schema", "schemaType", "references", "metadata", "ruleSet", "id", "version", "guid", "ts"];
+/// The context whose settings apply to all contexts.
+const GLOBAL: &str = ":.__GLOBAL:";
+
+/// A subject; or, without versions, a context. The default context has the empty name.
+#[derive(Default)]
+pub(super) struct Scope {
+    /// By number: the body of the request that imports the version.
+    pub(super) versions: BTreeMap<i64, Json>,
+    pub(super) config: Option<Map<String, Json>>,
+    /// The mode of a subject, if it is not that of the whole registry.
+    pub(super) mode: Option<String>,
+}
+
+pub(super) async fn read(source: &Registry) -> Result<BTreeMap<String, Scope>, Failure> {
+    let mut listed = source.list("/subjects?deleted=true").await?;
+    // A registry without contexts finds nothing with this prefix, or refuses it.
+    match source.list("/subjects?deleted=true&subjectPrefix=:*:").await {
+        Ok(more) => listed.extend(more),
+        Err(failure) if matches!(failure.exit, Exit::Unreachable | Exit::Unhealthy) => return Err(failure),
+        Err(_) => {}
+    }
+    let names: Option<BTreeSet<&str>> = listed.iter().map(Json::as_str).collect();
+    let names = names.ok_or_else(|| source.malformed("the names of subjects"))?;
+    let default_mode = mode(source, "").await?;
+    let subjects = stream::iter(&names).map(async |&name| {
+        let mode = mode(source, name).await?.filter(|mode| Some(mode) != default_mode.as_ref());
+        let scope = Scope { versions: versions(source, name).await?, config: config(source, name).await?, mode };
+        Ok::<_, Failure>((name.to_owned(), scope))
+    });
+    let mut scopes: BTreeMap<String, Scope> = subjects.buffered(CONCURRENCY).try_collect().await?;
+    let contexts: BTreeSet<&str> = names.iter().map(|name| context_of(name)).chain([""]).collect();
+    for &context in &contexts {
+        scopes.insert(context.to_owned(), Scope { config: config(source, context).await?, ..Scope::default() });
+    }
+    if contexts.len() > 1 {
+        scopes.insert(GLOBAL.to_owned(), Scope { config: config(source, GLOBAL).await?, ..Scope::default() });
+    }
+    scopes.retain(|_, scope| !scope.versions.is_empty() || scope.config.is_some());
+    Ok(scopes)
+}
+
+/// Returns the configuration that is set for a subject or context, without null values.
+pub(super) async fn config(registry: &Registry, name: &str) -> Result<Option<Map<String, Json>>, Failure> {
+    let Some(Json::Object(mut config)) = setting(registry, &setting_path("config", name)).await? else {
+        return Ok(None);
+    };
+    config.retain(|_, value| !value.is_null());
+    Ok(Some(config))
+}
+
+/// Returns the mode that is set for a subject or context.
+pub(super) async fn mode(registry: &Registry, name: &str) -> Result<Option<String>, Failure> {
+    let answer = setting(registry, &setting_path("mode", name)).await?;
+    Ok(answer.and_then(|answer| answer["mode"].as_str().map(str::to_owned)))
+}
+
+pub(super) fn setting_path(kind: &str, name: &str) -> String {
+    if name.is_empty() { format!("/{kind}") } else { format!("/{kind}/{}", segment(name)) }
+}
+
+/// Some registries do not serve modes at all.
+async fn setting(registry: &Registry, path: &str) -> Result<Option<Json>, Failure> {
+    match registry.ask(Method::GET, path, None).await? {
+        Ok(setting) => Ok(Some(setting)),
+        Err(refusal) if matches!(refusal.status, 404 | 405 | 501) => Ok(None),
+        Err(refusal) => Err(refusal.failure),
+    }
+}
+
+async fn versions(source: &Registry, subject: &str) -> Result<BTreeMap<i64, Json>, Failure> {
+    let path = format!("/subjects/{}/versions", segment(subject));
+    // In this order, a version that is registered meanwhile is not taken for a deleted one.
+    let all = numbers(source, &format!("{path}?deleted=true")).await?;
+    let live = numbers(source, &path).await?;
+    let mut versions = BTreeMap::new();
+    for &number in all.union(&live) {
+        let Some(version) = source.find(&format!("{path}/{number}?deleted=true")).await? else { continue };
+        source.text(&version).and(source.id(&version))?;
+        let kept = KEYS.into_iter().filter(|key| !version[*key].is_null());
+        let mut body: Json = kept.map(|key| (key, version[key].clone())).collect();
+        (body["version"], body["deleted"]) = (number.into(), (!live.contains(&number)).into());
+        versions.insert(number, body);
+    }
+    Ok(versions)
+}
+
+async fn numbers(source: &Registry, path: &str) -> Result<BTreeSet<i64>, Failure> {
+    let Some(listed) = source.find(path).await? else { return Ok(BTreeSet::new()) };
+    let numbers = listed.as_array().and_then(|numbers| numbers.iter().map(Json::as_i64).collect());
+    numbers.ok_or_else(|| source.malformed("the numbers of versions"))
+}
