@@ -69,10 +69,14 @@ impl Leader {
     }
 
     /// Returns the in-sync replicas that count towards the minimum. During a move with quorum commit, these are the
-    /// replicas from before it or those after it: a replica and its successor may be in the same site.
+    /// replicas from before it or those after it: a replica and its successor may be in the same site. A side meets the
+    /// minimum only with a majority of its own replicas, because the minimum is that of the smaller side.
     pub(super) fn counted_in_sync(&self) -> usize {
         let agreed = self.quorum.as_deref().map(|state| &state.agreed).filter(|agreed| agreed.quorum.is_wanted);
-        let without = |others: &[BrokerId]| self.in_sync().filter(|id| !others.contains(id)).count();
+        let without = |others: &[BrokerId]| {
+            let count = self.in_sync().filter(|id| !others.contains(id)).count();
+            if count >= self.majority_without(others) { count } else { count.min(self.required_in_sync() - 1) }
+        };
         match agreed.and_then(|agreed| agreed.moving.as_deref()) {
             Some(moving) => without(&moving.adding).max(without(&moving.removing)),
             None => self.in_sync().count(),
@@ -150,6 +154,11 @@ impl Leader {
         self.quorum.as_ref()?.agreed.quorum.voters.as_deref()
     }
 
+    /// Returns the size of a majority of the replicas other than these.
+    fn majority_without(&self, others: &[BrokerId]) -> usize {
+        self.followers().chain([self.broker_id]).filter(|id| !others.contains(id)).count() / 2 + 1
+    }
+
     /// Returns the change after which the voters fit this in-sync set.
     fn fitting_change(&self, in_sync: &BTreeSet<BrokerId>) -> VoterChange {
         let Some(QuorumState { agreed, .. }) = self.quorum.as_deref() else { return VoterChange::Keep };
@@ -161,10 +170,12 @@ impl Leader {
             .is_some_and(|moving| self.followers().all(|id| in_sync.contains(&id) || moving.removing.contains(&id)));
         let hands_over = voters.is_some_and(|voters| voters.successor.is_some());
         let may_have_voters = agreed.quorum.is_wanted && !move_ends && !hands_over && !is_added(&self.broker_id);
-        if !may_have_voters || members.len() <= minimum {
+        // A move to fewer copies lowers the minimum, but the voters are replicas from before it.
+        let confirmations = minimum.max(moving.map_or(0, |moving| self.majority_without(&moving.adding)));
+        if !may_have_voters || members.len() <= confirmations {
             return if voters.is_some() && in_sync.len() >= minimum { VoterChange::Clear } else { VoterChange::Keep };
         }
-        let reports_needed = members.len() + 1 - minimum.max(members.len() / 2 + 1);
+        let reports_needed = members.len() + 1 - confirmations.max(members.len() / 2 + 1);
         let fits = |voters: &Voters| {
             (&voters.members, voters.reports_needed, voters.leader_epoch)
                 == (&members, reports_needed, self.leader_epoch)

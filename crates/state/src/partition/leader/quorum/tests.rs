@@ -326,3 +326,23 @@ fn a_replica_and_its_successor_do_not_commit_alone() {
     assert_eq!(after_append(&[1, 4]), (false, 10));
     assert_eq!(after_append(&[1, 2]), (true, 20));
 }
+
+/// Returns the high watermark after an append that only node 4 confirms, which may be in the leader's site.
+fn committed_with_node_4(moving: Option<Arc<Move>>, in_sync: &[BrokerId]) -> Offset {
+    let mut led = Led::elect(Partition { replicas: [1, 2, 3, 4, 5].into(), moving, ..partition(in_sync, None) }, 10);
+    for id in &in_sync[1..] {
+        led.confirm(*id, 10);
+    }
+    if led.proposal.is_some() {
+        led.agree();
+    }
+    led.append(20).confirm(4, 20).committed()
+}
+
+#[test]
+fn two_of_five_replicas_commit_nothing_while_the_number_of_copies_changes() {
+    assert_eq!(committed_with_node_4(Move::of(&[4, 5], &[]), &[1, 4]), 10);
+    assert_eq!(committed_with_node_4(Move::of(&[], &[4, 5]), &[1, 4]), 10);
+    assert_eq!(committed_with_node_4(Move::of(&[], &[4, 5]), &[1, 2, 4]), 10);
+    assert_eq!(committed_with_node_4(Move::of(&[], &[2, 5]), &[1, 4]), 20, "two of the three that stay");
+}
