@@ -86,6 +86,15 @@ impl Sessions {
         unheard(&active, &self.hearing)
     }
 
+    /// Returns the brokers whose records do not reach at least one running broker that gets those of others.
+    pub(crate) fn unheard_by_any(&self, image: &Image) -> Vec<BrokerId> {
+        let reports = self.hearing.iter().filter(|(id, hearing)| image.is_active(**id) && hearing.heard > 0);
+        let mut unheard: Vec<BrokerId> = reports.flat_map(|(_, hearing)| hearing.unheard.iter().copied()).collect();
+        unheard.sort_unstable();
+        unheard.dedup();
+        unheard
+    }
+
     /// Since when the disk of a broker has not answered, as it says itself.
     pub(crate) fn disk_silent_since(&self, broker: BrokerId, now: Instant) -> Option<Instant> {
         let (since, told) = self.disk_silent.get(&broker).copied()?;
@@ -210,6 +219,17 @@ mod tests {
         };
         image.apply(&Record::Broker(broker));
         image
+    }
+
+    #[test]
+    fn one_running_broker_that_hears_others_is_enough_to_name_an_unheard_one() {
+        let unheard = |is_fenced, heard| {
+            let mut sessions = Sessions::default();
+            sessions.hears(7, Some(Hearing { unheard: vec![2], heard }));
+            sessions.unheard_by_any(&image(is_fenced))
+        };
+        assert_eq!(unheard(false, 1), [2]);
+        assert!(unheard(false, 0).is_empty() && unheard(true, 1).is_empty());
     }
 
     #[test]

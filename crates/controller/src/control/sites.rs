@@ -41,7 +41,8 @@ pub(super) async fn keep_leaders(control: Rc<Control>) {
         if !control.cluster.leads() || image.brokers().all(|broker| broker.site.is_none()) {
             continue;
         }
-        let unheard = control.cluster.sessions.lock().unheard(&image);
+        // After a handover, commits wait for every in-sync follower: one stalled connection of the new leader stops them.
+        let unheard = control.cluster.sessions.lock().unheard_by_any(&image);
         if settled.0.as_ptr() == Arc::as_ptr(&image) && settled.1 == unheard {
             continue;
         }
