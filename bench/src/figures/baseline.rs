@@ -27,7 +27,8 @@ pub(super) const PROGRAMS: &[Peer] = &[Peer::Ours, Peer::Baseline];
 const TOLERANCE: f64 = 0.1;
 /// Rounds of runs that take less than a second.
 const ROUNDS_SHORT: usize = 11;
-const ROUNDS_RECOVERY: usize = 5;
+/// The time varies tenfold with the bytes that were written since the last checkpoint.
+const ROUNDS_RECOVERY: usize = 15;
 const ROUNDS_LONG: usize = 3;
 /// Enough for an interval that shows a difference of a few percent; even, so that each program runs first equally often.
 const ROUNDS_PRODUCE: usize = 16;
@@ -36,6 +37,7 @@ const FETCHED_RECORDS: usize = 500_000;
 const RECORDS_BEFORE_KILL: usize = 290_000;
 /// Added in each round, so that the kills fall into different phases between two checkpoints.
 const RECORDS_MORE: usize = 50_000;
+const PHASES: usize = 5;
 
 /// A row and its claim: the suffix of the claim's name, the text, the unit and the better direction.
 type Quantity<'a> = (&'a str, &'a str, &'a str, Better);
@@ -107,7 +109,7 @@ fn recovery(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
     for records in [100, LARGE_RECORDS] {
         let measured = turns(lab, PROGRAMS, ROUNDS_RECOVERY, |lab, peer, round| {
             Disk::under(&lab.directory)?.wait_until_idle()?;
-            let count = lab.size(RECORDS_BEFORE_KILL + round * RECORDS_MORE, 10_000) / records;
+            let count = lab.size(RECORDS_BEFORE_KILL + round % PHASES * RECORDS_MORE, 10_000) / records;
             let mut broker = lab.fresh(peer)?;
             broker.wait()?;
             let topic = Topic::create(&broker, peer, "recovery", 1)?;

@@ -152,6 +152,10 @@ impl ChunkPool {
         ChunkWriter { chunk: Arc::new(Chunk { memory, pool: Arc::downgrade(self) }), next: 0 }
     }
 
+    pub(crate) fn chunk_bytes(&self) -> usize {
+        self.chunk_bytes
+    }
+
     fn pop(&self) -> Option<Memory> {
         let mut free = self.free.lock();
         let memory = free.memories.pop();

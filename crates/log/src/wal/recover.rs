@@ -138,6 +138,7 @@ impl Opening<'_> {
             }
             let step = walk.block(&mut scanner, replay, replayed).map_err(|error| error.at(&file.path))?;
             match step {
+                Step::Whole if walk.position > WINDOW_BYTES as u64 => scanner.fill_chunks(),
                 Step::Whole => {}
                 Step::Nothing | Step::Broken => return self.end_of(file, &walk, &mut scanner, step, replayed),
             }
@@ -427,11 +428,17 @@ struct Scanner<'a> {
     pool: &'a Arc<ChunkPool>,
     length: u64,
     window: Option<(u64, ChunkSlice)>,
+    window_bytes: usize,
 }
 
 impl<'a> Scanner<'a> {
     fn new(file: &'a FoundFile, pool: &'a Arc<ChunkPool>) -> io::Result<Self> {
-        Ok(Scanner { length: file.length, file, pool, window: None })
+        Ok(Scanner { length: file.length, file, pool, window: None, window_bytes: WINDOW_BYTES })
+    }
+
+    /// Reads whole chunks from here on. Replayed entries keep the chunk of their window, so a smaller window wastes its rest.
+    fn fill_chunks(&mut self) {
+        self.window_bytes = self.pool.chunk_bytes().max(WINDOW_BYTES);
     }
 
     /// `length` bytes at an aligned position.
@@ -444,7 +451,7 @@ impl<'a> Scanner<'a> {
             return Ok(window.slice(at..at + length));
         }
         let rest = self.length.saturating_sub(position).next_multiple_of(BLOCK_BYTES as u64);
-        let size = length.max(rest.min(WINDOW_BYTES as u64) as usize);
+        let size = length.max(rest.min(self.window_bytes as u64) as usize);
         let window = read_range(self.file.handle.as_ref(), self.pool, position, size)?;
         self.window = Some((position, window.clone()));
         Ok(window.slice(0..length))
