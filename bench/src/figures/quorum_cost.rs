@@ -30,7 +30,7 @@ pub(crate) const FIGURE: Figure = Figure {
 const PARTITIONS: usize = 6;
 const BATCHES: usize = 3_000;
 const ROUNDS: usize = 5;
-const KILL_ROUNDS: usize = 9;
+const KILL_ROUNDS: usize = 21;
 const IDLE_TOPICS: usize = 10;
 const IDLE_PARTITIONS_EACH: usize = 1_000;
 /// A node has then written its checkpoint, and has returned the memory for it.

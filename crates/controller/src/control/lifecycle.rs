@@ -73,7 +73,9 @@ pub(super) async fn live(control: Rc<Control>) {
         control.cluster.is_isolated.store(isolation.is_isolated(), Ordering::Relaxed);
         let news = async {
             let _ = applied.changed().await;
-            sleep(NEWS_AFTER).await;
+            if !control.reporter.is_awaited(&control.metadata.image(), control.node_config.node_id) {
+                sleep(NEWS_AFTER).await;
+            }
         };
         // With or without news.
         let _ = timeout(every, news).await;

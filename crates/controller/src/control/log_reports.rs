@@ -24,9 +24,20 @@ const PAGE: usize = 5_000;
 pub(super) struct Reporter {
     /// The last partition of the previous page, if that was full.
     after: Cell<Option<LogId>>,
+    /// Whether the previous heartbeat had reports.
+    has_reported: Cell<bool>,
+}
+
+fn leaderless_replicas(image: &Image, own: BrokerId) -> impl Iterator<Item = LogId> {
+    image.leaderless().filter(move |(_, partition)| partition.replicas.contains(&own)).map(|(log, _)| log)
 }
 
 impl Reporter {
+    /// Returns whether an election waits for node `own`, whose previous heartbeat had no reports.
+    pub(super) fn is_awaited(&self, image: &Image, own: BrokerId) -> bool {
+        !self.has_reported.get() && leaderless_replicas(image, own).next().is_some()
+    }
+
     /// Returns the reports for the next heartbeat of node `own`.
     pub(super) fn next_page(
         &self,
@@ -35,9 +46,8 @@ impl Reporter {
         report: impl Fn(LogId) -> Option<LogReport>,
     ) -> Vec<ReportedLog> {
         let after = self.after.take();
-        let held =
-            image.leaderless().filter(|(log, partition)| Some(*log) > after && partition.replicas.contains(&own));
-        let logs: Vec<LogId> = held.map(|(log, _)| log).take(PAGE).collect();
+        let logs: Vec<LogId> = leaderless_replicas(image, own).filter(|log| Some(*log) > after).take(PAGE).collect();
+        self.has_reported.set(!logs.is_empty());
         self.after.set(logs.get(PAGE - 1).copied());
         logs.into_iter().filter_map(|log| Some(ReportedLog::of(log, report(log)?))).collect()
     }
@@ -132,7 +142,9 @@ mod tests {
         let epochs = vec![EpochStart { epoch: 0, start_offset: 2 }, EpochStart { epoch: 2, start_offset: 7 }];
         let report = LogReport { leader_epoch: 3, offsets: 2..9, epochs, is_damaged: true, awaits_sync: true };
         let reporter = Reporter::default();
+        assert!(reporter.is_awaited(&image, 1) && !reporter.is_awaited(&image, 3));
         let pages = [(); 3].map(|()| reporter.next_page(&image, 1, |_| Some(report.clone())));
+        assert!(!reporter.is_awaited(&image, 1));
         assert_eq!(pages.each_ref().map(Vec::len), [PAGE, 2, PAGE]);
         assert_eq!(pages[0][0].parse(), Some((LogId { topic: topic_id, partition: 2 }, report)));
     }
