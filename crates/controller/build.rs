@@ -28,6 +28,7 @@ fn main() {
         .method(method("forward", "Forward").build())
         .method(method("group_lags", "GroupLags").build())
         .method(method("share_state", "ShareState").build())
+        .method(method("search", "Search").build())
         .method(method("replica_sizes", "ReplicaSizes").build())
         .build();
     Builder::new().compile(&[service]);

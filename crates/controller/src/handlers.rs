@@ -25,6 +25,12 @@ pub trait ShareStateHandler {
     fn serve(&self, request: ShareStateRequest) -> LocalBoxFuture<'_, ShareStateResponse>;
 }
 
+/// Serves the searches of other nodes. The records are read on other threads.
+pub trait SearchHandler {
+    /// Returns `None` if it has not carried out the request. The future is dropped when the sender gives up.
+    fn serve(&self, origin: Origin, body: Bytes) -> LocalBoxFuture<'_, Option<Bytes>>;
+}
+
 /// Passes metadata snapshots through the object store.
 pub trait SnapshotStore {
     /// Uploads the snapshot that ends at `index`. Returns `None` if it has to be sent directly.

@@ -11,7 +11,7 @@
 //! - `request`
 //! - `api`
 //! - `dispatch`
-//! - `net`
+//! - `net`, `search_policy`
 
 pub mod api;
 pub mod audit;
@@ -28,6 +28,7 @@ pub mod protections;
 pub mod quota;
 pub(crate) mod reply;
 pub mod request;
+pub mod search_policy;
 pub mod sockets;
 #[cfg(test)]
 mod testing;

@@ -7,7 +7,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `batch`, `disk`, `mutation`
-//! - `chunk`, `committed`, `damage`, `errors`, `identity`, `mark`, `records`, `snapshot`, `vote`
+//! - `chunk`, `committed`, `damage`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `vote`
 //! - `gather`, `wal`
 //! - `checkpoint`, `options`
 //! - `partition`, `wal_directory`
@@ -27,6 +27,7 @@ mod mutation;
 mod options;
 mod partition;
 pub mod records;
+pub mod run_files;
 pub mod snapshot;
 mod storage;
 pub mod vote;

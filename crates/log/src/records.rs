@@ -13,7 +13,7 @@ mod unpack;
 mod walk;
 
 pub use builder::{BatchBuilder, Header, OwnedBatch};
-pub use check::{Checked, Fault, FaultKind, Faults, Rules, check, decompress, first_since};
+pub use check::{Checked, Fault, FaultKind, Faults, Rules, check, decompress, decompress_into, first_since};
 pub use marker::{marker_batch, marker_of};
 pub use reader::{Record, RecordError, Records, read, read_from};
 pub use rebuild::{Codec, rebuild};

@@ -17,6 +17,7 @@ use crate::disk::{Disk, DiskSpace};
 use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::partition::shared::Shared;
 use crate::partition::{LogConfig, PartitionLog};
+use crate::run_files::RunFiles;
 use crate::wal::Lsn;
 use crate::wal::commit::{Begun, Commit};
 use crate::wal_directory::{WalDirectory, WalMove};
@@ -221,6 +222,11 @@ impl Storage {
     /// What the disk said; to be tried again.
     pub fn save_damaged_segments(&self) -> io::Result<()> {
         self.shared.damages.save(self.shared.disk.as_ref(), &self.shared.options.data_directory)
+    }
+
+    /// Returns the files of the search index.
+    pub fn run_files(&self) -> RunFiles {
+        RunFiles::new(self.shared_disk(), self.shared.options.data_directory.join("search"))
     }
 
     /// The disk it lies on.

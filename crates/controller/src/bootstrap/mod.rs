@@ -566,6 +566,10 @@ impl Peer for Greeter {
         Err(too_early())
     }
 
+    async fn search(&self, _: Request<SearchRequest>) -> Result<Response<SearchResponse>, Status> {
+        Err(too_early())
+    }
+
     async fn alter_tier(&self, _: Request<AlterTierRequest>) -> Result<Response<AlterTierResponse>, Status> {
         Err(too_early())
     }

@@ -19,10 +19,12 @@ use chronik_wire::members::{MemberCommand, MemberReport};
 use tokio::sync::oneshot;
 
 use crate::cluster::Cluster;
-use crate::cluster::events::{Event, TierEvent, call_tier};
+use crate::cluster::events::{Call, Event, TierEvent, call_tier};
 use crate::control::log_reports;
 use crate::control::members::commands;
-use crate::messages::{CommittedOffsets, GroupLagsResponse, ShareStateRequest, ShareStateResponse, VERSION};
+use crate::messages::{
+    CommittedOffsets, GroupLagsResponse, Origin, SearchRequest, ShareStateRequest, ShareStateResponse, VERSION,
+};
 use crate::metadata::{Metadata, SubmitError};
 
 pub use self::forward::{CreateTopicError, is_for_leader};
@@ -88,6 +90,17 @@ impl ClusterClient {
         let (tell, told) = oneshot::channel();
         cluster.events.send(Event::AskShareState { to, request, tell }).ok()?;
         told.await.ok()?
+    }
+
+    /// Sends a part of a search to node `to`. Returns `None` if that has not carried it out, and below level 8. The caller
+    /// limits the time.
+    pub async fn ask_search(&self, to: BrokerId, origin: Origin, body: bytes::Bytes) -> Option<bytes::Bytes> {
+        let cluster = self.cluster.as_ref().filter(|_| self.metadata.image().is_level_8())?;
+        let request =
+            SearchRequest { version: VERSION, cluster_id: cluster.cluster_id.clone(), origin: Some(origin), body };
+        let (answer, answered) = oneshot::channel();
+        cluster.events.send(Event::AskSearch { to, call: Call { request, answer } }).ok()?;
+        answered.await.ok()?.body
     }
 
     /// Asks `leader` for the lags at these offsets. The receiver ends without a value if there is no answer.

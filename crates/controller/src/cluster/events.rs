@@ -36,6 +36,13 @@ pub(crate) enum Event {
         request: ShareStateRequest,
         tell: oneshot::Sender<Option<ShareStateResponse>>,
     },
+    /// Another node has a search for the partitions that this node leads.
+    Search(Call<SearchRequest, SearchResponse>),
+    /// This node has a search for the partitions of another node.
+    AskSearch {
+        to: BrokerId,
+        call: Call<SearchRequest, SearchResponse>,
+    },
     /// The metadata leader asks for the sizes of the replicas on this node.
     ReplicaSizes(Call<ReplicaSizesRequest, ReplicaSizesResponse>),
     Tier(TierEvent),

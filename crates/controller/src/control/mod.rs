@@ -17,6 +17,7 @@ pub(crate) mod log_reports;
 pub mod members;
 mod metadata_leader;
 mod peer_request;
+mod search;
 mod sites;
 #[cfg(test)]
 pub mod testing;
@@ -53,7 +54,7 @@ use self::members::{Members, admission, commands, reconcile, removal, sizes};
 use crate::bootstrap;
 use crate::cluster::events::{Call, Denied, Event};
 use crate::cluster::{Cluster, Inbox};
-use crate::handlers::{LocalReplicas, RequestHandler, ShareStateHandler, SnapshotStore};
+use crate::handlers::{LocalReplicas, RequestHandler, SearchHandler, ShareStateHandler, SnapshotStore};
 use crate::messages::*;
 use crate::metadata::{Metadata, TICK_MS};
 use crate::rpc::links::{Links, carries_snapshot};
@@ -87,6 +88,7 @@ pub struct ControlHandlers {
     pub requests: Rc<dyn RequestHandler>,
     pub replicas: Box<dyn LocalReplicas>,
     pub share_state: Box<dyn ShareStateHandler>,
+    pub search: Box<dyn SearchHandler>,
     pub snapshots: Box<dyn SnapshotStore>,
 }
 
@@ -105,6 +107,7 @@ struct Control {
     requests: Rc<dyn RequestHandler>,
     replicas: Box<dyn LocalReplicas>,
     share_state: Box<dyn ShareStateHandler>,
+    search: Box<dyn SearchHandler>,
     snapshots: Box<dyn SnapshotStore>,
     config: ClusterConfig,
     members: Members,
@@ -238,7 +241,7 @@ impl Control {
             metadata,
             cluster,
         } = handles;
-        let ControlHandlers { reactor, requests, replicas, share_state, snapshots } = handlers;
+        let ControlHandlers { reactor, requests, replicas, share_state, search, snapshots } = handlers;
         let config = node_config.cluster.clone().expect("a member of a cluster");
         Rc::new(Control {
             node_config,
@@ -254,6 +257,7 @@ impl Control {
             requests,
             replicas,
             share_state,
+            search,
             snapshots,
             members: Members::new(&config),
             config,
@@ -381,6 +385,8 @@ impl Control {
                 Event::GroupLags(call) => answer(call, |request| group_lags::answer(&*control.replicas, request)).await,
                 Event::ShareState(call) => answer(call, |request| control.share_state.serve(request)).await,
                 Event::AskShareState { to, request, tell } => _ = tell.send(control.ask_share_state(to, request).await),
+                Event::Search(call) => search::serve(&control, call).await,
+                Event::AskSearch { to, call } => search::ask(&control, to, call).await,
                 Event::Tier(event) => tier::serve(&control, event).await,
                 Event::ReplicaSizes(call) => answer(call, |_| sizes::answer(&control)).await,
                 Event::MemberCommand(call) => answer(call, |request| commands::serve(&control, request)).await,

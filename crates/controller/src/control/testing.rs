@@ -22,7 +22,9 @@ use futures_util::future::LocalBoxFuture;
 use super::{ControlHandlers, ControlHandles};
 use crate::bootstrap::{Bootstrapped, bootstrap};
 use crate::cluster::Cluster;
-use crate::handlers::{AlterPartition, LocalReplicas, ReplicaSize, RequestHandler, ShareStateHandler, SnapshotStore};
+use crate::handlers::{
+    AlterPartition, LocalReplicas, ReplicaSize, RequestHandler, SearchHandler, ShareStateHandler, SnapshotStore,
+};
 use crate::messages::{OffsetLag, Origin, ShareStateRequest, ShareStateResponse, StoredSnapshot};
 use crate::testing::{self, MetadataFixture};
 
@@ -95,6 +97,7 @@ fn spawn(fixture: &MetadataFixture, cluster: &Arc<Cluster>) -> JoinHandle<()> {
             requests: Rc::new(Echo(node_id as u8)),
             replicas: Box::new(Absent),
             share_state: Box::new(Absent),
+            search: Box::new(Absent),
             snapshots: Box::new(Absent),
         }
     };
@@ -148,6 +151,12 @@ impl LocalReplicas for Absent {
 impl ShareStateHandler for Absent {
     fn serve(&self, _: ShareStateRequest) -> LocalBoxFuture<'_, ShareStateResponse> {
         Box::pin(async { ShareStateResponse::default() })
+    }
+}
+
+impl SearchHandler for Absent {
+    fn serve(&self, _: Origin, _: Bytes) -> LocalBoxFuture<'_, Option<Bytes>> {
+        Box::pin(async { None })
     }
 }
 

@@ -8,6 +8,7 @@
 
 mod log_report;
 mod origin;
+mod search;
 mod share_state;
 mod site;
 mod tier;
@@ -19,6 +20,7 @@ use prost::Message;
 
 pub(crate) use self::log_report::ReportedLog;
 pub use self::origin::Origin;
+pub use self::search::{SearchRequest, SearchResponse};
 pub use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
 pub use self::site::SiteSettings;
 pub use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};

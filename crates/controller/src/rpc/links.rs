@@ -38,6 +38,8 @@ const BATCH_MAX: usize = 64;
 const UNKNOWN_SENDERS_MAX: usize = 32;
 /// The link to an unknown sender is closed after this time without a message.
 const UNKNOWN_SENDER_KEPT: Duration = Duration::from_secs(10);
+/// Longer than any search: its sender has a deadline of its own.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(90);
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
@@ -56,6 +58,8 @@ struct Link {
     channel: Rc<RefCell<Channel>>,
     /// For those of clients, of which there may be any number: the node's own are not to stand behind them.
     of_clients: Rc<RefCell<Channel>>,
+    /// For searches, which take long and have large answers.
+    of_searches: Rc<RefCell<Channel>>,
     is_up: Rc<Cell<bool>>,
     task: JoinHandle<()>,
 }
@@ -82,12 +86,13 @@ impl Links {
             let Some(first) = listed.iter().find_map(|address| endpoint(transport, address)) else { continue };
             let (messages, receiver) = mpsc::channel(MESSAGES_MAX);
             let connect = || Rc::new(RefCell::new(first.clone().timeout(rpc_timeout).connect_lazy()));
-            let (channel, of_clients) = (connect(), connect());
+            let (channel, of_clients, of_searches) = (connect(), connect(), connect());
             let is_up = Rc::new(Cell::new(false));
             let way = Rc::new(Way {
                 is_up: Rc::clone(&is_up),
                 channel: Rc::clone(&channel),
                 of_clients: Rc::clone(&of_clients),
+                of_searches: Rc::clone(&of_searches),
                 rpc_timeout,
                 id,
                 node_id: member.node_id,
@@ -101,7 +106,7 @@ impl Links {
                 refusal_told: Cell::default(),
             });
             let task = spawn_local(keep_connected(way, receiver));
-            self.by_member.insert(id, Link { member, messages, channel, of_clients, is_up, task });
+            self.by_member.insert(id, Link { member, messages, channel, of_clients, of_searches, is_up, task });
         }
     }
 
@@ -151,6 +156,12 @@ impl Links {
         let link = self.of_known_members().find(|link| link.member.node_id == node_id && link.is_up.get())?;
         Some(client(link.of_clients.borrow().clone()))
     }
+
+    /// As [`Links::client_of_node`], on the connection for searches.
+    pub(crate) fn client_for_searches(&self, node_id: BrokerId) -> Option<PeerClient<Channel>> {
+        let link = self.of_known_members().find(|link| link.member.node_id == node_id && link.is_up.get())?;
+        Some(client(link.of_searches.borrow().clone()))
+    }
 }
 
 pub(crate) fn client(channel: Channel) -> PeerClient<Channel> {
@@ -163,6 +174,7 @@ struct Way {
     /// For requests: they go where the messages go.
     channel: Rc<RefCell<Channel>>,
     of_clients: Rc<RefCell<Channel>>,
+    of_searches: Rc<RefCell<Channel>>,
     rpc_timeout: Duration,
     node_id: i32,
     /// Where it may be; at least one of them is an address.
@@ -196,6 +208,7 @@ async fn keep_connected(way: Rc<Way>, messages: mpsc::Receiver<Message>) {
                 for requests in [&way.channel, &way.of_clients] {
                     requests.replace(endpoint.clone().timeout(way.rpc_timeout).connect_lazy());
                 }
+                way.of_searches.replace(endpoint.clone().timeout(SEARCH_TIMEOUT).connect_lazy());
                 way.is_up.set(true);
                 let connected_at = Instant::now();
                 if pump(&way, channel, &mut queue.messages).await == Pumped::Elsewhere {

@@ -183,6 +183,12 @@ impl Peer for Service {
         self.ask(request, Event::ShareState).await
     }
 
+    async fn search(&self, request: Request<SearchRequest>) -> Result<Response<SearchResponse>, Status> {
+        Self::check_version(request.get_ref().version)?;
+        self.check_cluster(&request.get_ref().cluster_id)?;
+        self.ask(request, Event::Search).await
+    }
+
     async fn replica_sizes(&self, request: Request<ReplicaSizesRequest>) -> Result<Response<ReplicaSizesResponse>, Status> {
         Self::check_version(request.get_ref().version)?;
         self.ask(request, Event::ReplicaSizes).await
@@ -240,6 +246,10 @@ impl Peer for Box<dyn Peer> {
 
     async fn share_state(&self, request: Request<ShareStateRequest>) -> Result<Response<ShareStateResponse>, Status> {
         (**self).share_state(request).await
+    }
+
+    async fn search(&self, request: Request<SearchRequest>) -> Result<Response<SearchResponse>, Status> {
+        (**self).search(request).await
     }
 
     async fn replica_sizes(&self, request: Request<ReplicaSizesRequest>) -> Result<Response<ReplicaSizesResponse>, Status> {

@@ -56,6 +56,17 @@ impl QuotaManager {
         client.map_or(0, |client| finish(&client, connection, client.charge(QuotaKind::Produce, bytes as f64)))
     }
 
+    /// Charges bytes that were read for a client without a Kafka request. Returns the throttle time in milliseconds.
+    pub(crate) fn charge_read(&self, connection: &ConnectionContext, client_id: &str, bytes: u64) -> u32 {
+        Client::of(self, connection, Some(client_id)).map_or(0, |client| client.charge(QuotaKind::Fetch, bytes as f64))
+    }
+
+    /// Returns the most bytes that such a client may read at once; none without a quota.
+    pub(crate) fn read_allowance(&self, connection: &ConnectionContext, client_id: &str) -> Option<usize> {
+        Client::of(self, connection, Some(client_id))?
+            .with_usage(QuotaKind::Fetch, |usage, quota, settings| usage.allowance(quota, settings, steady_ms()))
+    }
+
     /// Returns the most bytes of a fetch or share fetch that the client's quota allows; none without a quota.
     ///
     /// Returns 0 if the response must have no records. A new connection has not been muted yet, so its first fetch gets none

@@ -101,6 +101,12 @@ impl Index<'_> {
         self.last_where(|entry| entry.max_timestamp_before < timestamp)
     }
 
+    /// Returns the first entry of a batch that begins at or after `offset`, or else the seal.
+    pub(crate) fn first_from(&self, offset: Offset) -> Result<Option<IndexEntry>, IndexError> {
+        let number = self.last_numbered(|entry| entry.offset < offset)?.map_or(0, |(number, _)| number + 1);
+        (number < self.entries()).then(|| self.entry(number)).transpose()
+    }
+
     /// The seal, if the last entry is one.
     pub(crate) fn seal(&self) -> Result<Option<IndexEntry>, IndexError> {
         let Some(last) = self.entries().checked_sub(1) else { return Ok(None) };

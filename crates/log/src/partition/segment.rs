@@ -601,6 +601,12 @@ impl SegmentView {
         Ok(newest)
     }
 
+    /// Returns a time that no batch with offsets before `end` exceeds. It reads only the index.
+    pub(crate) fn timestamp_bound(&self, end: Offset, context: &ReadContext) -> TimestampMs {
+        let entry = (end < self.bounds.end).then(|| self.ask_index(context, |index| index.first_from(end)).ok()?);
+        entry.flatten().filter(|entry| entry.offset >= end).map_or(self.bounds.max_timestamp, |entry| entry.max_timestamp_before)
+    }
+
     /// All bytes of one batch, verified.
     pub(crate) fn batch(&self, place: &BatchPlace, context: &ReadContext) -> Result<ChunkSlice, SegmentError> {
         let stop = place.position + place.bytes;

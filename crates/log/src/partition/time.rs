@@ -1,5 +1,6 @@
 //! Finding records by time (ListOffsets, KIP-79, KIP-734).
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
@@ -70,6 +71,34 @@ impl PartitionLog {
             return Ok(None);
         }
         self.offset_for_timestamp(newest, end_offset)
+    }
+
+    /// Returns a time that no batch at `offsets` exceeds, without reading a record; −1 if none has a time. Returns `None` if the
+    /// log has damage, or cannot be read.
+    pub fn timestamp_bound(&self, offsets: Range<Offset>) -> Option<TimestampMs> {
+        // The tail first: a batch that leaves it meanwhile is in the segments afterwards.
+        let (mut newest, segments_end) = {
+            let state = self.state.lock();
+            let first = state.tail.partition_point(|batch| batch.last_offset < offsets.start);
+            let batches = state.tail.range(first..).take_while(|batch| batch.base_offset < offsets.end);
+            (batches.fold(-1, |newest, batch| batch.max_timestamp.max(newest)), state.segments_end)
+        };
+        if offsets.start >= segments_end {
+            return Some(newest);
+        }
+        if self.has_damage() {
+            return None;
+        }
+        let stretch = self.stretch().ok()?;
+        // Otherwise the first offsets are in a file that is missing, or have just been deleted.
+        stretch.segments.first().filter(|(first, _)| first.base <= offsets.start)?;
+        for (segment, next_base) in stretch.segments.iter().take_while(|(segment, _)| segment.base < offsets.end) {
+            if next_base.is_none_or(|next| next > offsets.start) {
+                let view = SegmentView::of(Arc::clone(segment), *next_base, stretch.active, &stretch.context).ok()?;
+                newest = newest.max(view.timestamp_bound(offsets.end, &stretch.context));
+            }
+        }
+        Some(newest)
     }
 
     fn find_in_segments(&self, stretch: &Stretch, timestamp_ms: TimestampMs, from: Offset) -> Result<Option<TimestampOffset>, ReadError> {

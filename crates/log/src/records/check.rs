@@ -185,11 +185,28 @@ pub fn decompress<'a>(batch: &BatchView<'a>, bytes_max: usize) -> Result<Cow<'a,
         return Ok(Cow::Borrowed(batch.records()));
     }
     let mut bytes = Vec::new();
+    decompress_into(batch, bytes_max, &mut bytes)?;
+    Ok(Cow::Owned(bytes))
+}
+
+/// As [`decompress`], with a buffer that the caller uses again. Records that are not compressed are not copied.
+///
+/// # Errors
+/// As [`decompress`].
+pub fn decompress_into<'a>(
+    batch: &BatchView<'a>,
+    bytes_max: usize,
+    buffer: &'a mut Vec<u8>,
+) -> Result<&'a [u8], RecordError> {
+    if batch.compression() == Ok(Compression::None) {
+        return Ok(batch.records());
+    }
+    buffer.clear();
     unpack::pieces(batch, bytes_max, |piece| {
-        bytes.extend_from_slice(piece);
+        buffer.extend_from_slice(piece);
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(Cow::Owned(bytes))
+    Ok(buffer)
 }
 
 #[cfg(test)]

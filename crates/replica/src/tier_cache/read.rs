@@ -25,6 +25,8 @@ pub enum ReadPurpose {
     Deliver,
     /// A waiting request counts them, and will read them again.
     Count,
+    /// A search or the indexer reads them. It loads one chunk at a time, and that is the first to be evicted.
+    Search,
 }
 
 /// Keeps a chunk in the cache while a response refers to it.
@@ -55,6 +57,7 @@ impl Tiered {
             let item = Item::chunk(segment, entry);
             let loaded = match outcome.pieces.is_empty() {
                 true => self.cached(item, Need::Now)?,
+                false if purpose == ReadPurpose::Search => break,
                 // Later chunks are added only whole, so that the reader stays at their bounds.
                 false if entry.batches_bytes as usize > rest.max_bytes => break,
                 false => self.cached(item, Need::Ahead).unwrap_or(None),
@@ -75,6 +78,8 @@ impl Tiered {
                 is_sequential |= is_finished && (range.start == 0 || continues);
                 let unfinished = if continues { Served::Part } else { Served::Sample };
                 self.note_served(item, if is_finished { Served::All } else { unfinished });
+            } else if purpose == ReadPurpose::Search && loaded.next_offset.load(Relaxed) < 0 {
+                self.note_served(item, Served::All);
             }
             aborted.extend(loaded.chunk.aborted.iter().filter(|one| one.overlaps(rest.offset, next_offset)));
             (outcome.bytes, outcome.next_offset) = (outcome.bytes + range.len(), next_offset);

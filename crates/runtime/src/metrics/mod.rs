@@ -98,6 +98,7 @@ pub enum Rpc {
     PeerRequest,
     ShareState,
     AlterTier,
+    Search,
 }
 
 /// The requests of one [`Rpc`]: times of the answered, and counts of the failed by gRPC status code.
@@ -222,8 +223,8 @@ impl Outcome {
 
 impl Rpc {
     /// All kinds.
-    pub const ALL: [Rpc; 9] =
-        [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags, Rpc::PeerRequest, Rpc::ShareState, Rpc::AlterTier];
+    pub const ALL: [Rpc; 10] =
+        [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags, Rpc::PeerRequest, Rpc::ShareState, Rpc::AlterTier, Rpc::Search];
 
     /// Returns the value of the label.
     pub fn as_str(self) -> &'static str {
@@ -237,6 +238,7 @@ impl Rpc {
             Rpc::PeerRequest => "peer_request",
             Rpc::ShareState => "share_state",
             Rpc::AlterTier => "alter_tier",
+            Rpc::Search => "search",
         }
     }
 }
