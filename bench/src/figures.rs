@@ -20,6 +20,7 @@ mod produce;
 mod quorum_cost;
 mod rebalance;
 mod restart;
+mod schemas;
 mod security;
 mod shapes;
 mod sites;
@@ -77,6 +78,7 @@ pub(crate) const APART: &[Figure] = &[
     slow_follower::FIGURE,
     sites::FIGURE,
     quorum_cost::FIGURE,
+    schemas::FIGURE,
 ];
 
 /// What a change to the server is looked at with: a few minutes, and nothing to be fetched.

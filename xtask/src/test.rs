@@ -183,6 +183,9 @@ fn run_parts(options: &Options, parts: &Parts, mut environment: Environment, sum
     if parts.unit {
         let seeds = options.has_breadth().then_some((ALL_SEEDS, "1"));
         process::run("unit tests", cargo_test().envs(seeds))?;
+        if options.has_breadth() {
+            compare_schemas()?;
+        }
     }
     if parts.cases {
         // After the unit tests, since `cargo test` may put a program of its own at the same path.
@@ -209,6 +212,14 @@ fn compile(options: &Options, parts: &Parts) -> Result<()> {
         server(options)?;
     }
     Ok(())
+}
+
+/// Compares `crates/schema` with Java Avro and protoc, through the example that `cargo test` has built.
+fn compare_schemas() -> Result<()> {
+    let mut script = Command::new(prepare::python()?);
+    script.arg(root().join("tests/schemas/compare.py"));
+    script.arg("--answers").arg(cache().with_file_name("debug").join("examples/answers"));
+    process::run("schemas beside Java Avro and protoc", &mut script)
 }
 
 fn server(options: &Options) -> Result<PathBuf> {

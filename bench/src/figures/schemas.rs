@@ -1,0 +1,261 @@
+//! The schema registry: lookups, registrations, memory and start with few and with many versions, and the cost of
+//! validation.
+
+mod http;
+
+use std::time::Instant;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use chronik_client::records::{BatchBuilder, Compression};
+use chronik_wire::ErrorCode;
+use chronik_wire::messages::{ProduceRequest, ProduceResponse};
+use serde_json::json;
+
+use self::http::Client;
+use crate::figure::{Claim, Figure, Outcome};
+use crate::lab::Lab;
+use crate::peer::Peer;
+use crate::process::{Broker, free_port};
+use crate::sample::Samples;
+use crate::secured::chronik_command;
+use crate::session::{PRODUCE, Resource, Session, produce_code, produce_request, record, succeeded, wait_until};
+use crate::topic::{Topic, batches};
+
+pub(crate) const FIGURE: Figure = Figure {
+    name: "schemas",
+    about: "single nodes with 100 and with 100,000 versions of Avro schemas of about 400 bytes, ten in each subject: \
+            lookups of random ids over four connections, beside a server that sends one fixed response; registrations \
+            one after the other; starts after a clean stop; and batches of 100 KiB to topics with and without \
+            chronik.schema.validate. Only the node of the timed registrations syncs its commits",
+    run,
+};
+
+const FEW: usize = 100;
+const MANY: usize = 100_000;
+const VERSIONS_IN_SUBJECT: usize = 10;
+const CONNECTIONS: usize = 4;
+const LOOKUP_ROUNDS: usize = 21;
+const STARTS: usize = 21;
+const VALIDATION_ROUNDS: usize = 41;
+const BATCH_BYTES: usize = 100 << 10;
+const IN_FLIGHT: usize = 4;
+
+struct Node {
+    broker: Broker,
+    http_port: u16,
+    /// The ids are 1 to this number.
+    versions: usize,
+}
+
+fn run(lab: &mut Lab) -> Result<Outcome> {
+    lab.stop_all();
+    let mut outcome = Outcome::default();
+    registrations(lab, &mut outcome)?;
+    let many = lab.size(MANY, 3 * FEW);
+    let mut nodes = [Node::with(lab, 0)?, Node::with(lab, FEW)?, Node::with(lab, many)?];
+    starts(lab, &mut nodes, &mut outcome)?;
+    lookups(lab, &nodes[1], &nodes[2], &mut outcome)?;
+    let resident = nodes.iter().map(|node| {
+        let mut samples = Samples::default();
+        samples.add(node.broker.resident_mib()?);
+        Ok((node.name(), samples))
+    });
+    outcome.row("resident memory after a start and the lookups", "MiB", resident.collect::<Result<_>>()?);
+    for record_bytes in [1024, 100] {
+        validation(lab, &nodes[1], record_bytes, &mut outcome)?;
+    }
+    Ok(outcome)
+}
+
+fn registrations(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    let node = Node::start(lab, "commit")?;
+    let (mut client, mut milliseconds) = (node.client()?, Samples::default());
+    // The first one creates the topic.
+    register(&mut client, 0)?;
+    for index in 1..=lab.size(500, 20) {
+        let began = Instant::now();
+        register(&mut client, index)?;
+        milliseconds.add(began.elapsed().as_secs_f64() * 1e3);
+    }
+    outcome.row("registration of a new version, synced", "ms", vec![(Peer::Ours.name(), milliseconds)]);
+    Ok(())
+}
+
+fn starts(lab: &Lab, nodes: &mut [Node; 3], outcome: &mut Outcome) -> Result<()> {
+    let [mut to_record, mut to_schema] = [(); 2].map(|()| [(); 3].map(|()| Samples::default()));
+    let topics = nodes.each_ref().map(|node| Topic::create(&node.broker, Peer::OursUnsynced, "first", 1));
+    let topics = topics.into_iter().collect::<Result<Vec<_>>>()?;
+    for round in 0..=lab.rounds(STARTS) {
+        for index in (0..3).map(|step| (round + step) % 3) {
+            let node = &mut nodes[index];
+            node.broker.terminate()?;
+            node.broker.launch_again()?;
+            node.broker.wait()?;
+            topics[index].produce(&batches(1, 1, 1))?;
+            let record_ms = node.broker.launched().elapsed().as_secs_f64() * 1e3;
+            if node.versions > 0 {
+                node.client()?.get(&format!("/schemas/ids/{}", node.versions))?;
+            }
+            if round > 0 {
+                to_record[index].add(record_ms);
+                if node.versions > 0 {
+                    to_schema[index].add(node.broker.launched().elapsed().as_secs_f64() * 1e3);
+                }
+            }
+        }
+    }
+    let what = "start to first acknowledged record with 100,000 schema versions, relative to none";
+    outcome.claim(Claim::at_most("schemas-start", what, "×", to_record[2].over(&to_record[0]), 1.1, 1.03));
+    let names = || nodes.iter().map(Node::name);
+    outcome.row("start to first acknowledged record", "ms", names().zip(to_record).collect());
+    outcome.row("start to first schema", "ms", names().zip(to_schema).collect());
+    Ok(())
+}
+
+fn lookups(lab: &Lab, few: &Node, many: &Node, outcome: &mut Outcome) -> Result<()> {
+    let (count, rounds) = (lab.size(5_000, 50), lab.rounds(LOOKUP_ROUNDS));
+    let static_port = http::serve_static(&few.client()?.get("/schemas/ids/5")?, CONNECTIONS * (rounds + 1))?;
+    let servers = [(few.http_port, few.versions), (many.http_port, many.versions), (static_port, FEW)];
+    let mut rates = [(); 3].map(|()| Samples::default());
+    for round in 0..=rounds {
+        for index in (0..3).map(|step| (round + step) % 3) {
+            let (port, versions) = servers[index];
+            let began = Instant::now();
+            std::thread::scope(|scope| {
+                let threads: Vec<_> = (0..CONNECTIONS)
+                    .map(|thread| {
+                        scope.spawn(move || look_up(port, versions, (round * CONNECTIONS + thread) * count, count))
+                    })
+                    .collect();
+                threads
+                    .into_iter()
+                    .try_for_each(|thread| thread.join().map_err(|_| anyhow!("a client has panicked"))?)
+            })?;
+            if round > 0 {
+                rates[index].add((CONNECTIONS * count) as f64 / began.elapsed().as_secs_f64());
+            }
+        }
+    }
+    let what = "a lookup by id among 100,000 schema versions: time relative to 100";
+    outcome.claim(Claim::at_most("schemas-lookup", what, "×", rates[0].over(&rates[1]), 1.1, 1.03));
+    outcome.row(
+        "lookups by id",
+        "1/s",
+        [few.name(), many.name(), "static HTTP server"].into_iter().zip(rates).collect(),
+    );
+    Ok(())
+}
+
+fn look_up(port: u16, versions: usize, first: usize, count: usize) -> Result<()> {
+    let mut client = Client::connect(port)?;
+    // A large prime spreads consecutive numbers over all ids.
+    (first..first + count)
+        .try_for_each(|number| client.get(&format!("/schemas/ids/{}", 1 + number * 7919 % versions)).map(drop))
+}
+
+fn validation(lab: &mut Lab, node: &Node, record_bytes: usize, outcome: &mut Outcome) -> Result<()> {
+    let names = [lab.topic_name("plain"), lab.topic_name("validated")];
+    let create = |name: &String| Topic::create(&node.broker, Peer::OursUnsynced, name, 1);
+    let topics = [create(&names[0])?, create(&names[1])?];
+    let path = format!("/subjects/{}-value/versions", names[1]);
+    let id = node.client()?.post(&path, &json!({ "schema": "\"bytes\"" }))?["id"].as_i64().context("no id")?;
+    let mut session = Session::open(&node.broker)?;
+    session.configure(Resource::Topic, &names[1], "chronik.schema.validate", "true")?;
+    wait_until("the refusal of a record with another id", || {
+        session.send(&request(&names[1], id + 1, record_bytes), PRODUCE)?;
+        Ok(produce_code(&session.receive(PRODUCE)?) == ErrorCode::InvalidRecord.code())
+    })?;
+    let requests = names.each_ref().map(|name| request(name, id, record_bytes));
+    let (count, mut samples) = (lab.size(200, 8), [Samples::default(), Samples::default()]);
+    let gigabytes = (count * (BATCH_BYTES / record_bytes) * record_bytes) as f64 / 1e9;
+    for round in 0..=lab.rounds(VALIDATION_ROUNDS) {
+        for index in [round % 2, 1 - round % 2] {
+            let before = node.broker.cpu_seconds()?;
+            produce(&mut session, &requests[index], count)?;
+            if round > 0 {
+                samples[index].add((node.broker.cpu_seconds()? - before) / gigabytes);
+            }
+        }
+    }
+    let [without, with] = samples;
+    let what =
+        format!("records of {record_bytes} bytes with validation of their schema id: CPU per GB relative to none");
+    outcome.claim(Claim::at_most(
+        &format!("schemas-validation-{record_bytes}"),
+        &what,
+        "×",
+        with.over(&without),
+        1.1,
+        1.03,
+    ));
+    let what = format!("broker, records of {record_bytes} bytes");
+    outcome.row(&what, "CPU-s per GB", vec![("no validation", without), ("validation", with)]);
+    topics.into_iter().try_for_each(Topic::delete)
+}
+
+fn request(topic: &str, id: i64, record_bytes: usize) -> ProduceRequest {
+    let mut value = vec![b'A'; record_bytes];
+    value[..5].copy_from_slice(&id.to_be_bytes()[3..]);
+    let mut batch = BatchBuilder::default();
+    (0..BATCH_BYTES / record_bytes).for_each(|_| batch.push(&record(None, &value)));
+    produce_request(topic, batch.seal(Compression::None).finish(-1, -1, -1))
+}
+
+fn produce(session: &mut Session, request: &ProduceRequest, count: usize) -> Result<()> {
+    for step in 0..count + IN_FLIGHT {
+        if step >= IN_FLIGHT {
+            succeeded(produce_code(&session.receive::<ProduceResponse>(PRODUCE)?))?;
+        }
+        if step < count {
+            session.send(request, PRODUCE)?;
+        }
+    }
+    Ok(())
+}
+
+/// Registers the version that gets the id `index + 1`. Each version of a subject renames a field that has a default.
+fn register(client: &mut Client, index: usize) -> Result<()> {
+    let subject = index / VERSIONS_IN_SUBJECT;
+    let field =
+        |number: usize| json!({ "name": format!("field_{number:06}"), "type": ["null", "string"], "default": null });
+    let fields: Vec<_> = (0..5).chain([index + 5]).map(field).collect();
+    let schema = json!({ "type": "record", "name": format!("Record{subject:05}"), "fields": fields });
+    let answer =
+        client.post(&format!("/subjects/topic-{subject}-value/versions"), &json!({ "schema": schema.to_string() }))?;
+    ensure!(answer["id"] == index + 1, "version {index} got {answer}");
+    Ok(())
+}
+
+impl Node {
+    fn with(lab: &mut Lab, versions: usize) -> Result<Node> {
+        let node = Node { versions, ..Node::start(lab, "interval")? };
+        if versions > 0 {
+            let mut client = node.client()?;
+            (0..versions).try_for_each(|index| register(&mut client, index))?;
+        }
+        Ok(node)
+    }
+
+    fn start(lab: &mut Lab, sync: &str) -> Result<Node> {
+        let (directory, port, http_port) = (lab.node_directory()?, free_port()?, free_port()?);
+        let mut command = chronik_command(lab, &directory, port, sync, "")?;
+        command.env("CHRONIK_NODE__ADDRESSES__HTTP", format!("127.0.0.1:{http_port}"));
+        let broker = Broker::start(command, port, directory)?;
+        broker.wait()?;
+        // A node that has created a topic has finished its start.
+        Topic::create(&broker, Peer::OursUnsynced, "started", 1)?;
+        Ok(Node { broker, http_port, versions: 0 })
+    }
+
+    fn client(&self) -> Result<Client> {
+        Client::connect(self.http_port)
+    }
+
+    fn name(&self) -> &'static str {
+        match self.versions {
+            0 => "no schemas",
+            FEW => "100 versions",
+            _ => "100,000 versions",
+        }
+    }
+}
