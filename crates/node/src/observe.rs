@@ -13,6 +13,7 @@ use chronik_replica::replication::Replication;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_search::Search;
 use chronik_state::access::acl;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -52,6 +53,7 @@ pub(crate) struct Observed {
     pub(crate) publisher: Arc<Publisher>,
     pub(crate) reporter: Arc<ClusterReporter>,
     pub(crate) exporter: Exporter,
+    pub(crate) search: Arc<Search>,
     /// By the indexes of the reactors.
     pub(crate) thread_names: Vec<String>,
 }
@@ -167,6 +169,11 @@ impl Observer {
     /// Returns this node's view of its cluster, if it has one yet.
     pub fn cluster(&self) -> Option<ClusterReport> {
         self.node().map(|node| report::report(&node.reporter))
+    }
+
+    /// Returns the handle for searches; none before the node has its parts.
+    pub fn search(&self) -> Option<Arc<Search>> {
+        self.node().map(|node| Arc::clone(&node.search))
     }
 
     /// Returns all metrics in the Prometheus text format; none before the node has any.

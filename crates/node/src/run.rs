@@ -137,6 +137,7 @@ async fn close(
     // A thread of its own, so that signals are heard meanwhile.
     let closer = std::thread::Builder::new().name("stop".to_owned()).spawn(move || {
         let failed = threads.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0;
+        node.search.join();
         // Only now: reactors end when nobody waits for a commit any more.
         node.runtime.commit.stop_writers();
         let failed = committers.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0 || failed;

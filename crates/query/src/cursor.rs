@@ -100,6 +100,14 @@ impl Cursor {
         self.tasks.iter().map(|(partition, task)| (partition, task.topic_id))
     }
 
+    /// Returns the partitions, each with the offset up to which its log has to be stable, and whether its end is open.
+    pub fn ends(&self) -> impl Iterator<Item = (&PartitionId, i64, bool)> {
+        self.tasks.iter().map(|(partition, task)| match task.pieces.last().map_or(0, |last| last.offsets.end) {
+            OPEN_END => (partition, task.at_least, true),
+            end => (partition, end, false),
+        })
+    }
+
     /// Removes partitions. A client can write any cursor, so the caller removes those that the client may not read,
     /// together with those whose topic does not exist or has another id.
     pub fn retain(&mut self, mut keeps: impl FnMut(&PartitionId, [u8; 16]) -> bool) {

@@ -11,6 +11,12 @@ pub trait Source {
     /// Returns the offsets from the start of the log to its last stable offset. A search asks once.
     fn offsets(&self) -> Range<i64>;
 
+    /// Returns false if further records may be committed, as on a leader that may have been replaced. A search up to the end
+    /// of the log then reports the offsets after [`Source::offsets`] as unavailable.
+    fn is_end_known(&self) -> bool {
+        true
+    }
+
     /// Visits the batches that overlap `offsets`, in order, until `visit` breaks. It leaves out control batches and
     /// aborted ones.
     ///
@@ -69,7 +75,8 @@ pub enum Reason {
 }
 
 impl Reason {
-    pub(crate) const ALL: [Self; 6] =
+    /// All reasons.
+    pub const ALL: [Self; 6] =
         [Self::Budget, Self::Unavailable, Self::NotStable, Self::Damaged, Self::TooLarge, Self::SchemaUnavailable];
 
     /// Whether the cursor of the answer tries the offsets again. Otherwise a client that follows cursors would not end.

@@ -7,10 +7,10 @@ use anyhow::Result;
 use super::{is_crate, text_of, tracked_files, tree};
 
 /// The folders of the layers, lowest first. A layer may depend only on the layers before it.
-const LAYERS: &[&str] = &["runtime", "controller", "replica", "coordinator", "kafka", "node", "admin", "cli"];
+const LAYERS: &[&str] = &["runtime", "controller", "replica", "coordinator", "kafka", "search", "node", "admin", "cli"];
 
 /// The layers that make up the server.
-const SERVER: &[&str] = LAYERS.split_at(6).0;
+const SERVER: &[&str] = LAYERS.split_at(7).0;
 
 /// A crate, what it must not depend on, and the sentence that this keeps true. Every layer depends on `chronik-runtime`,
 /// so an entry with that name forbids them all.
@@ -45,6 +45,11 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         "chronik-registry",
         &["chronik-state", "chronik-log", "chronik-wire", "chronik-runtime"],
         "registry calls Consul and etcd, and decides nothing",
+    ),
+    (
+        "chronik-query",
+        &["tokio", "chronik-state", "chronik-log", "chronik-runtime"],
+        "query decides which records are hits, and reads none",
     ),
     ("chronik-client", &["chronik-state", "chronik-log", "chronik-runtime"], "client knows only the wire"),
     ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-runtime"], "lines only converts records"),
@@ -85,6 +90,12 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
         &["std::time", "std::fs", "std::net", "SystemTime"],
         &[],
         "time and disk are arguments",
+    ),
+    (
+        "crates/query/src/",
+        &["std::fs", "std::net", "std::time", "std::thread"],
+        &[],
+        "records, time and threads come from the caller",
     ),
     ("crates/wire/src/", &["std::fs", "std::net"], &[], "wire knows no sockets and files"),
     ("crates/", &["hyper::", "http_body_util::"], &["crates/admin/src/"], "one crate speaks HTTP"),
@@ -187,8 +198,6 @@ fn before_tests(text: &str) -> impl Iterator<Item = (usize, &str)> {
 mod tests {
     use super::*;
 
-    const SIX: [&str; 6] = ["runtime", "controller", "replica", "coordinator", "kafka", "node"];
-
     fn edges(folder: &str, reached: &[&str]) -> Vec<String> {
         forbidden_edges(&edge_rules(), &format!("chronik-{folder}"), reached)
     }
@@ -211,17 +220,18 @@ mod tests {
 
     #[test]
     fn no_layer_of_the_server_may_parse_settings() {
-        for layer in SIX {
+        for layer in SERVER {
             let expected = format!("chronik-{layer} reaches toml: the server is handed its settings");
             assert_eq!(edges(layer, &["toml"]), [expected]);
         }
+        assert_eq!(SERVER.last(), Some(&"node"));
         assert_eq!(edges("cli", &["toml"]), [""; 0]);
     }
 
     #[test]
     fn no_layer_of_the_server_may_open_files_outside_its_tests() {
         let text = "// std::fs\nuse std::fs;\nmod tests {\n    use std::env;\n}";
-        for file in SIX.map(|layer| format!("crates/{layer}/src/a.rs")) {
+        for file in SERVER.iter().map(|layer| format!("crates/{layer}/src/a.rs")) {
             let expected = format!("{file}:2: std::fs: the server neither opens files nor reads the environment");
             assert_eq!(forbidden_words(&word_rules(), &file, text), [expected]);
         }

@@ -682,6 +682,37 @@ pub(crate) const SERIES_DROPPED: Metric = Metric {
     ..gauge("chronik_metrics_series_dropped")
 };
 
+pub(crate) const SEARCH_LAG_RECORDS: Metric = Metric {
+    unit: RECORDS,
+    stability: Stability::Evolving,
+    help: "Stable offsets that the search index does not cover yet, over this node's replicas of topics with chronik.search.enable=true. Searches read these records.",
+    ..gauge("chronik_search_index_lag_records")
+};
+pub(crate) const SEARCH_LAG_SECONDS: Metric = Metric {
+    unit: SECONDS,
+    stability: Stability::Evolving,
+    help: "Longest time since the search index of a replica on this node covered all its stable offsets. Up to about 10 s is normal.",
+    ..gauge("chronik_search_index_lag_seconds")
+};
+pub(crate) const SEARCH_DURATION: Metric = Metric {
+    unit: SECONDS,
+    stability: Stability::Evolving,
+    help: "Time for one page of a search that a client has sent to this node, including the work of other nodes.",
+    ..histogram("chronik_search_query_duration_seconds")
+};
+pub(crate) const SEARCH_TAIL_BYTES: Metric = Metric {
+    unit: BYTES,
+    stability: Stability::Evolving,
+    help: "Uncompressed bytes that these searches have read where no index covers them.",
+    ..counter("chronik_search_tail_scanned_bytes_total")
+};
+pub(crate) const SEARCH_INCOMPLETE: Metric = Metric {
+    labels: &["reason"],
+    stability: Stability::Evolving,
+    help: "Pages of these searches that have missing ranges, by reason. A page counts once for each of its reasons.",
+    ..counter("chronik_search_incomplete_total")
+};
+
 pub(crate) const EXPORTED_BROKERS: Metric =
     Metric { help: "Number of available brokers. Reported by the metadata leader.", ..exported("kafka_brokers", Detail::Node, &[]) };
 pub(crate) const EXPORTED_PARTITIONS: Metric = Metric {
@@ -824,6 +855,11 @@ pub static METRICS: &[&Metric] = &[
     &TIER_CACHE_BYTES,
     &TIER_COPIED_BYTES,
     &TIER_FAILURES,
+    &SEARCH_LAG_RECORDS,
+    &SEARCH_LAG_SECONDS,
+    &SEARCH_DURATION,
+    &SEARCH_TAIL_BYTES,
+    &SEARCH_INCOMPLETE,
     &OPEN_TRANSACTION_AGE,
     &STABLE_OFFSET_LAG,
     &STORE_REQUESTS,

@@ -11,6 +11,7 @@ mod nodes;
 mod process;
 mod quotas;
 mod scrape;
+mod search;
 mod security;
 mod shares;
 mod store;
@@ -37,6 +38,7 @@ use chronik_replica::tier::TierManager;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::metrics::Metrics;
+use chronik_search::Search;
 use chronik_security::nodes::Transport;
 
 use crate::report::ClusterReporter;
@@ -66,5 +68,6 @@ pub(crate) struct Exporter {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) quotas: Arc<QuotaManager>,
     pub(crate) socket_server: Arc<SocketServer>,
+    pub(crate) search: Arc<Search>,
     pub(crate) reporter: Arc<ClusterReporter>,
 }

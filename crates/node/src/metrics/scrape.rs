@@ -61,6 +61,7 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
         partitions(&mut text, led);
     }
     super::tier::write(&mut text, &exporter.tier);
+    super::search::write(&mut text, &exporter.search);
     super::transactions::write(&mut text, &exporter.partitions, &image);
     if exporter.live.load().metrics.exporter_names {
         exporters::cluster(&mut text, exporter, &image);

@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 use chronik_controller::bootstrap::Bootstrapped;
 use chronik_kafka::dispatch::DispatcherHandles;
+use chronik_kafka::search_policy::SearchPolicy;
+use chronik_search::{Search, SearchHandles};
 
 use self::controller::ControllerLayer;
 use self::coordinator::CoordinatorLayer;
@@ -37,6 +39,7 @@ pub(crate) struct Node {
     pub(crate) replica: ReplicaLayer,
     pub(crate) coordinator: CoordinatorLayer,
     pub(crate) kafka: KafkaLayer,
+    pub(crate) search: Arc<Search>,
     /// Also keeps the [`Publisher`] alive, which the metadata holds weakly.
     pub(crate) observed: Arc<Observed>,
     dispatcher_handles: Arc<DispatcherHandles>,
@@ -85,6 +88,15 @@ impl Node {
         let replica = ReplicaLayer::new(&runtime, &controller, prepared.replication);
         let coordinator = CoordinatorLayer::new(&runtime, &controller, &replica);
         let kafka = KafkaLayer::new(&runtime, &controller, prepared.client_listeners, prepared.credentials);
+        let search = Arc::new(Search::new(SearchHandles {
+            node_id: runtime.config.node_id,
+            storage: Arc::clone(&runtime.storage),
+            shutdown: Arc::clone(&runtime.shutdown),
+            metadata: Arc::clone(&controller.metadata),
+            cluster_client: Arc::clone(&controller.cluster_client),
+            partitions: Arc::clone(&replica.partitions),
+            policy: SearchPolicy { authorizer: Arc::clone(&kafka.authorizer), quotas: Arc::clone(&kafka.quotas) },
+        }));
         let publisher = Arc::new(Publisher {
             config: Arc::clone(&runtime.config),
             live: Arc::clone(&runtime.live),
@@ -132,6 +144,7 @@ impl Node {
             authorizer: Arc::clone(&kafka.authorizer),
             quotas: Arc::clone(&kafka.quotas),
             socket_server: Arc::clone(&kafka.socket_server),
+            search: Arc::clone(&search),
             reporter: Arc::clone(&reporter),
         };
         let observed = Arc::new(Observed {
@@ -144,6 +157,7 @@ impl Node {
             authenticator: Arc::clone(&kafka.authenticator),
             authorizer: Arc::clone(&kafka.authorizer),
             protections: Arc::clone(&kafka.protections),
+            search: Arc::clone(&search),
             thread_names: reactors.names(),
             publisher,
             reporter,
@@ -158,7 +172,8 @@ impl Node {
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
         let dispatcher_handles = Arc::new(apis::create(&runtime, &controller, &replica, &coordinator, &kafka));
-        let node = Node { runtime, controller, replica, coordinator, kafka, observed, dispatcher_handles, reactors };
+        let node =
+            Node { runtime, controller, replica, coordinator, kafka, search, observed, dispatcher_handles, reactors };
         Ok((Arc::new(node), prepared.listeners, ready))
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
 use super::Node;
 use crate::control_socket::ControlSocket;
-use crate::wiring::control::{Replicas, ShareState, Snapshots};
+use crate::wiring::control::{Replicas, Searches, ShareState, Snapshots};
 use crate::wiring::replica_requests::ReplicaRequests;
 
 /// Numbers the threads that have a reactor: those that serve clients come first.
@@ -123,6 +123,7 @@ impl Node {
             cleaner: Arc::clone(&self.replica.cleaner),
         };
         main.spawn_local(boxed(socket.serve()));
+        main.spawn_local(boxed(self.search.supervise_indexer()));
         let audit = Arc::clone(&self.kafka.audit);
         main.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));
         if let Some(cluster) = self.controller.cluster.clone() {
@@ -202,6 +203,7 @@ impl Node {
                     coordinator: Arc::clone(&node.coordinator.share_coordinator),
                     thread,
                 }),
+                search: Box::new(Searches(Arc::clone(&node.search))),
                 snapshots: Box::new(Snapshots(Arc::clone(&node.replica.tier))),
                 requests,
             }

@@ -1,15 +1,18 @@
-//! Connects the control thread to the replicas and the share coordinator.
+//! Connects the control thread to the replicas, the share coordinator and search.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_controller::handlers::{AlterPartition, LocalReplicas, ReplicaSize, ShareStateHandler, SnapshotStore};
-use chronik_controller::messages::{OffsetLag, ShareStateRequest, ShareStateResponse, StoredSnapshot};
+use chronik_controller::handlers::{
+    AlterPartition, LocalReplicas, ReplicaSize, SearchHandler, ShareStateHandler, SnapshotStore,
+};
+use chronik_controller::messages::{OffsetLag, Origin, ShareStateRequest, ShareStateResponse, StoredSnapshot};
 use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::thread::ThreadContext;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::replication::Replication;
 use chronik_replica::tier::{self, TierManager};
+use chronik_search::Search;
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
@@ -69,6 +72,15 @@ pub(crate) struct ShareState {
 impl ShareStateHandler for ShareState {
     fn serve(&self, request: ShareStateRequest) -> LocalBoxFuture<'_, ShareStateResponse> {
         Box::pin(self.coordinator.serve_peer(&self.thread, request))
+    }
+}
+
+/// Serves the searches of other nodes.
+pub(crate) struct Searches(pub(crate) Arc<Search>);
+
+impl SearchHandler for Searches {
+    fn serve(&self, origin: Origin, body: Bytes) -> LocalBoxFuture<'_, Option<Bytes>> {
+        self.0.serve(origin, body)
     }
 }
 

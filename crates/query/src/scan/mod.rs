@@ -87,6 +87,10 @@ fn add_lanes<'a>(
         if !unstable.is_empty() {
             outcome.missing.push((Piece { offsets: unstable, after: *after }, Reason::NotStable));
         }
+        let unknown = offsets::intersection(&(asked.start.max(end)..OPEN_END), &scope.offsets);
+        if asked.end == OPEN_END && !unknown.is_empty() && !source.is_end_known() {
+            outcome.missing.push((Piece { offsets: unknown, after: *after }, Reason::Unavailable));
+        }
         let piece = Piece { offsets: offsets::intersection(&due, &log), after: *after };
         if !piece.offsets.is_empty() {
             lanes.push(Lane {

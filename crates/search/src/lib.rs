@@ -1,0 +1,33 @@
+//! Searches the partitions of a cluster, and builds their index ([ADR 0053](../../../docs/adr/0053-search.md)).
+//!
+//! The crate `query` decides which records are hits. This crate gives it the records, the index, threads and other nodes:
+//!
+//! ```text
+//!  Search::page ──one share per leader──▶ LocalSearch ──waits for the ends──▶ Pool ──▶ PartitionSource ──▶ log, runs
+//! ```
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `error`, `pool`, `question`, `reader`
+//! - `index`, `messages`
+//! - `source`, `stable`
+//! - `local`
+//! - `search`
+
+mod error;
+mod index;
+mod local;
+mod messages;
+mod pool;
+mod question;
+mod reader;
+mod search;
+mod source;
+mod stable;
+
+pub use chronik_controller::messages::Origin;
+pub use chronik_query::Reason;
+pub use error::{QuestionError, SearchError};
+pub use index::{IndexLag, SharedDecoder};
+pub use question::{ElasticEndpoint, Native, Question};
+pub use search::{LogStatus, PageOptions, PartitionStatus, ReadableTopic, Search, SearchHandles, SearchMetrics};

@@ -1,0 +1,97 @@
+//! Waits until the leader of a partition can vouch for the end of its log, before a search takes a thread.
+//!
+//! A search must find every acknowledged record. A deposed leader lacks those of its successor, a new leader does not know the high
+//! watermark yet, and a record with `acks=1` may be acknowledged before it is committed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_replica::partition::probe::PendingProbe;
+use chronik_replica::partition::{Partition, PartitionWatch};
+use chronik_state::ids::Offset;
+use chronik_state::partition::leader::Proof;
+use tokio::time::{Instant, timeout_at};
+
+/// The longest wait for the echoes of followers and for records in flight, also within a shorter budget.
+const ECHO_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The times at which the waits of one search end.
+#[derive(Clone, Copy)]
+pub(crate) struct Deadlines {
+    echoes: Instant,
+    /// For offsets that the client has named. It leaves a third of the budget for reading.
+    named: Instant,
+}
+
+impl Deadlines {
+    pub(crate) fn of(budget: Duration) -> Self {
+        let now = Instant::now();
+        Deadlines { echoes: now + ECHO_TIMEOUT, named: now + budget * 2 / 3 }
+    }
+}
+
+/// The wait for one partition.
+pub(crate) struct PendingEnd {
+    partition: Arc<Partition>,
+    named_end: Offset,
+    /// The log end when the search arrived; 0 if the search has a fixed end.
+    arrival_end: Offset,
+    probe: Option<PendingProbe>,
+}
+
+/// A partition that is ready to be read.
+pub(crate) struct ReadyLog {
+    pub(crate) partition: Arc<Partition>,
+    /// False if committed records may follow the high watermark of this replica.
+    pub(crate) is_end_known: bool,
+}
+
+impl PendingEnd {
+    /// Sends the probe. `is_open`: the search reaches to the end of the log. `has_elections`: another node can become the leader.
+    /// Returns `None` if one has.
+    pub(crate) fn begin(
+        partition: Arc<Partition>,
+        named_end: Offset,
+        is_open: bool,
+        has_elections: bool,
+    ) -> Option<Self> {
+        let leader_epoch = partition.epoch_as_leader();
+        if has_elections && leader_epoch.is_none() {
+            return None;
+        }
+        let leader_epoch = leader_epoch.filter(|_| is_open);
+        let arrival_end = leader_epoch.map_or(0, |_| partition.log.log_end_offset());
+        let probed_epoch = leader_epoch.filter(|_| has_elections && partition.is_replicated());
+        let probe = probed_epoch.map(|epoch| partition.probe(Proof::StillFollowed, epoch));
+        Some(PendingEnd { partition, named_end, arrival_end, probe })
+    }
+
+    /// Returns `None` if the partition cannot be read at present.
+    pub(crate) async fn ready(self, deadlines: Deadlines, reads_uncommitted: bool) -> Option<ReadyLog> {
+        let PendingEnd { partition, named_end, arrival_end, probe } = self;
+        if partition.settings().is_restoring || partition.rebuilds_transactions() {
+            return None;
+        }
+        let is_leader = match probe {
+            Some(probe) => matches!(timeout_at(deadlines.echoes, probe.proven()).await, Ok(Ok(()))),
+            None => true,
+        };
+        let has_committed = || partition.high_watermark_is_known() && partition.high_watermark() >= arrival_end;
+        until(&partition, deadlines.echoes, has_committed).await;
+        until(&partition, deadlines.named, || readable_end(&partition, reads_uncommitted) >= named_end).await;
+        Some(ReadyLog { is_end_known: is_leader && partition.high_watermark_is_known(), partition })
+    }
+}
+
+/// Returns the offset after the last record that a search may read.
+pub(crate) fn readable_end(partition: &Partition, reads_uncommitted: bool) -> Offset {
+    if reads_uncommitted { partition.high_watermark() } else { partition.last_stable_offset() }
+}
+
+async fn until(partition: &Partition, deadline: Instant, holds: impl Fn() -> bool) {
+    if holds() || Instant::now() >= deadline {
+        return;
+    }
+    let watch = PartitionWatch::begin(partition);
+    while !holds() && timeout_at(deadline, watch.changed()).await.is_ok() && Instant::now() < deadline {}
+}
