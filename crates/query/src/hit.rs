@@ -95,7 +95,13 @@ impl Hit {
         Record { offset, timestamp, key: self.key.as_deref(), value: self.value.as_deref(), headers: &self.headers }
     }
 
-    pub(crate) fn size_bytes(&self) -> usize {
+    /// Replaces the value, for a response that shows it decoded.
+    pub fn set_value(&mut self, value: Vec<u8>) {
+        self.value = Some(value);
+    }
+
+    /// Returns the size of the key, the value and the headers.
+    pub fn size_bytes(&self) -> usize {
         [&self.key, &self.value].into_iter().flatten().map(Vec::len).sum::<usize>() + self.headers.len()
     }
 }

@@ -56,7 +56,7 @@ pub(crate) fn zone_ms(text: &str) -> Option<i64> {
 }
 
 /// Writes `2026-12-20T10:00:00.000Z`, or the number if the year has not four digits.
-pub(crate) fn rfc3339(time_ms: i64) -> String {
+pub fn rfc3339(time_ms: i64) -> String {
     match DateTime::from_timestamp_millis(time_ms).filter(|time| (0..10_000).contains(&time.year())) {
         Some(time) => time.to_rfc3339_opts(SecondsFormat::Millis, true),
         None => time_ms.to_string(),

@@ -8,7 +8,8 @@ pub(crate) use self::collect::Collector;
 pub(crate) use self::interval::Interval;
 pub(crate) use self::tally::{Bucket, Statistics};
 pub use self::tally::{Tally, Value};
-use crate::query::{Coordinate, Target};
+use crate::glob::Glob;
+use crate::query::{Coordinate, Expr, Query, Target, Test};
 
 /// A summary that a request asks for. It makes the search read every hit.
 #[derive(Debug, Clone)]
@@ -42,5 +43,21 @@ impl Aggregation {
     /// Returns the number of aggregations, with those within them.
     pub(crate) fn count(all: &[Self]) -> usize {
         all.iter().map(|aggregation| 1 + Self::count(&aggregation.children)).sum()
+    }
+}
+
+impl Query {
+    /// Returns the query for the records that a facet of `field` has counted for `value`.
+    pub fn of_facet(field: &str, value: &Value) -> Self {
+        let equals = |field, bytes: &[u8]| Expr::Content(field, Test::whole(Glob::literal(bytes), false));
+        let root = match (Target::named(field), value) {
+            (Target::Content(field), Value::Text(bytes)) => equals(field, bytes),
+            (Target::Content(field), other) => equals(field, other.to_string().as_bytes()),
+            (Target::Position(coordinate), Value::Time(time_ms)) => Expr::Position(coordinate, *time_ms..=*time_ms),
+            (Target::Position(coordinate), other) => {
+                other.to_string().parse().map_or(Expr::NOTHING, |number| Expr::Position(coordinate, number..=number))
+            }
+        };
+        Self { root, warnings: Vec::new() }
     }
 }

@@ -2,10 +2,11 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::fmt;
 
 use super::interval::{self, Interval};
 use super::{Aggregation, Kind};
-use crate::number;
+use crate::{number, time};
 
 /// The value of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,6 +27,17 @@ impl Value {
         match (self, other) {
             (Self::Number(left), Self::Number(right)) => number::compare(left.as_bytes(), right.as_bytes()),
             _ => self.cmp(other),
+        }
+    }
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Bool(value) => value.fmt(out),
+            Self::Number(text) => out.write_str(text),
+            Self::Text(bytes) => out.write_str(&String::from_utf8_lossy(bytes)),
+            Self::Time(time_ms) => out.write_str(&time::rfc3339(*time_ms)),
         }
     }
 }

@@ -4,14 +4,19 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::names;
+use super::error::Error;
+use super::node::Node;
+use super::{names, parameters};
 use crate::fields::{Fields, Types};
 use crate::glob::Glob;
+use crate::limits::PATTERN_BYTES_MAX;
 
 /// The version of the API that clients are told. Clients choose the form of their requests by it.
 const API_VERSION: &str = "8.0.0";
 /// A mapping nests a field at most this deep; the rest of its path stays one name.
 const NESTING_MAX: usize = 20;
+/// The names in the `fields` of `_field_caps`.
+const WANTED_MAX: usize = 256;
 
 /// A topic that the caller may read.
 #[derive(Debug, Clone, Default)]
@@ -60,27 +65,85 @@ pub fn cluster_health(cluster_id: &str, nodes: usize, indices: &[IndexSummary]) 
 
 const CAT_COLUMNS: [&str; 10] =
     ["health", "status", "index", "uuid", "pri", "rep", "docs.count", "docs.deleted", "store.size", "pri.store.size"];
+/// The first of the columns with sizes.
+const CAT_SIZES: usize = 8;
 
-/// Returns the response to `_cat/indices?format=json`.
-pub fn cat_indices(indices: &[IndexSummary]) -> Value {
-    indices.iter().map(|index| CAT_COLUMNS.into_iter().zip(cat_row(index)).collect::<Value>()).collect()
+/// The response to `_cat/indices`.
+#[derive(Debug, Clone)]
+pub struct IndexTable {
+    rows: Vec<[String; 10]>,
+    /// Indices into the rows.
+    columns: Vec<usize>,
+    has_heading: bool,
 }
 
-/// Returns the response to `_cat/indices`; with the parameter `v`, it has a heading.
-pub fn cat_indices_text(indices: &[IndexSummary], has_heading: bool) -> String {
-    let rows: Vec<[String; 10]> =
-        has_heading.then(|| CAT_COLUMNS.map(str::to_owned)).into_iter().chain(indices.iter().map(cat_row)).collect();
-    let widths: [usize; 10] = std::array::from_fn(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
-    let line = |row: &[String; 10]| {
-        let cells: Vec<String> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
-        format!("{}\n", cells.join(" ").trim_end())
-    };
-    rows.iter().map(line).collect()
+impl IndexTable {
+    /// Reads the parameters `h`, `s`, `v`, `bytes` and `format`.
+    ///
+    /// # Errors
+    ///
+    /// One of them has a value that is not supported.
+    pub fn new(indices: &[IndexSummary], parameters: &[(&str, &str)]) -> Result<Self, Error> {
+        let mut table =
+            Self { rows: indices.iter().map(cat_row).collect(), columns: (0..10).collect(), has_heading: false };
+        let column = |name: &str| {
+            let unknown =
+                || Error::illegal(format!("[{name}] is not a column; the columns are: {}", CAT_COLUMNS.join(", ")));
+            CAT_COLUMNS.iter().position(|column| *column == name).ok_or_else(unknown)
+        };
+        let mut unit = "b";
+        for &(name, text) in parameters {
+            match (name, text) {
+                ("v", _) => table.has_heading = text != "false",
+                ("h", _) => {
+                    table.columns = text.split(',').take(CAT_COLUMNS.len()).map(column).collect::<Result<_, _>>()?
+                }
+                ("s", _) => {
+                    for key in text.rsplit(',').take(CAT_COLUMNS.len()) {
+                        let (name, order) = key.split_once(':').unwrap_or((key, "asc"));
+                        table.sort(column(name)?, order == "desc");
+                    }
+                }
+                ("bytes", "b") => unit = "",
+                ("format", "json" | "text" | "txt") => {}
+                ("bytes" | "format", _) => return Err(Error::illegal(format!("[{name}={text}] is not supported"))),
+                _ => {}
+            }
+        }
+        table.rows.iter_mut().flat_map(|row| &mut row[CAT_SIZES..]).for_each(|size| size.push_str(unit));
+        Ok(table)
+    }
+
+    /// Returns the table for `format=json`.
+    pub fn json(&self) -> Value {
+        let object =
+            |row: &[String; 10]| self.columns.iter().map(|&at| (CAT_COLUMNS[at], &*row[at])).collect::<Value>();
+        self.rows.iter().map(object).collect()
+    }
+
+    /// Returns the table as aligned lines.
+    pub fn text(&self) -> String {
+        let heading = self.has_heading.then(|| CAT_COLUMNS.map(str::to_owned));
+        let rows = || heading.iter().chain(&self.rows);
+        let widths: [usize; 10] = std::array::from_fn(|column| rows().map(|row| row[column].len()).max().unwrap_or(0));
+        let line = |row: &[String; 10]| {
+            let cells: Vec<String> = self.columns.iter().map(|&at| format!("{:1$}", row[at], widths[at])).collect();
+            format!("{}\n", cells.join(" ").trim_end())
+        };
+        rows().map(line).collect()
+    }
+
+    fn sort(&mut self, column: usize, descends: bool) {
+        self.rows.sort_by(|left, right| {
+            let [left, right] = [left, right].map(|row| (row[column].parse::<u64>().ok(), &row[column]));
+            if descends { right.cmp(&left) } else { left.cmp(&right) }
+        });
+    }
 }
 
 fn cat_row(index: &IndexSummary) -> [String; 10] {
     let [total, one] =
-        [index.size_bytes.saturating_mul(index.replicas.into()), index.size_bytes].map(|bytes| format!("{bytes}b"));
+        [index.size_bytes.saturating_mul(index.replicas.into()), index.size_bytes].map(|bytes| bytes.to_string());
     let [primaries, copies, records] =
         [index.partitions.into(), index.replicas.saturating_sub(1).into(), index.records]
             .map(|count: u64| count.to_string());
@@ -114,7 +177,27 @@ pub fn mapping(indices: &[(&str, &Fields)]) -> Value {
     indices.iter().map(|(name, fields)| (*name, of_index(fields))).collect()
 }
 
-/// Returns the response to `_field_caps`. `wanted` is the parameter `fields`.
+/// Returns the `fields` of a request to `_field_caps`, from its URL or its body, with commas between them.
+///
+/// # Errors
+///
+/// They are missing or too many, or the body has another key that would change the response.
+pub fn wanted_fields(body: &[u8], parameter: Option<&str>) -> Result<String, Error> {
+    let body = parameters::parse_object(body)?.into();
+    let body = Node::root(&body);
+    // Elasticsearch does not promise to apply an `index_filter` either.
+    body.check_keys("fields", "index_filter")?;
+    let wanted = parameter
+        .map_or_else(|| body.required("fields")?.texts().map(|names| names.join(",")), |text| Ok(text.to_owned()))?;
+    if wanted.split(',').count() > WANTED_MAX || wanted.split(',').any(|name| name.len() > PATTERN_BYTES_MAX) {
+        return Err(Error::illegal(format!(
+            "[fields] has more than {WANTED_MAX} names, or a very long one: use a wildcard"
+        )));
+    }
+    Ok(wanted)
+}
+
+/// Returns the response to `_field_caps`. `wanted` is the result of [`wanted_fields`].
 pub fn field_caps(indices: &[(&str, &Fields)], wanted: &str) -> Value {
     let globs: Vec<Glob> = wanted.split(',').map(Glob::with_stars).collect();
     let mut indices_by_type: BTreeMap<String, BTreeMap<&str, Vec<&str>>> = BTreeMap::new();

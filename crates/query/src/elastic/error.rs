@@ -17,7 +17,8 @@ pub struct Error {
 }
 
 impl Error {
-    pub(super) fn illegal(reason: impl Into<String>) -> Self {
+    /// Returns the error for a request that is not supported.
+    pub fn illegal(reason: impl Into<String>) -> Self {
         Self { status: 400, kind: "illegal_argument_exception", reason: reason.into() }
     }
 

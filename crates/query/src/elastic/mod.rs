@@ -18,7 +18,7 @@ mod request;
 mod response;
 mod route;
 
-pub use self::catalogue::{IndexSummary, cat_indices, cat_indices_text, cluster_health, field_caps, info, mapping};
+pub use self::catalogue::{IndexSummary, IndexTable, cluster_health, field_caps, info, mapping, wanted_fields};
 pub use self::error::Error;
 pub use self::request::{Search, Subsearch};
 pub use self::response::multi_response;

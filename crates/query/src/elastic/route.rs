@@ -13,11 +13,13 @@ pub enum Endpoint {
     MultiSearch(Vec<String>),
     /// `_count`: see [`Search::count`](super::Search::count).
     Count(Vec<String>),
+    /// `HEAD` of an index: whether it exists.
+    Exists(Vec<String>),
     /// `_mapping`: see [`mapping`](super::mapping).
     Mapping(Vec<String>),
     /// `_field_caps`: see [`field_caps`](super::field_caps).
     FieldCaps(Vec<String>),
-    /// `_cat/indices`: see [`cat_indices`](super::cat_indices).
+    /// `_cat/indices`: see [`IndexTable`](super::IndexTable).
     CatIndices(Vec<String>),
     /// `_cluster/health`: see [`cluster_health`](super::cluster_health).
     ClusterHealth,
@@ -31,7 +33,7 @@ pub enum Endpoint {
 }
 
 impl Endpoint {
-    /// Resolves a decoded path without its prefix. `HEAD` counts as `GET`.
+    /// Resolves a decoded path without its prefix. Apart from [`Endpoint::Exists`], `HEAD` counts as `GET`.
     ///
     /// # Errors
     ///
@@ -48,6 +50,7 @@ impl Endpoint {
             [index, "_doc", id] if is_get => {
                 return Ok(Self::Document { index: (*index).to_owned(), id: (*id).to_owned() });
             }
+            [names] if method == "HEAD" && !names.starts_with('_') => return Ok(Self::Exists(index_names(names))),
             [names, last] => (index_names(names), *last),
             [last] => (Vec::new(), *last),
             [] if is_get => return Ok(Self::Info),

@@ -16,7 +16,7 @@ pub(crate) struct Refusal {
 pub(crate) type TimeOf<'a> = &'a dyn Fn(&Limit<Vec<u8>>, bool) -> Option<i64>;
 
 /// Reads the times of the query language.
-pub(crate) fn plain_time(text: &[u8], now_ms: i64) -> Option<i64> {
+pub fn plain_time(text: &[u8], now_ms: i64) -> Option<i64> {
     let text = str::from_utf8(text).ok()?;
     time::absolute(text).or_else(|| time::relative(text, now_ms))
 }

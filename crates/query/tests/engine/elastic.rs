@@ -287,6 +287,7 @@ fn paths_are_resolved_and_writes_are_refused() {
         ("HEAD", "/", Ok(Endpoint::Info)),
         ("POST", "/a,b*/_search", Ok(Endpoint::Search(names(&["a", "b*"])))),
         ("GET", "/_all/_count", Ok(Endpoint::Count(names(&["*"])))),
+        ("HEAD", "/a", Ok(Endpoint::Exists(names(&["a"])))),
         ("POST", "/_msearch", Ok(Endpoint::MultiSearch(Vec::new()))),
         ("GET", "/a/_mapping", Ok(Endpoint::Mapping(names(&["a"])))),
         ("POST", "/a/_field_caps", Ok(Endpoint::FieldCaps(names(&["a"])))),
@@ -327,8 +328,12 @@ fn the_catalogue_describes_topics_and_their_fields() {
         records: 4,
         size_bytes: 5,
     }];
-    assert_eq!(elastic::cat_indices_text(&topics, false), "yellow open logs x 2 2 4 0 15b 5b\n");
-    assert_eq!(elastic::cat_indices(&topics)[0]["docs.count"], "4");
+    let table = |parameters: &[(&str, &str)]| elastic::IndexTable::new(&topics, parameters);
+    assert_eq!(table(&[]).unwrap().text(), "yellow open logs x 2 2 4 0 15b 5b\n");
+    assert_eq!(table(&[]).unwrap().json()[0]["docs.count"], "4");
+    let chosen = table(&[("h", "index,store.size"), ("bytes", "b"), ("v", "")]);
+    assert_eq!(chosen.unwrap().text(), "index store.size\nlogs  15\n");
+    assert_eq!(table(&[("s", "size")]).unwrap_err().status, 400);
     assert_eq!(elastic::cluster_health("c", 3, &topics)["status"], "yellow");
     assert_eq!(elastic::info("n", "c")["version"]["number"], "8.0.0");
 }
