@@ -66,7 +66,7 @@ pub use parse::QueryError;
 pub use partial::{Cost, Partial, PartialError};
 pub use query::Query;
 pub use query::clause::plain_time;
-pub use record::{Batch, Decoder, Record, SchemaUnavailable};
+pub use record::{Batch, Decoder, Record, SchemaUnavailable, ValueWalker};
 pub use request::{Request, RequestError};
 pub use run::{Run, RunBuilder, RunError, RunFile, RunInfo, RunOptions, RunOwner, merge_runs, runs_to_merge};
 pub use scan::search;

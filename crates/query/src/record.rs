@@ -78,6 +78,12 @@ pub trait Decoder {
     /// every record.
     fn claims(&self, record: &Record<'_>) -> bool;
 
+    /// Whether a claimed value is always walked alike. That is not so while its schema is unknown, and the index then leaves
+    /// its block to the scan.
+    fn is_settled(&self, _record: &Record<'_>) -> bool {
+        true
+    }
+
     /// Visits each scalar of a claimed value with its path (names joined by dots), until `visit` breaks.
     ///
     /// # Errors
@@ -88,6 +94,17 @@ pub trait Decoder {
         record: &Record<'_>,
         visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>,
     ) -> Result<(), SchemaUnavailable>;
+}
+
+/// Walks JSON or text like a value without a schema, for a [`Decoder`]. It keeps its buffers between values.
+#[derive(Default)]
+pub struct ValueWalker(Walker);
+
+impl ValueWalker {
+    /// Visits each scalar of `bytes` with its path, until `visit` breaks.
+    pub fn walk(&mut self, bytes: &[u8], mut visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>) {
+        let _ = self.0.walk(bytes, &mut visit);
+    }
 }
 
 /// The schema of a record cannot be had at present.

@@ -74,10 +74,20 @@ impl Registry {
     /// Answers the lookup of a known id or GUID, which needs no leader and no further record. Returns `None` for all other
     /// requests.
     pub fn handle_known_id(&self, request: &Request, rights: Rights) -> Option<Response> {
-        let is_lookup = request.method == "GET"
-            && ["/schemas/ids/", "/schemas/guids/"].iter().any(|part| request.path.contains(part));
-        let (response, _, is_final) = is_lookup.then(|| self.decide(request, rights, 0))?.ok()?;
-        is_final.then_some(response)
+        self.look_up_id(request, rights).and_then(|(response, is_final)| is_final.then_some(response))
+    }
+
+    /// As [`Registry::handle_known_id`], for a node that cannot read on. It also answers if the subject of the request lacks the
+    /// id, unless another context could have the better answer.
+    pub fn handle_id_without_leader(&self, request: &Request, rights: Rights) -> Option<Response> {
+        let (response, is_final) = self.look_up_id(request, rights)?;
+        let is_schema = request.target().is_ok_and(|target| target.route.path == "/schemas/ids/{id}");
+        (is_final || (is_schema && self.state.contexts.is_empty())).then_some(response)
+    }
+
+    /// Returns the number of versions in all subjects, with the soft-deleted ones.
+    pub fn version_count(&self) -> usize {
+        self.state.version_count()
     }
 
     /// Returns the schema of a record. `subject` is that of the record's key or value, and chooses between contexts.
@@ -107,6 +117,13 @@ impl Registry {
     /// Returns whether both registries have the same subjects, versions, ids and settings.
     pub fn has_same_state(&self, other: &Self) -> bool {
         self.state == other.state
+    }
+
+    fn look_up_id(&self, request: &Request, rights: Rights) -> Option<(Response, bool)> {
+        let is_lookup = request.method == "GET"
+            && ["/schemas/ids/", "/schemas/guids/"].iter().any(|part| request.path.contains(part));
+        let (response, _, is_final) = is_lookup.then(|| self.decide(request, rights, 0))?.ok()?;
+        Some((response, is_final))
     }
 
     /// Returns the response, the records, and whether the response is final.

@@ -58,6 +58,10 @@ impl State {
         }
     }
 
+    pub(crate) fn version_count(&self) -> usize {
+        self.versions.len()
+    }
+
     pub(crate) fn entry(&self, key: &VersionKey) -> Option<Entry<'_>> {
         self.versions.get_key_value(key).map(|pair| self.entry_of(pair))
     }

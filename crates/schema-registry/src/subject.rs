@@ -54,7 +54,8 @@ impl Subject {
         Self { context: self.context.clone(), name: "".into() }
     }
 
-    pub(crate) fn is_context(&self) -> bool {
+    /// Returns whether it stands for its context.
+    pub fn is_context(&self) -> bool {
         self.name.is_empty()
     }
 

@@ -151,6 +151,9 @@ impl<'a> RunBuilder<'a> {
         if contents.always_read.last() == Some(&block) {
             return;
         }
+        if self.decoder.is_some_and(|decoder| decoder.claims(record) && !decoder.is_settled(record)) {
+            return self.always_read(block, false);
+        }
         let postings_max = self.block_start + BLOCK_POSTINGS_MAX;
         let walked = record::walk(record, walker, self.decoder, |place, scalar| {
             terms::for_each_hash(place, scalar, buffer, |hash| {

@@ -8,6 +8,8 @@ mod routes;
 mod settings;
 mod versions;
 
+use std::sync::Arc;
+
 use percent_encoding::percent_decode_str;
 
 use crate::decide::Decider;
@@ -32,22 +34,42 @@ pub fn is_registry_path(path: &str) -> bool {
     }
 }
 
+/// The route of a request, and the subject in its path; the context if the path has no subject.
+pub struct Target {
+    pub route: &'static Route,
+    pub subject: Subject,
+    /// The context in front of the path.
+    context: Option<Arc<str>>,
+    /// The decoded segments after that context.
+    segments: Vec<String>,
+}
+
+impl Request<'_> {
+    /// Finds the route. An error is the answer to the request, whatever the state of the registry.
+    pub fn target(&self) -> Result<Target, ApiError> {
+        let decoded = self.path.split('/').filter(|segment| !segment.is_empty()).map(|segment| {
+            let segment = percent_decode_str(segment).decode_utf8();
+            segment.map(String::from).map_err(|_| Code::BadRequest.because("The path is not UTF-8."))
+        });
+        let mut segments = decoded.collect::<Result<Vec<_>, _>>()?;
+        // A client chooses a context by its base URL.
+        let context = match &segments[..] {
+            [first, context, _, ..] if first == "contexts" => Some(Subject::parse_context(context)?.context),
+            _ => None,
+        };
+        segments.drain(..if context.is_some() { 2 } else { 0 });
+        let route = routes::find(self.method, &segments.iter().map(String::as_str).collect::<Vec<_>>())?;
+        self.check_content_type()?;
+        let named = route.segments().zip(&segments).find(|(name, _)| *name == "{subject}");
+        let named = named.map_or("", |(_, subject)| subject.as_str());
+        let subject = Subject::parse_in(context.as_deref().unwrap_or(DEFAULT_CONTEXT), named)?;
+        Ok(Target { route, subject, context, segments })
+    }
+}
+
 pub(crate) fn handle(decider: Decider, options: &Options, request: &Request) -> Result<Reply, ApiError> {
-    let decoded = request.path.split('/').filter(|segment| !segment.is_empty()).map(|segment| {
-        percent_decode_str(segment).decode_utf8().map_err(|_| Code::BadRequest.because("The path is not UTF-8."))
-    });
-    let decoded = decoded.collect::<Result<Vec<_>, _>>()?;
-    let segments: Vec<&str> = decoded.iter().map(|segment| &**segment).collect();
-    // A client chooses a context by its base URL.
-    let (context, segments) = match &segments[..] {
-        ["contexts", context, rest @ ..] if !rest.is_empty() => (Some(Subject::parse_context(context)?.context), rest),
-        all => (None, all),
-    };
-    let route = routes::find(request.method, segments)?;
-    request.check_content_type()?;
-    let parameters: Vec<_> = route.segments().zip(segments.iter().copied()).collect();
-    let named = parameters.iter().find(|(name, _)| *name == "{subject}").map_or("", |&(_, subject)| subject);
-    let subject = Subject::parse_in(context.as_deref().unwrap_or(DEFAULT_CONTEXT), named)?;
+    let Target { route, subject, context, segments } = request.target()?;
+    let parameters = route.segments().zip(segments.iter().map(String::as_str)).collect();
     let subject = authorize(&decider, route.access, subject)?;
     let query = form_urlencoded::parse(request.query.as_bytes()).collect();
     (route.handler)(&Call { decider, options, context, subject, parameters, query, body: request.body })

@@ -1,0 +1,65 @@
+//! The ids that the topics with `chronik.schema.validate` accept. Produce reads them without the lock of the copy.
+
+use std::sync::Arc;
+
+use chronik_log::records::{AcceptedIds, SchemaId};
+use chronik_schema_registry::{Registry, Subject};
+use chronik_state::ids::TopicId;
+use chronik_state::metadata::Image;
+use chronik_state::metadata::configs::TopicSettings;
+use parking_lot::RwLock;
+use rustc_hash::FxHashMap;
+
+/// A topic, and whether it validates keys and values.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Demand(TopicId, bool, bool);
+
+impl Demand {
+    pub(crate) fn of(topic: TopicId, settings: &TopicSettings) -> Self {
+        Demand(topic, settings.validates_keys, settings.validates_values)
+    }
+}
+
+/// The topics to which clients have produced through this node. A topic has no ids until the next [`Accepted::update`].
+#[derive(Default)]
+pub(crate) struct Accepted(RwLock<FxHashMap<Demand, Option<Arc<AcceptedIds>>>>);
+
+impl Accepted {
+    pub(crate) fn find(&self, demand: Demand) -> Option<Arc<AcceptedIds>> {
+        self.0.read().get(&demand)?.clone()
+    }
+
+    pub(crate) fn want(&self, demand: Demand) {
+        self.0.write().entry(demand).or_default();
+    }
+
+    /// Computes the ids that are missing, or all if the registry `has_changed`. Without a registry no topic has ids.
+    pub(crate) fn update(&self, image: &Image, registry: Option<&Registry>, has_changed: bool) {
+        let due: Vec<Demand> = {
+            let topics = self.0.read();
+            topics.iter().filter(|(_, ids)| has_changed || ids.is_none()).map(|(demand, _)| *demand).collect()
+        };
+        for demand @ Demand(topic, keys, values) in due {
+            let Some(topic) = image.topic_by_id(topic) else {
+                self.0.write().remove(&demand);
+                continue;
+            };
+            let ids = registry.map(|registry| {
+                let of = |part: &str| ids_of(registry, &format!("{}-{part}", topic.name));
+                Arc::new(AcceptedIds { keys: keys.then(|| of("key")), values: values.then(|| of("value")) })
+            });
+            self.0.write().insert(demand, ids);
+        }
+    }
+}
+
+fn ids_of(registry: &Registry, subject: &str) -> Vec<SchemaId> {
+    let ids = Subject::parse(subject).map(|subject| registry.ids(&subject)).unwrap_or_default();
+    let convert = |id| match id {
+        chronik_schema::SchemaId::Id(id) => SchemaId::Id(id),
+        chronik_schema::SchemaId::Guid(guid) => SchemaId::Guid(guid.0),
+    };
+    let mut ids: Vec<SchemaId> = ids.into_iter().map(convert).collect();
+    ids.sort_unstable();
+    ids
+}

@@ -1,0 +1,245 @@
+//! Serves a request of the REST API: catches up, decides, and appends if the log still ends where the decision saw it end.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use chronik_log::records::BatchBuilder;
+use chronik_runtime::clock::now_ms;
+use chronik_schema_registry::{
+    Access, Code, Operation, Outcome, Record, Registry, Request, Resource, Response, Rights,
+};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::copy::Position;
+use crate::error::StoreError;
+use crate::messages::{Action, Status};
+use crate::store::SchemaStore;
+use crate::topic;
+
+/// The time for one request, with all attempts.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause after a conflict, in which the node whose turn it is can append.
+const CONFLICT_PAUSE: Duration = Duration::from_millis(1);
+
+/// Answers whether the ACLs allow the caller an operation, on any thread.
+pub type SharedRights = Arc<dyn Fn(Operation, Resource<'_>) -> bool + Send + Sync>;
+
+/// A [`Request`] that can move to another thread.
+pub struct OwnedRequest {
+    pub method: String,
+    pub path: String,
+    pub query: String,
+    pub content_type: Option<String>,
+    pub accept: Option<String>,
+    pub body: Bytes,
+    pub rights: SharedRights,
+    /// The node refuses all changes over HTTP.
+    pub is_read_only: bool,
+}
+
+pub struct Served {
+    pub response: Response,
+    pub effect: Effect,
+}
+
+/// Whether a request has changed the registry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    None,
+    Changed,
+    /// An append was sent, and not confirmed.
+    Unknown,
+}
+
+impl OwnedRequest {
+    pub fn borrowed(&self) -> Request<'_> {
+        Request {
+            method: &self.method,
+            path: &self.path,
+            query: &self.query,
+            content_type: self.content_type.as_deref(),
+            accept: self.accept.as_deref(),
+            body: &self.body,
+        }
+    }
+}
+
+impl SchemaStore {
+    /// Answers the requests that need neither the leader nor another thread: known ids, and those that show no subject.
+    pub fn serve_at_once(&self, owned: &OwnedRequest) -> Option<Response> {
+        let (request, rights) = (owned.borrowed(), Rights(&*owned.rights));
+        let response = match request.target().map(|target| target.route.access) {
+            Err(error) => request.refuse(&error),
+            Ok(Access::Open) => match Registry::new(self.0.options.clone()).handle(&request, rights, 0) {
+                Outcome::Answer(response) | Outcome::Append { response, .. } => response,
+            },
+            // Another format needs the parsed schema.
+            Ok(Access::ById) if !request.query.contains("format") && !request.query.contains("%66") => {
+                let topic = topic::find(&self.0.handles.metadata.image()).ok()?;
+                let copy = self.0.follower.copy.try_read()?;
+                copy.as_ref().filter(|copy| copy.topic() == topic)?.registry.handle_known_id(&request, rights)?
+            }
+            Ok(_) => return None,
+        };
+        Some(self.count(response))
+    }
+
+    /// Answers any request. If the future is dropped, a change may still take effect.
+    pub async fn serve(&self, request: &Arc<OwnedRequest>) -> Served {
+        let mut effect = Effect::None;
+        let served = self.decide_and_append(request, Instant::now() + REQUEST_TIMEOUT, &mut effect).await;
+        let response = served.unwrap_or_else(|error| request.borrowed().refuse(&error.into()));
+        Served { response: self.count(response), effect }
+    }
+
+    async fn decide_and_append(
+        &self,
+        request: &Arc<OwnedRequest>,
+        deadline: Instant,
+        effect: &mut Effect,
+    ) -> Result<Response, StoreError> {
+        if let Some(response) = self.catch_up_unless_known(request, deadline).await? {
+            return Ok(response);
+        }
+        let mut turn = None;
+        loop {
+            let shared = Arc::clone(request);
+            let decide = self.with_copy(move |copy| {
+                (copy.registry.handle(&shared.borrowed(), Rights(&*shared.rights), now_ms()), copy.position)
+            });
+            match decide.await {
+                Some((Outcome::Answer(response), _)) => return Ok(response),
+                Some(_) if request.is_read_only => {
+                    let message = "This node refuses all changes over HTTP, because http.read_only is set.";
+                    return Ok(request.borrowed().refuse(&Code::Forbidden.because(message)));
+                }
+                Some((Outcome::Append { records, response, .. }, position)) => {
+                    if turn.is_none() {
+                        let waited = timeout_at(deadline, self.0.writer.lock()).await;
+                        turn = Some(waited.map_err(|_| self.last_failure("other changes are still waiting"))?);
+                        if position.map_or(0, |at| at.end_offset) != self.0.follower.end_offset.load(Ordering::Relaxed)
+                        {
+                            continue;
+                        }
+                    }
+                    match position {
+                        None => self.create_topic(deadline).await?,
+                        Some(position) if self.append(position, &records, deadline, effect).await? => {
+                            // Known ids are answered from the copy alone, and the client may have deleted one.
+                            let _ = self.0.follower.catch_up(deadline).await;
+                            return Ok(response);
+                        }
+                        Some(_) => sleep(CONFLICT_PAUSE).await,
+                    }
+                }
+                // The topic was deleted or replaced a moment ago.
+                None => {}
+            }
+            if Instant::now() >= deadline {
+                return Err(StoreError::unavailable("other changes kept coming first"));
+            }
+            self.catch_up(deadline).await?;
+        }
+    }
+
+    /// Catches up, or returns the response to the lookup of an id that the copy has, if that needs no leader or there is none.
+    async fn catch_up_unless_known(
+        &self,
+        request: &Arc<OwnedRequest>,
+        deadline: Instant,
+    ) -> Result<Option<Response>, StoreError> {
+        let target = request.borrowed().target();
+        if !target.is_ok_and(|target| target.route.access == Access::ById) {
+            return self.catch_up(deadline).await.map(|()| None);
+        }
+        let mut failure = None;
+        loop {
+            let (shared, has_failed) = (Arc::clone(request), failure.is_some());
+            let topic = topic::find(&self.0.handles.metadata.image())?;
+            let look_up = self.with_copy(move |copy| {
+                let (request, rights) = (shared.borrowed(), Rights(&*shared.rights));
+                match (copy.topic() == topic, has_failed) {
+                    (false, _) => None,
+                    (true, false) => copy.registry.handle_known_id(&request, rights),
+                    (true, true) => copy.registry.handle_id_without_leader(&request, rights),
+                }
+            });
+            if let Some(response) = look_up.await.flatten() {
+                return Ok(Some(response));
+            }
+            if let Some(error) = failure {
+                self.pause_after(error, deadline).await?;
+            }
+            let Err(error) = self.0.follower.catch_up(deadline).await else { return Ok(None) };
+            failure = Some(error);
+        }
+    }
+
+    pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<(), StoreError> {
+        while let Err(error) = self.0.follower.catch_up(deadline).await {
+            self.pause_after(error, deadline).await?;
+        }
+        Ok(())
+    }
+
+    async fn create_topic(&self, deadline: Instant) -> Result<(), StoreError> {
+        let image = self.0.handles.metadata.image();
+        if !image.is_level_8() {
+            return Err(StoreError::Unusable(format!(
+                "it needs chronik.version 8, and the cluster is at {}; upgrade all nodes, then run chronik-server cluster upgrade",
+                image.chronik_version()
+            )));
+        }
+        while let Err(error) = self.0.follower.link.ask(Action::Create, None, Bytes::new()).await {
+            self.pause_after(error, deadline).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns true when the records are committed after `position`, and false if the log has other records there.
+    async fn append(
+        &self,
+        position: Position,
+        records: &[Record],
+        deadline: Instant,
+        effect: &mut Effect,
+    ) -> Result<bool, StoreError> {
+        let (mut builder, timestamp_ms) = (BatchBuilder::new(), now_ms());
+        records.iter().for_each(|record| builder.record(timestamp_ms, Some(&record.key), record.value.as_deref(), &[]));
+        let batch = Bytes::copy_from_slice(builder.build().bytes());
+        let mut action = Action::Append;
+        loop {
+            match self.0.follower.link.ask(action, Some(position), batch.clone()).await {
+                Ok(response) if response.status() == Status::Done => {
+                    self.0.counters.changes.fetch_add(1, Ordering::Relaxed);
+                    *effect = Effect::Changed;
+                    return Ok(true);
+                }
+                Ok(_) => {
+                    self.0.counters.conflicts.fetch_add(1, Ordering::Relaxed);
+                    return Ok(false);
+                }
+                Err(error) => {
+                    // The condition makes the same batch safe to send again: the log takes it at most once.
+                    (action, *effect) = (Action::AppendAgain, Effect::Unknown);
+                    self.pause_after(error, deadline).await?;
+                    if topic::find(&self.0.handles.metadata.image())? != Some(position.topic) {
+                        return Ok(false);
+                    }
+                }
+            }
+        }
+    }
+
+    fn last_failure(&self, otherwise: &str) -> StoreError {
+        self.0.follower.rounds.borrow().result.clone().err().unwrap_or_else(|| StoreError::unavailable(otherwise))
+    }
+
+    fn count(&self, response: Response) -> Response {
+        let index = usize::from(response.status >= 400) + usize::from(response.status >= 500);
+        self.0.counters.requests[index].fetch_add(1, Ordering::Relaxed);
+        response
+    }
+}
