@@ -20,6 +20,7 @@ use crate::produce::arguments::ProduceArguments;
 use crate::quota::arguments::QuotaCommand;
 use crate::repair::RepairArguments;
 use crate::schema::arguments::SchemaCommand;
+use crate::search::arguments::SearchArguments;
 use crate::setting::arguments::SettingCommand;
 use crate::topic::arguments::TopicCommand;
 use crate::transaction::arguments::TransactionCommand;
@@ -69,6 +70,8 @@ pub(crate) enum Command {
     Produce(Box<ProduceArguments>),
     /// Read records of topics, from any position, alone or as a member of a group
     Consume(Box<ConsumeArguments>),
+    /// Find records by words and fields, count them, or follow them as they arrive
+    Search(Box<SearchArguments>),
     /// List, print, register, check, delete and import the schemas of the registry
     #[command(subcommand, visible_alias = "schemas")]
     Schema(Box<SchemaCommand>),
@@ -132,6 +135,7 @@ impl Command {
             Command::Cluster(ClusterArguments { command: Some(command), .. }) => command.complete(before),
             Command::Produce(arguments) => arguments.connection.complete(before),
             Command::Consume(arguments) => arguments.connection.complete(before),
+            Command::Search(arguments) => arguments.connection.complete(before),
             Command::User(command) => command.complete(before),
             Command::Acl(command) => command.complete(before),
             Command::Topic(command) => command.complete(before),

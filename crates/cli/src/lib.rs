@@ -6,7 +6,7 @@
 //! - `members_note`, `refuse`, `registry`, `start_failure`, `version`
 //! - `configuration`
 //! - `acl`, `certs`, `compact`, `consume`, `produce`, `schema`, `setting`, `user`
-//! - `bench`, `partitions`, `repair`, `topic`
+//! - `bench`, `partitions`, `repair`, `search`, `topic`
 //! - `cluster`, `group`, `transaction`
 //! - `complete`, `quota`, `start`
 //! - `command_line`
@@ -29,6 +29,7 @@ mod refuse;
 mod registry;
 mod repair;
 mod schema;
+mod search;
 mod setting;
 mod start;
 mod start_failure;
@@ -81,6 +82,7 @@ pub fn main() -> ExitCode {
         Command::Topic(command) => topic::run(&command, &old),
         Command::Group(command) => group::run(&command, &old),
         Command::Quota(command) => quota::run(&command, &old),
+        Command::Search(arguments) => search::run(&arguments, &old),
         Command::Schema(command) => schema::run(&command, &old),
         Command::Setting(command) => setting::run(&command, &old),
         Command::Transaction(command) => transaction::run(&command, &old),

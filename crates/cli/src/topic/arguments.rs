@@ -1,5 +1,6 @@
 //! Arguments of `topic`.
 
+use chronik_command::http::HttpArguments;
 use clap::{Args, Subcommand};
 
 use crate::arguments::{NodeArguments, OutputArgument, WideOutputArgument};
@@ -127,6 +128,11 @@ pub(crate) struct SetArguments {
     /// Let the cluster check the change, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// With chronik.search.enable=true: show the progress of indexing until it is done, also without a terminal
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(crate) wait: bool,
+    #[command(flatten)]
+    pub(crate) http: HttpArguments,
     #[command(flatten)]
     pub(crate) output: OutputArgument,
     #[command(flatten)]

@@ -4,6 +4,7 @@ pub(crate) mod arguments;
 mod create;
 mod delete;
 mod describe;
+mod indexing;
 mod list;
 mod set;
 mod tier_cost;
@@ -33,9 +34,9 @@ pub(crate) fn run(command: &TopicCommand, old: &OldFlags) -> Exit {
             Err(failure) => failure.print(),
         },
         TopicCommand::Set(arguments) => match words::split_config(&arguments.config) {
-            Ok((configs, file)) => arguments
-                .brokers
-                .run(file.as_ref(), old, async |session| set::run(arguments, configs, &session.cluster).await),
+            Ok((configs, file)) => arguments.brokers.run(file.as_ref(), old, async |session| {
+                set::run(arguments, configs, &session, file.as_ref(), old).await
+            }),
             Err(failure) => failure.print(),
         },
     }

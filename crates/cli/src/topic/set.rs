@@ -1,20 +1,31 @@
 //! `topic set`: changes configs, and adds partitions.
 
-use chronik_client::Cluster;
+use std::path::PathBuf;
+
 use chronik_config::{Code, Problem};
 use chronik_operations::request::Answers;
 
 use super::arguments::SetArguments;
 use super::words::TopicConfig;
-use super::{changes, tier_cost};
+use super::{changes, indexing, tier_cost};
+use crate::arguments::OldFlags;
 use crate::broker_error::refusal;
-use crate::connection::Failure;
+use crate::connection::{Failure, Session};
 use crate::exit::Exit;
 use crate::named_topics::select;
 use crate::outcome::{self, Outcome};
+use crate::print;
 use crate::text::escaped;
 
-pub(super) async fn run(arguments: &SetArguments, given: Vec<TopicConfig>, cluster: &Cluster) -> Result<Exit, Failure> {
+/// `file` and `old` have opened the session.
+pub(super) async fn run(
+    arguments: &SetArguments,
+    given: Vec<TopicConfig>,
+    session: &Session,
+    file: Option<&PathBuf>,
+    old: &OldFlags,
+) -> Result<Exit, Failure> {
+    let cluster = &session.cluster;
     let (words, topics): (Vec<&String>, Vec<&String>) = arguments.words.iter().partition(|word| word.contains('='));
     let topics: Vec<String> = topics.into_iter().cloned().collect();
     let configs: Vec<TopicConfig> =
@@ -41,7 +52,26 @@ pub(super) async fn run(arguments: &SetArguments, given: Vec<TopicConfig>, clust
     if arguments.dry_run && tier_cost::is_enabled_by(&configs) {
         tier_cost::add(cluster, &selected.topics, &mut outcomes).await?;
     }
-    Ok(outcome::finish("TOPIC", outcomes, arguments.output.output))
+    let exit = outcome::finish("TOPIC", outcomes, arguments.output.output);
+    if exit != Exit::Done || arguments.dry_run || !indexing::is_enabled_by(&configs) {
+        return Ok(exit);
+    }
+    if !arguments.wait && !indexing::has_terminal() {
+        print::remark("the nodes build the index in the background; --wait shows the progress");
+        return Ok(exit);
+    }
+    let watch = async {
+        let client = arguments.http.client(session, &arguments.brokers, file, old).await?;
+        indexing::watch(&client, &names, arguments.brokers.timeout).await
+    };
+    match watch.await {
+        watched if arguments.wait => watched,
+        Ok(_) => Ok(exit),
+        Err(failure) => {
+            print::remark(&format!("the progress of indexing cannot be shown: {}", failure.problem.what));
+            Ok(exit)
+        }
+    }
 }
 
 fn check(arguments: &SetArguments, topics: &[String], configs: &[TopicConfig]) -> Result<(), Failure> {
@@ -49,6 +79,7 @@ fn check(arguments: &SetArguments, topics: &[String], configs: &[TopicConfig]) -
     let what = match (topics, is_change) {
         ([], _) => "no topic is named",
         (_, false) => "no change is named",
+        _ if arguments.wait && !indexing::is_enabled_by(configs) => "--wait needs chronik.search.enable=true",
         _ => return Ok(()),
     };
     let problem = Problem::error(Code::Argument, what)

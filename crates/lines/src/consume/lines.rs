@@ -107,8 +107,16 @@ impl Lines {
         has_key && self.text.as_ref().is_none_or(|text| text.find(record.value.unwrap_or_default()).is_some())
     }
 
+    /// Appends the record to `out` without choosing. `ids` are the schemas by which its key and its value were decoded.
     #[inline]
-    fn write(&self, out: &mut Vec<u8>, topic: &str, partition: i32, record: &Record<'_>, ids: [Option<SchemaId>; 2]) {
+    pub fn write(
+        &self,
+        out: &mut Vec<u8>,
+        topic: &str,
+        partition: i32,
+        record: &Record<'_>,
+        ids: [Option<SchemaId>; 2],
+    ) {
         match &self.format {
             Some(format) => format.write(out, &self.style, topic, partition, record),
             None => record_json::write(out, topic, partition, record, ids),

@@ -1,0 +1,117 @@
+//! `--follow`: prints the hits of a stream of server-sent events.
+
+use std::time::Duration;
+
+use chronik_command::http::Stream;
+use chronik_config::{Code, Problem};
+use serde_json::{Value as Json, json};
+
+use super::arguments::SearchArguments;
+use super::hits;
+use super::output::Output;
+use super::pages::{PATH, Pages, Range, list, print_ranges};
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::interrupt::interrupted;
+use crate::print;
+use crate::text::counted;
+
+/// A node sends a comment every 15 s.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// How often the command checks that its output still has a reader.
+const LOOK: Duration = Duration::from_millis(500);
+
+struct Follower {
+    output: Output,
+    /// Whether some offsets will never be searched.
+    has_gaps: bool,
+    /// Whether the node is still trying to search some offsets.
+    is_behind: bool,
+}
+
+pub(super) async fn run(arguments: &SearchArguments, mut pages: Pages) -> Result<Exit, Failure> {
+    let (mut request, mut output) = (arguments.request(), Output::new(arguments, hits::wanted(arguments))?);
+    let mut has_gaps = false;
+    if arguments.from.is_some() {
+        let mut earlier = request.clone();
+        earlier["coverage"] = "partitions".into();
+        let result = hits::run(&mut pages, earlier, true, &mut output).await?;
+        has_gaps = pages.finish(&result) != Exit::Done;
+        let position = |log: &Json| {
+            // The end of a partition without a leader is unknown. None of its records has been printed.
+            let offset = if log["end_offset"].is_null() { &log["start_offset"] } else { &log["end_offset"] };
+            json!({"topic": log["topic"], "partition": log["partition"], "offset": offset})
+        };
+        request["as_of"] = pages.logs().iter().map(position).collect();
+    }
+    (request["follow"], request["rate_max"]) = (true.into(), 0.into());
+    let mut follower = Follower { output, has_gaps, is_behind: false };
+    if follower.output.left > 0 {
+        let stream = pages.client().stream(PATH, &request).await?;
+        tokio::select! {
+            read = follower.read(stream) => read?,
+            Ok(()) = interrupted() => return Ok(Exit::Interrupted),
+            () = pages.expired() => {}
+        }
+    }
+    Ok(if follower.has_gaps || follower.is_behind { Exit::Incomplete } else { Exit::Done })
+}
+
+impl Follower {
+    /// Returns when no further hit is wanted.
+    async fn read(&mut self, mut stream: Stream) -> Result<(), Failure> {
+        let (mut buffer, mut event) = (Vec::new(), Vec::new());
+        while self.output.left > 0 {
+            let chunk = tokio::select! {
+                chunk = stream.next(SILENCE_MAX) => chunk?.ok_or_else(|| ended("the node has closed the connection", ""))?,
+                () = closed(&self.output) => break,
+            };
+            let whole = chunk.iter().rposition(|byte| *byte == b'\n').map(|at| buffer.len() + at + 1);
+            buffer.extend_from_slice(&chunk);
+            let lines: Vec<u8> = buffer.drain(..whole.unwrap_or_default()).collect();
+            for line in lines.split(|byte| *byte == b'\n') {
+                if let Some(name) = line.strip_prefix(b"event:") {
+                    event = name.trim_ascii().to_vec();
+                } else if let Some(data) = line.strip_prefix(b"data:") {
+                    self.handle(&event, &serde_json::from_slice(data).unwrap_or_default())?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn handle(&mut self, event: &[u8], data: &Json) -> Result<(), Failure> {
+        let text = |key: &str| data[key].as_str().unwrap_or_default();
+        match event {
+            b"hit" => return self.output.print(std::iter::once(self.output.line(data))),
+            b"problem" => return Err(ended(text("detail"), text("fix"))),
+            b"ready" => {
+                let partitions = counted(data["partition_count"].as_u64().unwrap_or_default() as usize, "partition");
+                print::remark(&format!("following {partitions}"));
+            }
+            b"missing" => {
+                let ranges: Vec<Range> = list(&data["missing"]).iter().map(Range::of).collect();
+                self.has_gaps |= ranges.iter().any(|range| !range.is_retried);
+                self.is_behind = ranges.iter().any(|range| range.is_retried);
+                if !ranges.is_empty() {
+                    print::remark("warning: these offsets were not searched:");
+                    print_ranges(ranges.iter());
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+async fn closed(output: &Output) {
+    while !output.is_closed() {
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+fn ended(why: &str, fix: &str) -> Failure {
+    let fix = if fix.is_empty() { "run the command again, with --from for the records in between" } else { fix };
+    let problem = Problem::error(Code::Unreachable, "the search has ended").why(print::harmless(why));
+    Failure::new(problem.fix(print::harmless(fix)), Exit::Unreachable)
+}
