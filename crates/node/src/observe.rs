@@ -13,6 +13,7 @@ use chronik_replica::replication::Replication;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_schema_store::SchemaStore;
 use chronik_search::Search;
 use chronik_state::access::acl;
 use parking_lot::Mutex;
@@ -54,6 +55,7 @@ pub(crate) struct Observed {
     pub(crate) reporter: Arc<ClusterReporter>,
     pub(crate) exporter: Exporter,
     pub(crate) search: Arc<Search>,
+    pub(crate) schemas: SchemaStore,
     /// By the indexes of the reactors.
     pub(crate) thread_names: Vec<String>,
 }

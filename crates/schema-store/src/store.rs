@@ -74,6 +74,8 @@ pub(crate) struct Counters {
 
 /// The figures of this node, for the metrics.
 pub struct Statistics {
+    /// This node has served a request, or read the topic.
+    pub is_used: bool,
     /// The requests that have succeeded, were refused, and have failed because of the topic.
     pub requests: [u64; 3],
     pub changes: u64,
@@ -143,8 +145,10 @@ impl SchemaStore {
         let (counters, follower) = (&self.0.counters, &self.0.follower);
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let round = follower.rounds.borrow();
+        let requests = counters.requests.each_ref().map(count);
         Statistics {
-            requests: counters.requests.each_ref().map(count),
+            is_used: round.ended.is_some() || requests != [0; 3],
+            requests,
             changes: count(&counters.changes),
             conflicts: count(&counters.conflicts),
             versions: count(&follower.versions),

@@ -7,10 +7,11 @@ use anyhow::Result;
 use super::{is_crate, text_of, tracked_files, tree};
 
 /// The folders of the layers, lowest first. A layer may depend only on the layers before it.
-const LAYERS: &[&str] = &["runtime", "controller", "replica", "coordinator", "kafka", "search", "node", "admin", "cli"];
+const LAYERS: &[&str] =
+    &["runtime", "controller", "replica", "schema-store", "coordinator", "kafka", "search", "node", "admin", "cli"];
 
 /// The layers that make up the server.
-const SERVER: &[&str] = LAYERS.split_at(7).0;
+const SERVER: &[&str] = LAYERS.split_at(8).0;
 
 /// A crate, what it must not depend on, and the sentence that this keeps true. Every layer depends on `chronik-runtime`,
 /// so an entry with that name forbids them all.
@@ -50,6 +51,16 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         "chronik-query",
         &["tokio", "chronik-state", "chronik-log", "chronik-runtime"],
         "query decides which records are hits, and reads none",
+    ),
+    (
+        "chronik-schema",
+        &["tokio", "reqwest", "chronik-state", "chronik-log", "chronik-wire", "chronik-schema-registry"],
+        "a schema fetches nothing",
+    ),
+    (
+        "chronik-schema-registry",
+        &["tokio", "hyper", "chronik-state", "chronik-log", "chronik-wire"],
+        "schema-registry decides, and knows neither the log nor HTTP",
     ),
     ("chronik-client", &["chronik-state", "chronik-log", "chronik-runtime"], "client knows only the wire"),
     ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-runtime"], "lines only converts records"),
@@ -97,6 +108,8 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
         &[],
         "records, time and threads come from the caller",
     ),
+    ("crates/schema/src/", &["std::fs", "std::net", "std::time"], &[], "a schema reaches only its references"),
+    ("crates/schema-registry/src/", &["std::fs", "std::net", "std::time"], &[], "records and time are arguments"),
     ("crates/wire/src/", &["std::fs", "std::net"], &[], "wire knows no sockets and files"),
     ("crates/", &["hyper::", "http_body_util::"], &["crates/admin/src/"], "one crate speaks HTTP"),
     ("crates/admin/src/", &["std::fs", "std::env", "std::process"], &[], "admin looks at the node and at nothing else"),

@@ -713,6 +713,38 @@ pub(crate) const SEARCH_INCOMPLETE: Metric = Metric {
     ..counter("chronik_search_incomplete_total")
 };
 
+pub(crate) const SCHEMA_REQUESTS: Metric = Metric {
+    labels: &["result"],
+    stability: Stability::Evolving,
+    help: "Requests to the schema registry on this node: `success`, `refused` (status 4xx), or `failed` because its topic was not available.",
+    ..counter("chronik_schema_registry_requests_total")
+};
+pub(crate) const SCHEMA_CHANGES: Metric = Metric {
+    stability: Stability::Evolving,
+    help: "Requests to this node that have changed the schema registry.",
+    ..counter("chronik_schema_registry_changes_total")
+};
+pub(crate) const SCHEMA_CONFLICTS: Metric = Metric {
+    stability: Stability::Evolving,
+    help: "Changes that this node had to decide again, because the change of another node came first.",
+    ..counter("chronik_schema_registry_conflicts_total")
+};
+pub(crate) const SCHEMA_VERSIONS: Metric = Metric {
+    stability: Stability::Evolving,
+    help: "Versions of all subjects in this node's copy of the schema registry, including soft-deleted ones.",
+    ..gauge("chronik_schema_registry_versions")
+};
+pub(crate) const SCHEMA_OFFSET: Metric = Metric {
+    stability: Stability::Evolving,
+    help: "Offset up to which this node has applied the topic __schemas.",
+    ..gauge("chronik_schema_registry_offset")
+};
+pub(crate) const SCHEMA_STALE: Metric = Metric {
+    stability: Stability::Evolving,
+    help: "1 if the last attempt of this node to read __schemas has failed, else 0. The node then answers only for the ids that it knows.",
+    ..gauge("chronik_schema_registry_stale")
+};
+
 pub(crate) const EXPORTED_BROKERS: Metric =
     Metric { help: "Number of available brokers. Reported by the metadata leader.", ..exported("kafka_brokers", Detail::Node, &[]) };
 pub(crate) const EXPORTED_PARTITIONS: Metric = Metric {
@@ -860,6 +892,12 @@ pub static METRICS: &[&Metric] = &[
     &SEARCH_DURATION,
     &SEARCH_TAIL_BYTES,
     &SEARCH_INCOMPLETE,
+    &SCHEMA_REQUESTS,
+    &SCHEMA_CHANGES,
+    &SCHEMA_CONFLICTS,
+    &SCHEMA_VERSIONS,
+    &SCHEMA_OFFSET,
+    &SCHEMA_STALE,
     &OPEN_TRANSACTION_AGE,
     &STABLE_OFFSET_LAG,
     &STORE_REQUESTS,

@@ -10,6 +10,7 @@ mod members;
 mod nodes;
 mod process;
 mod quotas;
+mod schemas;
 mod scrape;
 mod search;
 mod security;
@@ -38,6 +39,7 @@ use chronik_replica::tier::TierManager;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::metrics::Metrics;
+use chronik_schema_store::SchemaStore;
 use chronik_search::Search;
 use chronik_security::nodes::Transport;
 
@@ -69,5 +71,6 @@ pub(crate) struct Exporter {
     pub(crate) quotas: Arc<QuotaManager>,
     pub(crate) socket_server: Arc<SocketServer>,
     pub(crate) search: Arc<Search>,
+    pub(crate) schemas: SchemaStore,
     pub(crate) reporter: Arc<ClusterReporter>,
 }

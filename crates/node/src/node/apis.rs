@@ -15,12 +15,14 @@ use chronik_kafka::api::topics::TopicApis;
 use chronik_kafka::api::transactions::TransactionApis;
 use chronik_kafka::dispatch::DispatcherHandles;
 use chronik_kafka::request::RequestPolicies;
+use chronik_schema_store::SchemaStore;
 
 use super::controller::ControllerLayer;
 use super::coordinator::CoordinatorLayer;
 use super::kafka::KafkaLayer;
 use super::replica::ReplicaLayer;
 use super::runtime::RuntimeLayer;
+use crate::wiring::schemas::AcceptedSchemas;
 
 /// Creates the handles that the dispatchers of all threads share.
 pub(super) fn create(
@@ -29,6 +31,7 @@ pub(super) fn create(
     replica: &ReplicaLayer,
     coordinator: &CoordinatorLayer,
     kafka: &KafkaLayer,
+    schemas: &SchemaStore,
 ) -> DispatcherHandles {
     DispatcherHandles {
         config: Arc::clone(&runtime.config),
@@ -43,7 +46,7 @@ pub(super) fn create(
             quotas: Arc::clone(&kafka.quotas),
             audit: Arc::clone(&kafka.audit),
         },
-        families: families(runtime, controller, replica, coordinator, kafka),
+        families: families(runtime, controller, replica, coordinator, kafka, schemas),
     }
 }
 
@@ -53,6 +56,7 @@ fn families(
     replica: &ReplicaLayer,
     coordinator: &CoordinatorLayer,
     kafka: &KafkaLayer,
+    schemas: &SchemaStore,
 ) -> ApiFamilies {
     ApiFamilies {
         cluster: ClusterApis {
@@ -118,7 +122,7 @@ fn families(
             authorizer: Arc::clone(&kafka.authorizer),
             quotas: Arc::clone(&kafka.quotas),
             stalled: StalledPartitions::new(&runtime.config, controller.cluster.clone()),
-            schemas: None,
+            schemas: Some(Arc::new(AcceptedSchemas(schemas.clone()))),
         },
         security: SecurityApis {
             config: Arc::clone(&runtime.config),

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use chronik_controller::bootstrap::Bootstrapped;
 use chronik_kafka::dispatch::DispatcherHandles;
 use chronik_kafka::search_policy::SearchPolicy;
+use chronik_schema_store::{SchemaStore, SchemaStoreHandles};
 use chronik_search::{Search, SearchHandles};
 
 use self::controller::ControllerLayer;
@@ -97,6 +98,16 @@ impl Node {
             partitions: Arc::clone(&replica.partitions),
             policy: SearchPolicy { authorizer: Arc::clone(&kafka.authorizer), quotas: Arc::clone(&kafka.quotas) },
         }));
+        let schemas = SchemaStore::new(SchemaStoreHandles {
+            config: Arc::clone(&runtime.config),
+            shutdown: Arc::clone(&runtime.shutdown),
+            metadata: Arc::clone(&controller.metadata),
+            cluster_client: Arc::clone(&controller.cluster_client),
+            partitions: Arc::clone(&replica.partitions),
+            replication: Arc::clone(&replica.replication),
+            cluster_id: controller.cluster_id.clone(),
+        });
+        search.set_decoder(Arc::new(schemas.clone()));
         let publisher = Arc::new(Publisher {
             config: Arc::clone(&runtime.config),
             live: Arc::clone(&runtime.live),
@@ -145,6 +156,7 @@ impl Node {
             quotas: Arc::clone(&kafka.quotas),
             socket_server: Arc::clone(&kafka.socket_server),
             search: Arc::clone(&search),
+            schemas: schemas.clone(),
             reporter: Arc::clone(&reporter),
         };
         let observed = Arc::new(Observed {
@@ -158,6 +170,7 @@ impl Node {
             authorizer: Arc::clone(&kafka.authorizer),
             protections: Arc::clone(&kafka.protections),
             search: Arc::clone(&search),
+            schemas: schemas.clone(),
             thread_names: reactors.names(),
             publisher,
             reporter,
@@ -171,7 +184,8 @@ impl Node {
             recovered_entries: recovered.entries,
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
-        let dispatcher_handles = Arc::new(apis::create(&runtime, &controller, &replica, &coordinator, &kafka));
+        let dispatcher_handles =
+            Arc::new(apis::create(&runtime, &controller, &replica, &coordinator, &kafka, &schemas));
         let node =
             Node { runtime, controller, replica, coordinator, kafka, search, observed, dispatcher_handles, reactors };
         Ok((Arc::new(node), prepared.listeners, ready))

@@ -23,6 +23,7 @@ use super::Node;
 use crate::control_socket::ControlSocket;
 use crate::wiring::control::{Replicas, Searches, ShareState, Snapshots};
 use crate::wiring::replica_requests::ReplicaRequests;
+use crate::wiring::schemas::NodeRequests;
 
 /// Numbers the threads that have a reactor: those that serve clients come first.
 pub(super) struct ReactorIndexes {
@@ -95,6 +96,7 @@ impl Node {
     ) -> impl Future<Output = ()> + use<> {
         if dispatcher.thread().index() == 0 {
             spawn_local(Arc::clone(&self.coordinator.coordinators).run(dispatcher.thread().clone()));
+            spawn_local(self.observed.schemas.clone().serve_log(Rc::clone(dispatcher.thread().appender())));
         }
         Processor::new(Arc::clone(&self.kafka.socket_server), dispatcher).run(accepted)
     }
@@ -153,6 +155,7 @@ impl Node {
         let handler: CreateRequestHandler = Box::new(move |appender| {
             Box::new(ReplicaRequests {
                 dispatcher: Dispatcher::new(Arc::clone(&node.dispatcher_handles), Rc::clone(appender)),
+                schemas: node.observed.schemas.clone(),
                 is_leader,
             })
         });
@@ -205,7 +208,7 @@ impl Node {
                 }),
                 search: Box::new(Searches(Arc::clone(&node.search))),
                 snapshots: Box::new(Snapshots(Arc::clone(&node.replica.tier))),
-                requests,
+                requests: Rc::new(NodeRequests { schemas: node.observed.schemas.clone(), kafka: requests }),
             }
         };
         control::spawn(handles, Box::new(handlers)).map(Some)

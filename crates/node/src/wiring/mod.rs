@@ -3,3 +3,4 @@
 pub(crate) mod control;
 pub(crate) mod publisher;
 pub(crate) mod replica_requests;
+pub(crate) mod schemas;

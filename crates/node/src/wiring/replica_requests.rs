@@ -7,17 +7,24 @@ use chronik_controller::messages::Origin;
 use chronik_kafka::context::{Caller, ConnectionContext};
 use chronik_kafka::dispatch::{self, Dispatcher, group_forwarding};
 use chronik_replica::replication::requests::{PendingResponse, RequestHandler};
+use chronik_schema_store::{SchemaStore, is_log_frame};
 use chronik_wire::ApiKey;
 
 /// Passes the fetches of repairs, and the group requests that followers forward, to the handlers of the Kafka APIs.
 pub(crate) struct ReplicaRequests {
     pub(crate) dispatcher: Rc<Dispatcher>,
+    /// Serves the followers of a configured leader.
+    pub(crate) schemas: SchemaStore,
     /// This node is a configured leader.
     pub(crate) is_leader: bool,
 }
 
 impl RequestHandler for ReplicaRequests {
     fn handle(&self, origin: &Origin, frame: Bytes) -> PendingResponse {
+        if self.is_leader && origin.is_node && is_log_frame(&frame) {
+            let response = Box::pin(self.schemas.clone().serve_node(frame));
+            return PendingResponse { response, cancel: Box::new(|| ()) };
+        }
         let connection = dispatch::origin::connection_of(origin);
         let gone = connection.disconnect_signal();
         let response = Box::pin(respond(Rc::clone(&self.dispatcher), connection, frame, self.is_leader));
