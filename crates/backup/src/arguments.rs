@@ -11,7 +11,7 @@ use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Back up topics, group offsets, settings, users, ACLs and quotas of a running cluster. Only new records are uploaded
+    /// Back up topics, group offsets, schemas, settings, users, ACLs and quotas of a running cluster. Only new records are uploaded
     #[command(after_help = "Examples:
   chronik-server backup create -c chronik.toml
   chronik-server backup create 'orders.*' --store /mnt/backups --dry-run")]
@@ -84,6 +84,7 @@ pub(crate) enum Part {
     Users,
     Acls,
     Quotas,
+    Schemas,
 }
 
 #[derive(Debug, Args)]

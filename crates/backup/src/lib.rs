@@ -6,6 +6,7 @@
 //!
 //! - `arguments`, `budget`, `lease`, `progress`, `report`, `requests`
 //! - `access`, `catalogue`, `configs`, `groups`
+//! - `schemas`
 //! - `create`, `delete`, `restore`, `verify`
 
 mod access;
@@ -21,6 +22,7 @@ mod progress;
 mod report;
 mod requests;
 mod restore;
+mod schemas;
 mod verify;
 
 use std::os::unix::fs::DirBuilderExt;

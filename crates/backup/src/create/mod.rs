@@ -21,6 +21,7 @@ use super::catalogue::Catalogue;
 use super::lease::with_lease;
 use super::progress::Progress;
 use super::report::Report;
+use super::schemas::is_registry;
 use copy::{Destination, PartitionCopy};
 use source::Source;
 
@@ -62,8 +63,18 @@ async fn create(arguments: &CreateArguments, cluster: &Cluster, repository: &Rep
         return Ok(report.planning(Operation::List, (destination.inventory.len() as u64 + puts).div_ceil(1000), 0));
     }
 
-    let runs = stream::iter(copies.into_iter().flatten()).map(|copy| copy.source.unless_deleted(Box::pin(copy.run())));
-    let copied: Vec<_> = destination.progress.during(Box::pin(runs.buffer_unordered(parallel).try_collect())).await?;
+    // A compacted topic is read to its present end. So the schemas come last, and have the id of every record in the backup.
+    let (schemas, others): (Vec<_>, Vec<_>) =
+        copies.into_iter().flatten().partition(|copy| is_registry(copy.source.topic));
+    let work = async {
+        let mut copied = Vec::new();
+        for copies in [others, schemas] {
+            let runs = stream::iter(copies).map(|copy| copy.source.unless_deleted(Box::pin(copy.run())));
+            copied.extend(runs.buffer_unordered(parallel).try_collect::<Vec<_>>().await?);
+        }
+        Ok::<_, Failure>(copied)
+    };
+    let copied = destination.progress.during(Box::pin(work)).await?;
     complete(&mut manifest, copied.into_iter().flatten().collect());
     repository.commit(&manifest).await?;
     let summary = manifest.summary;

@@ -12,13 +12,14 @@ use chronik_command::named_topics::select;
 use chronik_command::position::now_ms;
 use chronik_lines::timestamp::rfc3339;
 use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
 use chronik_tier::backup::{Contents, Manifest, Partition, Summary, Topic};
 use clap::ValueEnum;
 
 use crate::arguments::{Part, TransferArguments, skippable};
 use crate::requests::{ask_coordinators, check, not_yet, offsets, patiently};
-use crate::{access, configs, failure, groups};
+use crate::{access, configs, failure, groups, schemas};
 
 pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Result<Manifest, Failure> {
     if is_read_only_follower(cluster).await? {
@@ -60,7 +61,8 @@ async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Failure> {
 
 /// Reads the offsets of groups before the ends of the logs, so that the backup has the output of every consumed record.
 async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<Contents, Failure> {
-    let chosen = select(cluster, &arguments.topics).await?.topics;
+    let mut chosen = select(cluster, &arguments.topics).await?.topics;
+    chosen.retain(|topic| !(topic.is_internal && topic.name == SCHEMAS_TOPIC));
     let mut contents = Contents::default();
     wait_for_commits(cluster).await?;
     for part in Part::value_variants().iter().filter(|part| !arguments.skip.contains(part)) {
@@ -70,6 +72,7 @@ async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<Co
             Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
             Part::Acls => access::read_acls(cluster).await.map(|acls| contents.acls = acls),
             Part::Quotas => access::read_quotas(cluster).await.map(|quotas| contents.quotas = quotas),
+            Part::Schemas => schemas::find(cluster).await.map(|topic| chosen.extend(topic)),
         };
         result.map_err(|failure| skippable(*part, failure))?;
     }
@@ -88,7 +91,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
     let mut topics = Vec::new();
     for (topic, configs) in chosen.iter().zip(configs::describe(cluster, configs::TOPIC, &names).await?) {
         let name = topic.name.clone();
-        if topic.is_internal {
+        if topic.is_internal && name != SCHEMAS_TOPIC {
             let fix = "leave it out: a backup has the offsets of groups without it";
             return Err(failure(Exit::Usage, &format!("topic `{name}` is internal"), fix));
         }

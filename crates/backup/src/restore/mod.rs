@@ -67,6 +67,8 @@ pub(super) async fn run(
 async fn restore_parts(cluster: &Cluster, contents: &Contents, parts: &[Part]) -> Result<(), Failure> {
     for part in parts {
         let attempt = async || match part {
+            // Their topic is restored with the others.
+            Part::Schemas => Ok(()),
             Part::Settings if contents.settings.is_empty() => Ok(()),
             Part::Quotas if contents.quotas.is_empty() => Ok(()),
             Part::Settings => configs::restore_settings(cluster, &contents.settings).await,

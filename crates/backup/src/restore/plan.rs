@@ -11,13 +11,14 @@ use chronik_command::print;
 use chronik_command::text::listed;
 use chronik_lines::timestamp::rfc3339;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
+use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::{BackupError, Contents, Manifest, Partition, Repository, Summary, Topic, first_after};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::arguments::{Part, RestoreArguments};
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
-use crate::failure;
+use crate::{failure, schemas};
 
 pub(super) async fn make(
     arguments: &RestoreArguments,
@@ -25,6 +26,7 @@ pub(super) async fn make(
     repository: &Repository,
 ) -> Result<Manifest, Failure> {
     let Manifest { summary, mut contents } = choose(arguments, repository).await?;
+    let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
     if let Some(until_ms) = arguments.until {
         let budget = &Budget::new(repository, arguments.transfer.parallel);
         let cuts = contents.topics.iter_mut().flat_map(|Topic { id, partitions, .. }| {
@@ -42,10 +44,14 @@ pub(super) async fn make(
     let metadata = cluster.metadata(Topics::All).await?;
     let nodes = metadata.brokers.len() as i16;
     warn(arguments, &summary, &contents.topics, nodes);
+    rename(arguments, &mut contents)?;
+    let is_named = arguments.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
+    if let Some(saved) = registry.filter(|_| is_named || arguments.restores(Part::Schemas)) {
+        contents.topics.extend(schemas::plan(cluster, &summary, saved, is_named).await?);
+    }
     for topic in &mut contents.topics {
         topic.replication_factor = arguments.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
     }
-    rename(arguments, &mut contents)?;
     contents.groups.retain(|group| arguments.restores(Part::Groups) && !group.offsets.is_empty());
     contents.settings.retain(|_| arguments.restores(Part::Settings));
     let restored: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
@@ -65,7 +71,7 @@ async fn choose(arguments: &RestoreArguments, repository: &Repository) -> Result
         let chosen =
             Patterns::new(wanted).choose(manifest.contents.topics.iter().map(|topic| topic.name.clone()), |_| false);
         let names = BTreeSet::from_iter(chosen.names);
-        manifest.contents.topics.retain(|topic| names.contains(&topic.name));
+        manifest.contents.topics.retain(|topic| names.contains(&topic.name) || schemas::is_registry(topic));
         chosen.without_match.is_empty().then_some(manifest)
     };
     let with_topics = if wanted.is_empty() { String::new() } else { format!("with `{}`", wanted.join("` and `")) };
