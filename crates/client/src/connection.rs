@@ -15,6 +15,7 @@ use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
 use tokio::time::timeout;
 
 use crate::error::ClientError;
+use crate::local::{Exchange, LocalStream};
 use crate::response::decode_answer;
 use crate::stream::Stream;
 use crate::{AccessError, server_name};
@@ -52,6 +53,12 @@ impl Connection {
             Err(error) => return Err(error),
         };
         Self::connect(&found[..], timeout).await
+    }
+
+    /// Returns a connection whose requests `exchange` carries to `address`.
+    pub(crate) fn local(exchange: Arc<dyn Exchange>, address: &str, timeout: Duration) -> Self {
+        let stream = Stream::Local(Box::new(LocalStream::new(exchange, address)));
+        Self { stream, client_id: CLIENT_ID.to_owned(), timeout, correlation_id: 0, buffer: BytesMut::new() }
     }
 
     /// Performs a TLS handshake with the broker at `host:port`.

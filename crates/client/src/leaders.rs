@@ -61,7 +61,7 @@ impl<P: Eq + Hash> Leaders<P> {
 impl Line {
     /// Returns the connection, opened if need be.
     pub(crate) async fn node(&mut self, settings: &Settings) -> Result<NodeClient, ClusterError> {
-        let address = self.broker.address();
+        let address = settings.address_of(self.broker.id, self.broker.address());
         match self.node.take().filter(|node| node.address() == address) {
             Some(mut node) => {
                 node.connection().set_timeout(settings.request_timeout);

@@ -1,4 +1,4 @@
-//! Outgoing Kafka connections, for the command line and the tests.
+//! Outgoing Kafka connections, for the command line, the HTTP API and the tests.
 //!
 //! ```no_run
 //! # use chronik_client::{Cluster, Settings, To, Versions, message, messages::ListGroupsRequest};
@@ -18,8 +18,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `backoff`, `error`, `records`, `stream`
-//! - `response`
+//! - `backoff`, `error`, `local`, `records`
+//! - `response`, `stream`
 //! - `login`
 //! - `security`
 //! - `connection`, `settings`
@@ -35,6 +35,7 @@ pub mod consumer;
 mod error;
 pub mod group;
 mod leaders;
+pub mod local;
 mod login;
 mod node;
 pub mod producer;

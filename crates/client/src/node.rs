@@ -154,7 +154,10 @@ impl NodeClient {
 }
 
 async fn open(address: &str, settings: &Settings) -> Result<Connection, ClientError> {
-    let mut connection = Connection::connect_to(address, settings.connect_timeout).await?;
+    let mut connection = match &settings.exchange {
+        Some(exchange) => Connection::local(exchange.clone(), address, settings.connect_timeout),
+        None => Connection::connect_to(address, settings.connect_timeout).await?,
+    };
     connection.set_client_id(&settings.client_id);
     match &settings.security.tls {
         Some(config) => connection.with_tls(config, address).await.map_err(unanswered),

@@ -1,8 +1,10 @@
 //! How a cluster is reached.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::Security;
+use crate::local::{Exchange, node_address};
 
 /// The last attempt before a timeout still has time for an answer.
 pub(crate) const ATTEMPT_MIN: Duration = Duration::from_millis(500);
@@ -23,6 +25,8 @@ pub struct Settings {
     pub connect_timeout: Duration,
     /// TLS and SASL (`security.protocol`).
     pub security: Security,
+    /// Replaces the network, for a client inside a node.
+    pub exchange: Option<Arc<dyn Exchange>>,
 }
 
 impl Settings {
@@ -35,7 +39,13 @@ impl Settings {
             request_timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(10),
             security: Security::default(),
+            exchange: None,
         }
+    }
+
+    /// Returns the address at which this client reaches a broker.
+    pub(crate) fn address_of(&self, broker_id: i32, advertised: String) -> String {
+        if self.exchange.is_some() { node_address(broker_id) } else { advertised }
     }
 
     /// Returns the settings for one attempt of a producer or consumer that has `time_left` of its total timeout. An

@@ -4,10 +4,11 @@
 
 mod denials;
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_controller::messages::Origin;
 use chronik_controller::metadata::Metadata;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
@@ -80,8 +81,8 @@ impl Authorizer {
         self.access(connection).check(operation, resource).is_ok()
     }
 
-    /// Like [`Authorizer::may`], for a caller without a Kafka connection.
-    pub(crate) fn principal_may(
+    /// Checks an operation of a caller without a Kafka connection. Logs and counts a denial.
+    pub fn principal_may(
         &self,
         principal: &Principal,
         address: IpAddr,
@@ -90,6 +91,29 @@ impl Authorizer {
     ) -> bool {
         let client = self.is_enabled().then_some(Client { principal: principal.as_str(), address });
         Access { authorizer: self, client, connection: None }.check(operation, resource).is_ok()
+    }
+
+    /// Like [`Authorizer::principal_may`] without a log line or a count.
+    pub fn allows_principal(
+        &self,
+        principal: &Principal,
+        address: IpAddr,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let client = self.is_enabled().then_some(Client { principal: principal.as_str(), address });
+        Access { authorizer: self, client, connection: None }.allows(operation, resource)
+    }
+
+    /// Returns the origin with which another node serves a request of this client.
+    pub fn origin(&self, principal: &Principal, peer: SocketAddr) -> Origin {
+        Origin {
+            is_node: false,
+            user: Some(principal.name().to_owned()),
+            address: peer.to_string(),
+            enforces_acls: self.is_enforced() && !self.is_super_user(principal),
+            allow_everyone_if_no_acl_found: self.live.load().acl.allow_everyone_if_no_acl_found,
+        }
     }
 
     /// Tells whether this node checks requests, by its configuration or because of [`Authorizer::follow_stored_acls`].

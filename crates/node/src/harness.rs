@@ -84,7 +84,9 @@ async fn talk(node: &Node, dealt: &UnboundedSender<AcceptedConnection>, requests
     assert!(node.kafka.socket_server.try_add_connection(), "every connection before it has ended");
     let address = SocketAddr::from(ADDRESS);
     assert!(
-        dealt.send(AcceptedConnection { stream, peer: address, local: address, listener: 0, permit: None }).is_ok(),
+        dealt
+            .send(AcceptedConnection { stream, peer: address, local: address, listener: 0, permit: None, origin: None })
+            .is_ok(),
         "the reactor runs"
     );
     let (mut reading, mut writing) = tokio::net::UnixStream::from_std(ours).expect("a runtime").into_split();

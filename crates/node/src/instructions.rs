@@ -67,7 +67,8 @@ impl Bench {
                         peer,
                         local,
                         listener: 0,
-                        permit: None
+                        permit: None,
+                        origin: None,
                     })
                     .is_ok()
             );

@@ -7,7 +7,7 @@
 //! - `broker_configs`, `discovery`, `error`, `report`, `wiring`
 //! - `control_socket`, `directory`, `metrics`
 //! - `observe`, `offline`, `prepare`
-//! - `node`
+//! - `gateway`, `node`
 //! - `harness`, `run`
 
 mod broker_configs;
@@ -15,6 +15,7 @@ mod control_socket;
 mod directory;
 mod discovery;
 mod error;
+mod gateway;
 #[cfg(feature = "harness")]
 pub mod harness;
 #[cfg(test)]
@@ -32,13 +33,18 @@ mod testing;
 mod tests;
 mod wiring;
 
+pub use chronik_controller::messages::Origin;
 pub use chronik_controller::metadata::LoadError;
 pub use chronik_controller::recover::{PreparedRecovery, RecoverError};
 pub use chronik_kafka::audit::AUDIT_TARGET;
-pub use chronik_kafka::authentication::http::{HttpClient, HttpLogin, HttpRefusal};
+pub use chronik_kafka::authentication::http::{
+    CredentialKind, HttpClient, HttpIdentity, HttpLogin, HttpRefusal, is_accepted_kind,
+};
+pub use chronik_kafka::quota::connections::AddressPermit;
 pub use chronik_replica::cleaner::TopicsCompacted;
 pub use chronik_replica::repair::offline::Damage;
 pub use chronik_replica::upkeep::compact::{Compaction, WalUse};
+pub use chronik_runtime::clock::now_ms;
 pub use chronik_runtime::live::is_reloadable;
 pub use chronik_runtime::socket::bind;
 pub use chronik_runtime::text::is_unprintable;
@@ -51,6 +57,7 @@ pub use config::{
     SyncPolicy,
 };
 pub use error::{CompactError, ListenerKind, RunError, StartError};
+pub use gateway::{Caller, Gateway};
 pub use metrics::{Detail, Kind, METRICS, Metric, ProcessUsage, Stability};
 pub use node::Ready;
 pub use observe::{Observer, Reason};

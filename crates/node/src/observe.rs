@@ -3,18 +3,22 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use chronik_controller::client::ClusterClient;
 use chronik_controller::metadata::Metadata;
 use chronik_kafka::audit::Audit;
 use chronik_kafka::authentication::Authenticator;
-use chronik_kafka::authentication::http::{HttpClient, HttpRefusal};
+use chronik_kafka::authentication::http::{HttpClient, HttpIdentity, HttpRefusal};
 use chronik_kafka::authorizer::Authorizer;
+use chronik_kafka::net::server::SocketServer;
 use chronik_kafka::protections::ProtectionMonitor;
+use chronik_kafka::quota::QuotaManager;
 use chronik_replica::replication::Replication;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_schema_store::SchemaStore;
 use chronik_search::Search;
+use chronik_security::nodes::Transport;
 use chronik_state::access::acl;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -56,6 +60,11 @@ pub(crate) struct Observed {
     pub(crate) exporter: Exporter,
     pub(crate) search: Arc<Search>,
     pub(crate) schemas: SchemaStore,
+    pub(crate) cluster_id: String,
+    pub(crate) cluster_client: Arc<ClusterClient>,
+    pub(crate) transport: Arc<Transport>,
+    pub(crate) quotas: Arc<QuotaManager>,
+    pub(crate) socket_server: Arc<SocketServer>,
     /// By the indexes of the reactors.
     pub(crate) thread_names: Vec<String>,
 }
@@ -99,13 +108,22 @@ impl Observer {
         self.shared.node.get()?.upgrade()
     }
 
-    /// Checks that the sender of an HTTP request may read the state of the cluster.
+    /// Returns the node while it serves clients and its ACLs are not out of date.
+    pub(crate) fn serving_node(&self) -> Option<Arc<Observed>> {
+        let node =
+            self.node().filter(|node| *self.shared.phase.lock() == Phase::Serving && !node.shutdown.is_stopping())?;
+        // A follower that restarts without its leader serves its readers, unless it has rights to check.
+        let has_no_rights = || !node.authorizer.is_enforced() && node.metadata.image().cluster_id().is_some();
+        (node.metadata.is_current() || has_no_rights()).then_some(node)
+    }
+
+    /// Checks that the sender of an HTTP request may read the state of the cluster. `session` stands in for a missing login.
     ///
     /// # Errors
     /// [`HttpRefusal`].
-    pub async fn admit(&self, client: &HttpClient) -> Result<(), HttpRefusal> {
+    pub async fn admit(&self, client: &HttpClient, session: Option<HttpIdentity>) -> Result<(), HttpRefusal> {
         let node = self.node().ok_or(HttpRefusal::Starting)?;
-        node.authenticator.admit_http(&node.authorizer, client).await
+        node.authenticator.admit_http(&node.authorizer, client, session).await
     }
 
     /// Returns the reason why the node would allow or deny an operation of a client, and whether it enforces its ACLs. Returns

@@ -72,6 +72,9 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
             runtime.spawn_local(boxed(Arc::clone(&node.kafka.socket_server).accept(listener, dealt.clone())))
         })
         .collect();
+    if let Some(address) = ready.listening.first() {
+        node.kafka.socket_server.open_local_connections(*address, &dealt);
+    }
     drop(dealt);
     observer.enter(Phase::Serving);
     node.kafka.protections.review();

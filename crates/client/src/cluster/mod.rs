@@ -193,6 +193,14 @@ impl Cluster {
     }
 
     async fn reach_any(&self) -> Result<NodeClient, ClusterError> {
+        if self.settings.exchange.is_some() {
+            // A client inside a node asks that node.
+            let own = &self.settings.bootstrap_servers;
+            return match own.iter().find_map(|address| self.shared.idle.take(address)) {
+                Some(node) => Ok(node),
+                None => pool::first_of(own, &self.settings).await,
+            };
+        }
         if let Some(node) = self.shared.idle.take_any() {
             return Ok(node);
         }
@@ -203,7 +211,7 @@ impl Cluster {
     }
 
     async fn reach_broker(&self, id: i32) -> Result<NodeClient, ClusterError> {
-        let address = self.broker(id).await?.address();
+        let address = self.settings.address_of(id, self.broker(id).await?.address());
         if let Some(node) = self.shared.idle.take(&address) {
             return Ok(node);
         }

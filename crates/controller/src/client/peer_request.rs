@@ -50,6 +50,14 @@ impl ClusterClient {
         self.exchange_with_other(to, frame).await
     }
 
+    /// Like [`ClusterClient::exchange_with_other`], for any API and with the rights of `origin`. A node before version 0.10
+    /// does not answer.
+    pub async fn relay(&self, to: BrokerId, origin: Origin, frame: Bytes) -> Option<Bytes> {
+        let (tell, told) = oneshot::channel();
+        self.cluster.as_ref()?.events.send(Event::Relay { to, origin, frame, tell }).ok()?;
+        told.await.ok()?.filter(|frame| frame.len() > LENGTH_BYTES)
+    }
+
     /// Sends a request without its length to another node, from any thread. The response has its length.
     pub async fn exchange_with_other(&self, to: BrokerId, frame: Bytes) -> Option<Bytes> {
         let (tell, told) = oneshot::channel();

@@ -87,6 +87,13 @@ pub(crate) enum Event {
         frame: Bytes,
         tell: oneshot::Sender<Option<Bytes>>,
     },
+    /// An HTTP caller of this node has a Kafka request for another node.
+    Relay {
+        to: BrokerId,
+        origin: crate::messages::Origin,
+        frame: Bytes,
+        tell: oneshot::Sender<Option<Bytes>>,
+    },
     /// This node needs producer ids.
     Allocate {
         tell: oneshot::Sender<ProducerIdBlock>,

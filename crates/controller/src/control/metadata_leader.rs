@@ -435,7 +435,10 @@ pub(super) async fn allocate_producer_ids(
 /// Serves a client's request that came to another node.
 pub(super) async fn forwarded(control: &Control, request: ForwardRequest) -> ForwardResponse {
     if let Some(to) = request.addressee.and_then(|addressee| addressee.node_id) {
-        return peer_request::answer(control, to, request.frame).await;
+        return match request.origin.zip(request.restricted_frame) {
+            Some((origin, frame)) => peer_request::answer_relayed(control, to, origin, frame).await,
+            None => peer_request::answer(control, to, request.frame).await,
+        };
     }
     let refuse = |refusal: Refusal| ForwardResponse { refusal: refusal.into(), ..ForwardResponse::default() };
     if !control.cluster.leads() {

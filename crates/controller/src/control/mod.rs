@@ -86,6 +86,8 @@ pub struct ControlHandlers {
     /// Its commit task has to run.
     pub reactor: Rc<Reactor>,
     pub requests: Rc<dyn RequestHandler>,
+    /// Serves the requests of the HTTP callers of other nodes.
+    pub local_connections: Rc<dyn RequestHandler>,
     pub replicas: Box<dyn LocalReplicas>,
     pub share_state: Box<dyn ShareStateHandler>,
     pub search: Box<dyn SearchHandler>,
@@ -105,6 +107,7 @@ struct Control {
     cluster: Arc<Cluster>,
     reactor: Rc<Reactor>,
     requests: Rc<dyn RequestHandler>,
+    local_connections: Rc<dyn RequestHandler>,
     replicas: Box<dyn LocalReplicas>,
     share_state: Box<dyn ShareStateHandler>,
     search: Box<dyn SearchHandler>,
@@ -241,7 +244,8 @@ impl Control {
             metadata,
             cluster,
         } = handles;
-        let ControlHandlers { reactor, requests, replicas, share_state, search, snapshots } = handlers;
+        let ControlHandlers { reactor, requests, local_connections, replicas, share_state, search, snapshots } =
+            handlers;
         let config = node_config.cluster.clone().expect("a member of a cluster");
         Rc::new(Control {
             node_config,
@@ -255,6 +259,7 @@ impl Control {
             cluster,
             reactor,
             requests,
+            local_connections,
             replicas,
             share_state,
             search,
@@ -396,6 +401,9 @@ impl Control {
                     }
                 }
                 Event::AskPeer { to, frame, tell } => _ = tell.send(peer_request::send(&control, to, frame).await),
+                Event::Relay { to, origin, frame, tell } => {
+                    _ = tell.send(peer_request::relay(&control, to, origin, frame).await);
+                }
                 Event::Forward { request, tell } => {
                     // The client has gone if nobody listens; here as below.
                     if let Some(response) = lifecycle::forward(&control, request).await {

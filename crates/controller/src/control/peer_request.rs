@@ -1,5 +1,7 @@
 //! Sends and serves the Kafka requests between nodes.
 
+use std::rc::Rc;
+
 use bytes::Bytes;
 use chronik_runtime::metrics::Rpc;
 use chronik_state::ids::BrokerId;
@@ -18,5 +20,28 @@ pub(super) async fn send(control: &Control, to: BrokerId, frame: Bytes) -> Optio
 pub(super) async fn answer(control: &Control, to: BrokerId, frame: Bytes) -> ForwardResponse {
     let frame =
         if to == control.node_config.node_id { control.serve_request(Origin::of_node(), frame).await } else { None };
+    ForwardResponse { frame: frame.unwrap_or_default(), ..ForwardResponse::default() }
+}
+
+/// Sends the request of an HTTP caller. A node before version 0.10 would serve `frame` with the rights of a node, so that
+/// field stays empty.
+pub(super) async fn relay(control: &Control, to: BrokerId, origin: Origin, frame: Bytes) -> Option<Bytes> {
+    let mut client = control.peer(to)?;
+    let request = ForwardRequest {
+        version: VERSION,
+        frame: Bytes::new(),
+        addressee: Some(Addressee { cluster_id: control.cluster.cluster_id.clone(), node_id: Some(to) }),
+        origin: Some(origin),
+        restricted_frame: Some(frame),
+    };
+    Some(lifecycle::asked(control, Rpc::PeerRequest, client.forward(request)).await?.frame)
+}
+
+/// Like [`answer`], with the rights and quotas of `origin`.
+pub(super) async fn answer_relayed(control: &Control, to: BrokerId, origin: Origin, frame: Bytes) -> ForwardResponse {
+    let frame = match to == control.node_config.node_id {
+        true => Rc::clone(&control.local_connections).serve(origin, frame).await,
+        false => None,
+    };
     ForwardResponse { frame: frame.unwrap_or_default(), ..ForwardResponse::default() }
 }

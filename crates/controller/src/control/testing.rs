@@ -95,6 +95,7 @@ fn spawn(fixture: &MetadataFixture, cluster: &Arc<Cluster>) -> JoinHandle<()> {
         ControlHandlers {
             reactor: Rc::clone(queue.reactor()),
             requests: Rc::new(Echo(node_id as u8)),
+            local_connections: Rc::new(Echo(node_id as u8)),
             replicas: Box::new(Absent),
             share_state: Box::new(Absent),
             search: Box::new(Absent),

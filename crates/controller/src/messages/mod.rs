@@ -504,7 +504,7 @@ pub struct ForwardRequest {
     /// Absent before version 0.6.
     #[prost(message, optional, tag = "3")]
     pub(crate) addressee: Option<Addressee>,
-    /// For the metadata leader. Absent before version 0.7.
+    /// For the metadata leader, and for a relayed request. Absent before version 0.7.
     #[prost(message, optional, tag = "4")]
     pub origin: Option<Origin>,
     /// Replaces `frame` if ACLs apply, so that a leader before version 0.7 finds no request to serve.

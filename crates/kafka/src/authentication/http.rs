@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use chronik_runtime::clock::steady_ms;
+use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_runtime::config::Config;
 use chronik_runtime::config::http::verifies_like;
 use chronik_runtime::config::security::ListenerConfig;
 use chronik_security::rustls::pki_types::CertificateDer;
-use chronik_security::sasl::Mechanism;
+use chronik_security::sasl::{LoginError, Mechanism};
 use chronik_security::tls::ClientCertificates;
 use chronik_security::{Protocol, Secret};
 use chronik_state::access::Principal;
@@ -40,6 +40,30 @@ pub enum HttpLogin {
     Bearer(Secret),
 }
 
+/// A kind of credentials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CredentialKind {
+    /// A user and its password.
+    Password,
+    /// A token as for OAUTHBEARER.
+    Token,
+    /// A client certificate alone.
+    Certificate,
+}
+
+/// The result of a login. [`Authenticator::still_holds`] tells whether it counts later.
+#[derive(Clone, Debug)]
+pub struct HttpIdentity {
+    /// The authenticated principal.
+    pub principal: Principal,
+    /// The credentials that have proven it.
+    pub kind: CredentialKind,
+    /// Changes with the user's password. Zero for the other kinds.
+    pub password_digest: [u8; 32],
+    /// The end of its validity, if it has one.
+    pub expiry_unix_ms: Option<i64>,
+}
+
 /// The reason why an HTTP request is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HttpRefusal {
@@ -54,15 +78,21 @@ pub enum HttpRefusal {
 }
 
 impl Authenticator {
-    /// Checks the credentials, then the right to describe the cluster.
+    /// Checks the credentials, then the right to describe the cluster. `session` stands in for a missing login.
     ///
     /// # Errors
     /// [`HttpRefusal`].
-    pub async fn admit_http(&self, authorizer: &Authorizer, client: &HttpClient) -> Result<(), HttpRefusal> {
-        if matches!(client.login, Some(HttpLogin::Basic(..))) && !self.has_users() {
-            return Err(HttpRefusal::Starting);
-        }
-        let Some(principal) = self.log_in_http(client).await? else { return Err(HttpRefusal::Unauthenticated) };
+    pub async fn admit_http(
+        &self,
+        authorizer: &Authorizer,
+        client: &HttpClient,
+        session: Option<HttpIdentity>,
+    ) -> Result<(), HttpRefusal> {
+        let identity = match session.filter(|_| client.login.is_none()) {
+            Some(session) => session,
+            None => self.log_in_http(client, &self.config.listeners()).await?.ok_or(HttpRefusal::Unauthenticated)?,
+        };
+        let principal = identity.principal;
         if authorizer.principal_may(&principal, client.peer.ip(), Operation::Describe, Resource::Cluster) {
             return Ok(());
         }
@@ -72,29 +102,62 @@ impl Authenticator {
         })
     }
 
-    /// Authenticates within the limit on guessing, and reports the result. Returns none for a request without credentials.
-    async fn log_in_http(&self, client: &HttpClient) -> Result<Option<Principal>, HttpRefusal> {
-        let (peer, deadline, guesses) = (client.peer, Instant::now() + REFUSAL_DELAY, &self.http_guesses);
+    /// Tells whether an earlier login has neither expired nor lost its password.
+    pub fn still_holds(&self, identity: &HttpIdentity) -> bool {
+        let user = identity.principal.name();
+        identity.expiry_unix_ms.is_none_or(|expiry_ms| now_ms() < expiry_ms)
+            && match identity.kind {
+                CredentialKind::Password => self.password_digest(user) == identity.password_digest,
+                CredentialKind::Token | CredentialKind::Certificate => !self.is_reserved(user),
+            }
+    }
+
+    /// Checks the ID token of a login at the identity provider.
+    ///
+    /// # Errors
+    /// The first condition that the token does not meet.
+    pub async fn check_id_token(&self, token: &Secret, client_id: &str, nonce: &str) -> Result<(), LoginError> {
+        let tokens = self.tokens.as_ref().ok_or(LoginError::Token("this node accepts no tokens"))?;
+        tokens.check_id_token(token, client_id, nonce).await
+    }
+
+    /// Counts, audits and logs a failed login over HTTP. `why` must not quote the credentials.
+    pub fn report_http_failure(&self, peer: SocketAddr, mechanism: &str, user: Option<&str>, why: &str) {
+        self.failed_http_logins.add(1);
+        self.audit.failed_login(&Login { peer, listener: "HTTP", mechanism: Some(mechanism) }, user, &why);
+        let log = || warn!(%peer, protocol = "HTTP", user, "authentication failed: {why}");
+        self.log_limiter.count(Event::FailedLogin, log);
+    }
+
+    /// Authenticates within the limit on guessing, and reports the result. One of `listeners` has to accept the kind of the
+    /// credentials. Returns none for a request without credentials.
+    ///
+    /// # Errors
+    /// [`HttpRefusal`], never `Forbidden`.
+    pub async fn log_in_http(
+        &self,
+        client: &HttpClient,
+        listeners: &[ListenerConfig],
+    ) -> Result<Option<HttpIdentity>, HttpRefusal> {
+        if matches!(client.login, Some(HttpLogin::Basic(..))) && !self.has_users() {
+            return Err(HttpRefusal::Starting);
+        }
+        let (peer, deadline) = (client.peer, Instant::now() + REFUSAL_DELAY);
         let (mechanism, user) = match &client.login {
             Some(HttpLogin::Basic(user, _)) => ("Basic", Some(&user[..user.floor_char_boundary(128)])),
             Some(HttpLogin::Bearer(_)) => ("Bearer", None),
             None => ("certificate", None),
         };
         let login = Login { peer, listener: "HTTP", mechanism: Some(mechanism) };
-        let is_allowed = || client.login.is_none() || guesses.lock().allows(peer.ip(), steady_ms());
-        let checked = if is_allowed() { Some(self.authenticate_http(client).await) } else { None };
-        // Requests that were checked meanwhile may have reached the limit. One thread serves HTTP, so no other one comes
-        // between this check and the count.
-        let refusal = match checked.filter(|_| is_allowed()) {
-            Some(Ok(principal)) => {
-                return Ok(principal.inspect(|principal| self.audit.login(&login, principal.as_str())));
+        let is_allowed = client.login.is_none() || self.http_guesses.lock().allows(peer.ip(), steady_ms());
+        let checked = if is_allowed { Some(self.authenticate_http(client, listeners).await) } else { None };
+        // Requests that were checked meanwhile may have reached the limit.
+        let refusal = match checked.filter(|result| self.counts_attempt(client, result.is_err())) {
+            Some(Ok(identity)) => {
+                return Ok(identity.inspect(|identity| self.audit.login(&login, identity.principal.as_str())));
             }
             Some(Err(why)) => {
-                client.login.iter().for_each(|_| guesses.lock().count_failure(peer.ip(), steady_ms()));
-                self.failed_http_logins.add(1);
-                self.audit.failed_login(&login, user, &why);
-                let log = || warn!(%peer, protocol = "HTTP", user, "authentication failed: {why}");
-                self.log_limiter.count(Event::FailedLogin, log);
+                self.report_http_failure(peer, mechanism, user, &why);
                 HttpRefusal::Unauthenticated
             }
             None => {
@@ -106,36 +169,73 @@ impl Authenticator {
         Err(refusal)
     }
 
+    /// Tells whether the client may learn the result of its attempt, and counts a failure under the same lock.
+    fn counts_attempt(&self, client: &HttpClient, has_failed: bool) -> bool {
+        if client.login.is_none() {
+            return true;
+        }
+        let (mut guesses, address) = (self.http_guesses.lock(), client.peer.ip());
+        let is_allowed = guesses.allows(address, steady_ms());
+        if is_allowed && has_failed {
+            guesses.count_failure(address, steady_ms());
+        }
+        is_allowed
+    }
+
     /// Returns none for a request without credentials.
-    async fn authenticate_http(&self, client: &HttpClient) -> Result<Option<Principal>, String> {
+    async fn authenticate_http(
+        &self,
+        client: &HttpClient,
+        listeners: &[ListenerConfig],
+    ) -> Result<Option<HttpIdentity>, String> {
+        let (mut password_digest, mut expiry_unix_ms, kind) = ([0; 32], None, client.kind());
         let principal = match (&client.login, &client.certificate) {
             (None, None) => return Ok(None),
-            _ if !is_accepted_kind(&self.config, client) => {
-                Err("no listener accepts credentials of this kind".to_owned())
+            _ if !is_accepted_kind(&self.config, listeners, kind, client.certificate.is_some()) => {
+                return Err("no listener accepts credentials of this kind".to_owned());
             }
             (Some(HttpLogin::Basic(user, password)), _) => {
-                self.check_password(user, password.clone()).await.map_err(|error| error.to_string())
+                // Before the check, so that a password that changes meanwhile ends the session.
+                password_digest = self.password_digest(user);
+                self.check_password(user, password.clone()).await.map_err(|error| error.to_string())?
             }
             (Some(HttpLogin::Bearer(token)), _) => {
-                let valid = self.check_token(token).await;
-                valid.map(|valid| Principal::user(&valid.user)).map_err(|error| error.to_string())
+                let valid = self.check_token(token).await.map_err(|error| error.to_string())?;
+                expiry_unix_ms = Some(valid.expiry_unix_ms);
+                Principal::user(&valid.user)
             }
-            (None, Some(certificate)) => self.principal_of_certificate(certificate),
+            (None, Some(certificate)) => self.principal_of_certificate(certificate)?,
         };
-        principal.map(Some)
+        Ok(Some(HttpIdentity { principal, kind, password_digest, expiry_unix_ms }))
     }
 }
 
-/// HTTP must not ask for less than the listeners do, which may demand a certificate and a login together.
-fn is_accepted_kind(config: &Config, client: &HttpClient) -> bool {
-    let (listeners, files) = (config.listeners(), config.http_tls().filter(|_| client.certificate.is_some()));
+impl HttpClient {
+    fn kind(&self) -> CredentialKind {
+        match self.login {
+            Some(HttpLogin::Basic(..)) => CredentialKind::Password,
+            Some(HttpLogin::Bearer(_)) => CredentialKind::Token,
+            None => CredentialKind::Certificate,
+        }
+    }
+}
+
+/// Tells whether one of `listeners` accepts credentials of this kind. HTTP must not ask for less than the listeners do, which
+/// may demand a certificate and a login together.
+pub fn is_accepted_kind(
+    config: &Config,
+    listeners: &[ListenerConfig],
+    kind: CredentialKind,
+    has_certificate: bool,
+) -> bool {
+    let files = config.http_tls().filter(|_| has_certificate);
     let is_certified = |listener| files.as_ref().is_some_and(|(files, _)| verifies_like(listener, files));
-    let Some(login) = &client.login else {
+    if kind == CredentialKind::Certificate {
         return listeners.iter().any(|listener| listener.protocol == Protocol::Ssl && is_certified(listener));
-    };
-    let fits = |mechanism: &Mechanism| (*mechanism == Mechanism::OauthBearer) == matches!(login, HttpLogin::Bearer(_));
+    }
+    let fits = |mechanism: &Mechanism| (*mechanism == Mechanism::OauthBearer) == (kind == CredentialKind::Token);
     // Without a listener that authenticates, the operator has asked for logins over HTTP alone.
-    !listeners.iter().any(ListenerConfig::authenticates)
+    !config.listeners().iter().any(ListenerConfig::authenticates)
         || listeners.iter().any(|listener| {
             let needs_certificate =
                 listener.protocol.has_tls() && listener.client_certificates == ClientCertificates::Required;
@@ -171,7 +271,8 @@ mod tests {
                 let login = has_password.then(|| HttpLogin::Basic("alice".to_owned(), Secret::default()));
                 let certificate = has_certificate.then(|| Vec::new().into());
                 let client = HttpClient { peer: ([127, 0, 0, 1], 1).into(), certificate, login };
-                is_accepted_kind(&config(protocol, certificates), &client)
+                let config = config(protocol, certificates);
+                is_accepted_kind(&config, &config.listeners(), client.kind(), has_certificate)
             })
         };
         assert_eq!(accepted(Protocol::SaslSsl, ClientCertificates::None), [true, false, true]);

@@ -6,6 +6,7 @@ use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::config::security::SecurityConfig;
 use chronik_security::sasl::LoginError;
 use chronik_security::scram::{Hash, Verifier};
+use chronik_security::seal::sha256;
 use chronik_security::{FileError, PasswordFile, Secret};
 use chronik_state::access::Principal;
 use chronik_state::access::users::{Credential, MECHANISMS, Users};
@@ -66,6 +67,19 @@ impl Authenticator {
             verifier.accepts(hash, &password)
         };
         on_another_thread(check).await.then(|| Principal::user(user)).ok_or(LoginError::Credentials)
+    }
+
+    /// Returns a digest that changes when the user gets a new password or is deleted.
+    pub(super) fn password_digest(&self, user: &str) -> [u8; 32] {
+        let image = self.metadata.image();
+        let mut material = Vec::new();
+        for credential in MECHANISMS.into_iter().filter_map(|mechanism| image.users().credential(user, mechanism)) {
+            material.extend_from_slice(&credential.stored_key.0);
+        }
+        if let Some(password) = self.passwords.of_file(image.users(), user) {
+            material.extend_from_slice(password.expose().as_bytes());
+        }
+        sha256(&material)
     }
 
     /// Returns the stored verifier, else that of the configured administrator, else a decoy. Computes all three for every name.

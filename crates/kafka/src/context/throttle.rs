@@ -8,11 +8,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
+/// The end of a mute, and the generation of the quotas that caused it.
+pub(crate) type Mute = (Instant, u64);
+
 /// Shared by the task of a connection and its requests.
 #[derive(Default)]
 pub(crate) struct Throttle {
     /// The end of the mute, and the generation of the quotas that caused it.
-    mute: Cell<Option<(Instant, u64)>>,
+    mute: Cell<Option<Mute>>,
     /// Set while the task runs, if there are client quotas.
     running_since: Cell<Option<Instant>>,
     /// The running time that no request was charged with yet.
@@ -61,5 +64,15 @@ impl Throttle {
     pub(crate) fn take_busy(&self) -> Duration {
         let now = Instant::now();
         self.busy.take() + self.running_since.replace(Some(now)).map_or(Duration::ZERO, |since| now - since)
+    }
+
+    /// Returns the last mute, which may be over.
+    pub(crate) fn current_mute(&self) -> Option<Mute> {
+        self.mute.get()
+    }
+
+    /// Takes over the mute of another connection.
+    pub(crate) fn set_mute(&self, mute: Option<Mute>) {
+        self.mute.set(mute);
     }
 }

@@ -28,13 +28,13 @@ impl RequestHandler for Dispatcher {
 /// Returns the origin with which a request of `connection` is forwarded.
 pub(crate) fn origin_of(handles: &DispatcherHandles, connection: &ConnectionContext) -> Origin {
     let Caller::Client(principal) = &connection.caller else { return Origin::of_node() };
-    Origin {
-        is_node: false,
-        user: Some(principal.name().to_owned()),
-        address: connection.peer.to_string(),
-        enforces_acls: handles.policies.authorizer.is_enforced()
-            && !handles.policies.authorizer.is_super_user(principal),
-        allow_everyone_if_no_acl_found: handles.live.load().acl.allow_everyone_if_no_acl_found,
+    let origin = handles.policies.authorizer.origin(principal, connection.peer);
+    match &connection.forwarder_acl {
+        // A relayed request keeps the settings of the node that its caller has reached.
+        Some(acl) => {
+            Origin { enforces_acls: true, allow_everyone_if_no_acl_found: acl.allow_everyone_if_no_acl_found, ..origin }
+        }
+        None => origin,
     }
 }
 

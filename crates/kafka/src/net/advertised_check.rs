@@ -66,6 +66,11 @@ impl ClientTracker {
         ConnectionUse { tracker: self, slot, came: Instant::now(), activity: Activity::Unknown }
     }
 
+    /// For a connection that says nothing about the advertised address.
+    pub(crate) fn ignore(&self) -> ConnectionUse<'_> {
+        ConnectionUse { tracker: self, slot: None, came: self.began, activity: Activity::Unknown }
+    }
+
     fn ms(&self, at: Instant) -> u64 {
         at.saturating_duration_since(self.began).as_millis() as u64
     }

@@ -127,12 +127,13 @@ pub(crate) async fn serve(processor: &Processor, accepted: AcceptedConnection) {
     let server = &*processor.server;
     let listener = &server.listeners[accepted.listener];
     let limit = server.dynamic.connections_max_of(&listener.config);
-    let Some(_counted) = listener.count_connection(limit) else {
+    let counted = accepted.origin.is_none().then(|| listener.count_connection(limit));
+    if matches!(counted, Some(None)) {
         return server.log_limiter.count(Event::Refused, || {
             let listener = &listener.config.name;
             warn!(%peer, listener, limit, "connection refused: the limit of connections is reached");
         });
-    };
+    }
     let closed = match Connection::new(processor, accepted) {
         Ok(mut connection) => Rc::clone(&connection.context.throttle).measure(|| server.quotas.limits_clients(), pin!(connection.run())).await,
         Err(error) => Closed::Io(error),
@@ -154,6 +155,8 @@ struct Connection<'a> {
     stream: TcpStream,
     tls: Option<Box<TlsSession>>,
     context: ConnectionContext,
+    /// It carries a request of an HTTP caller.
+    is_local: bool,
     usage: ConnectionUse<'a>,
     buffer: Option<ReadBuffer>,
     share: Share<'a>,
@@ -218,13 +221,21 @@ impl<'a> Connection<'a> {
     fn new(processor: &'a Processor, accepted: AcceptedConnection) -> io::Result<Self> {
         let Processor { server, dispatcher, buffers, .. } = processor;
         let stream = TcpStream::from_std(accepted.stream)?;
-        let mut context = ConnectionContext::new(accepted.peer, accepted.local);
-        context.listener = accepted.listener;
+        let mut context = match &accepted.origin {
+            Some(origin) => dispatch::origin::connection_of(origin),
+            None => ConnectionContext::new(accepted.peer, accepted.local),
+        };
+        (context.listener, context.local) = (accepted.listener, accepted.local);
+        let is_local = accepted.origin.is_some();
+        if is_local {
+            server.local.restore_mute(&context);
+        }
         Ok(Connection {
             context,
+            is_local,
             _listed: server.sockets.list(&stream),
             _permit: accepted.permit,
-            usage: server.clients.track(accepted.peer.ip()),
+            usage: if is_local { server.clients.ignore() } else { server.clients.track(accepted.peer.ip()) },
             stream,
             tls: None,
             buffer: None,
@@ -263,6 +274,9 @@ impl<'a> Connection<'a> {
         }
         if matches!(closed, Closed::Unauthenticated(_) | Closed::Session(_)) {
             self.server.authenticator.report_failure(&self.context, None, &closed);
+        }
+        if self.is_local {
+            self.server.local.store_mute(&self.context);
         }
         if let Some(tls) = &mut self.tls {
             tls.close(&mut NonBlocking(&self.stream));
@@ -306,7 +320,7 @@ impl<'a> Connection<'a> {
 
     async fn run_until_closed(&mut self) -> Result<std::convert::Infallible, Closed> {
         let _admission;
-        if self.protocol() != Protocol::Plaintext {
+        if self.protocol() != Protocol::Plaintext && !self.is_local {
             let login = Login { server: self.server, dispatcher: self.dispatcher, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
             _admission = Box::pin(login.run()).await?;
         }

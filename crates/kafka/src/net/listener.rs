@@ -64,7 +64,7 @@ impl SocketServer {
     }
 
     /// Whose turn it is. Where the disk hangs, a thread that waits for it serves nobody; and where others lead, clients are to find them.
-    fn next_reactor(&self, turn: usize, count: usize) -> Option<usize> {
+    pub(super) fn next_reactor(&self, turn: usize, count: usize) -> Option<usize> {
         if self.disk.refuses_clients(self.metadata.applied_index()) {
             return None;
         }
@@ -83,7 +83,7 @@ impl SocketServer {
         // An IPv4 client of a listener for both is an IPv4 client.
         let canonical = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
         if let Err(error) = prepared.map(|(stream, local)| {
-            if reactor.send(AcceptedConnection { stream, peer: canonical(peer), local: canonical(local), listener, permit: Some(permit) }).is_err() {
+            if reactor.send(AcceptedConnection { stream, peer: canonical(peer), local: canonical(local), listener, permit: Some(permit), origin: None }).is_err() {
                 self.remove_connection();
             }
         }) {

@@ -5,6 +5,7 @@ mod buffer;
 mod examiner;
 mod connection;
 mod listener;
+pub mod local;
 mod login;
 mod memory;
 mod output;

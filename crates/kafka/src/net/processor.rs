@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chronik_controller::messages::Origin;
 use chronik_runtime::task::{catch_panic, spawn_local};
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::Notify;
@@ -38,6 +39,8 @@ pub struct AcceptedConnection {
     pub listener: usize,
     /// Counts it for its address; none in tests without a listener.
     pub permit: Option<AddressPermit>,
+    /// The caller of a local connection, which needs no login.
+    pub origin: Option<Box<Origin>>,
 }
 
 impl Processor {

@@ -14,6 +14,7 @@ use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
 
 use super::advertised_check::ClientTracker;
+use super::local::LocalConnections;
 use super::memory::RequestMemory;
 use crate::authentication::Authenticator;
 use crate::listeners::ClientListeners;
@@ -39,6 +40,7 @@ pub struct SocketServer {
     pub(super) connections: AtomicUsize,
     pub(super) request_memory: RequestMemory,
     pub(super) clients: ClientTracker,
+    pub(super) local: LocalConnections,
 }
 
 /// The parts that a [`SocketServer`] uses.
@@ -93,6 +95,7 @@ impl SocketServer {
             connections: AtomicUsize::new(0),
             request_memory: RequestMemory::new(handles.config.request_memory_bytes),
             clients: ClientTracker::new(handles.config),
+            local: LocalConnections::default(),
         }
     }
 

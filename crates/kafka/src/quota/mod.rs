@@ -2,7 +2,7 @@
 //!
 //! Without client quotas, a request only reads a flag. A client without a quota of its own takes no lock.
 
-pub(crate) mod connections;
+pub mod connections;
 pub(crate) mod mutations;
 pub(crate) mod requests;
 

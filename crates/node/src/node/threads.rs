@@ -8,6 +8,7 @@ use std::thread::JoinHandle;
 use chronik_controller::control::{self, ControlHandlers, ControlHandles};
 use chronik_controller::disk_watch::DiskMonitor;
 use chronik_kafka::dispatch::Dispatcher;
+use chronik_kafka::net::local::RelayedRequests;
 use chronik_kafka::net::processor::{AcceptedConnection, Processor};
 use chronik_replica::partition::appender;
 use chronik_replica::repair::{self, RepairHandles};
@@ -207,6 +208,7 @@ impl Node {
                     thread,
                 }),
                 search: Box::new(Searches(Arc::clone(&node.search))),
+                local_connections: Rc::new(RelayedRequests(Arc::clone(&node.kafka.socket_server))),
                 snapshots: Box::new(Snapshots(Arc::clone(&node.replica.tier))),
                 requests: Rc::new(NodeRequests { schemas: node.observed.schemas.clone(), kafka: requests }),
             }

@@ -1,0 +1,108 @@
+//! The parts of a serving node that the HTTP API uses: logins, rights, and Kafka requests on behalf of a caller (ADR 0055).
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use chronik_controller::messages::Origin;
+use chronik_kafka::authentication::Authenticator;
+use chronik_kafka::quota::connections::AddressPermit;
+use chronik_runtime::config::Config;
+use chronik_security::seal::SealingKey;
+use chronik_state::access::Principal;
+use chronik_state::access::acl::{Operation, Resource};
+use chronik_state::ids::BrokerId;
+use chronik_state::metadata::Image;
+use tokio::sync::watch;
+
+use crate::observe::{Observed, Observer};
+use crate::report::{self, ClusterReport};
+
+/// A handle to a node that serves clients. Cheap to clone.
+#[derive(Clone)]
+pub struct Gateway {
+    pub(crate) node: Arc<Observed>,
+}
+
+/// The sender of an HTTP request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Caller {
+    /// `User:ANONYMOUS` without credentials.
+    pub principal: Principal,
+    /// The other end of its connection.
+    pub address: SocketAddr,
+}
+
+impl Observer {
+    /// Returns none while the node starts or stops.
+    pub fn gateway(&self) -> Option<Gateway> {
+        self.serving_node().map(|node| Gateway { node })
+    }
+}
+
+impl Gateway {
+    /// Returns the configuration at the start.
+    pub fn config(&self) -> &Config {
+        &self.node.config
+    }
+
+    /// Returns the id of the cluster.
+    pub fn cluster_id(&self) -> &str {
+        &self.node.cluster_id
+    }
+
+    /// Returns the newest metadata. No right is checked.
+    pub fn image(&self) -> Arc<Image> {
+        self.node.metadata.image()
+    }
+
+    /// Returns this node's view of its cluster. No right is checked.
+    pub fn cluster(&self) -> ClusterReport {
+        report::report(&self.node.reporter)
+    }
+
+    /// Returns a receiver whose value becomes true when the node stops.
+    pub fn stopping(&self) -> watch::Receiver<bool> {
+        self.node.shutdown.stopping()
+    }
+
+    /// Returns the part that checks credentials.
+    pub fn authenticator(&self) -> &Authenticator {
+        &self.node.authenticator
+    }
+
+    /// Returns the keys that all nodes derive from the cluster secret; none without a secret.
+    pub fn sealing_keys(&self) -> Vec<SealingKey> {
+        self.node.transport.sealing_keys()
+    }
+
+    /// Counts a connection towards the limits of its address, while the result lives. Returns none at a limit.
+    pub fn count_connection(&self, address: IpAddr) -> Option<AddressPermit> {
+        AddressPermit::take(&self.node.quotas, address)
+    }
+
+    /// Tells whether the ACLs allow the operation. It leaves no trace, so use it to filter what the caller did not name.
+    pub fn allows(&self, caller: &Caller, operation: Operation, resource: Resource<'_>) -> bool {
+        self.node.authorizer.allows_principal(&caller.principal, caller.address.ip(), operation, resource)
+    }
+
+    /// Like [`Gateway::allows`], but logs, counts and audits a denial.
+    pub fn check(&self, caller: &Caller, operation: Operation, resource: Resource<'_>) -> bool {
+        self.node.authorizer.principal_may(&caller.principal, caller.address.ip(), operation, resource)
+    }
+
+    /// Returns the origin with which any node serves a request of `caller`.
+    pub fn origin(&self, caller: &Caller) -> Origin {
+        self.node.authorizer.origin(&caller.principal, caller.address)
+    }
+
+    /// Sends a Kafka request without its length to a node, and returns the response with its length; none if the node does not
+    /// answer. ACLs, quotas and the audit trail apply to `origin` as to a client of that node.
+    pub async fn exchange(&self, origin: Origin, node_id: BrokerId, frame: Bytes) -> Option<Bytes> {
+        if node_id != self.node.config.node_id {
+            return self.node.cluster_client.relay(node_id, origin, frame).await;
+        }
+        // This node applies its newest settings, as to its other clients.
+        self.node.socket_server.exchange_locally(Origin { enforces_acls: false, ..origin }, frame, false).await
+    }
+}
