@@ -21,7 +21,7 @@ use crate::messages::{LogState, StatusRequest, StatusResponse, Terms};
 use crate::pool::{Place, Pool};
 use crate::reader::Reader;
 use crate::source::PartitionSource;
-use crate::stable::{Deadlines, PendingEnd, ReadyLog, readable_end};
+use crate::stable::{Deadlines, Leadership, PendingEnd, ReadyLog, readable_end};
 
 /// An event loop runs its other tasks after so many partitions.
 const PARTITIONS_PER_TURN: usize = 256;
@@ -149,10 +149,14 @@ impl LocalSearch {
         deadlines: Deadlines,
         reads_uncommitted: bool,
     ) -> BTreeMap<PartitionId, ReadyLog> {
+        let leadership = match (self.has_elections, self.metadata.image().is_level_6()) {
+            (false, _) => Leadership::Fixed,
+            (true, false) => Leadership::Assumed,
+            (true, true) => Leadership::Probed,
+        };
         let (mut pending, mut logs) = (Vec::new(), BTreeMap::new());
         for (number, ((id, named_end, is_open), partition)) in (1..).zip(share.ends().zip(found)) {
-            let end =
-                partition.and_then(|partition| PendingEnd::begin(partition, named_end, is_open, self.has_elections));
+            let end = partition.and_then(|partition| PendingEnd::begin(partition, named_end, is_open, leadership));
             pending.extend(end.map(|end| (id, end)));
             if number % PARTITIONS_PER_TURN == 0 {
                 yield_now().await;

@@ -30,6 +30,16 @@ impl Deadlines {
     }
 }
 
+/// How a leader knows that it still leads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Leadership {
+    /// There are no elections.
+    Fixed,
+    /// It trusts its metadata: probes need level 6.
+    Assumed,
+    Probed,
+}
+
 /// The wait for one partition.
 pub(crate) struct PendingEnd {
     partition: Arc<Partition>,
@@ -47,21 +57,20 @@ pub(crate) struct ReadyLog {
 }
 
 impl PendingEnd {
-    /// Sends the probe. `is_open`: the search reaches to the end of the log. `has_elections`: another node can become the leader.
-    /// Returns `None` if one has.
+    /// Sends the probe. `is_open`: the search reaches to the end of the log. Returns `None` if another node has become the leader.
     pub(crate) fn begin(
         partition: Arc<Partition>,
         named_end: Offset,
         is_open: bool,
-        has_elections: bool,
+        leadership: Leadership,
     ) -> Option<Self> {
         let leader_epoch = partition.epoch_as_leader();
-        if has_elections && leader_epoch.is_none() {
+        if leadership != Leadership::Fixed && leader_epoch.is_none() {
             return None;
         }
         let leader_epoch = leader_epoch.filter(|_| is_open);
         let arrival_end = leader_epoch.map_or(0, |_| partition.log.log_end_offset());
-        let probed_epoch = leader_epoch.filter(|_| has_elections && partition.is_replicated());
+        let probed_epoch = leader_epoch.filter(|_| leadership == Leadership::Probed && partition.is_replicated());
         let probe = probed_epoch.map(|epoch| partition.probe(Proof::StillFollowed, epoch));
         Some(PendingEnd { partition, named_end, arrival_end, probe })
     }

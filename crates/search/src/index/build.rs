@@ -64,7 +64,7 @@ impl Builder {
             || self.partition.settings().is_restoring
             || (self.partition.settings().compact && log.has_damage())
             || log.space_is_scarce()
-            || self.partition.rebuilds_transactions();
+            || log.transactions_need_rebuild();
         if pauses {
             return Ok(false);
         }

@@ -23,8 +23,9 @@ use super::build::{Builder, Tools};
 use super::partition::PartitionIndex;
 use crate::pool::lower_priority;
 
-/// The pause between two rounds over the replicas, if none is behind.
-const ROUND_PAUSE: Duration = Duration::from_millis(500);
+/// The pause between two rounds over the replicas, if none is behind, is ten times as long as a round, within these limits.
+const ROUND_PAUSE_MIN: Duration = Duration::from_millis(500);
+const ROUND_PAUSE_MAX: Duration = Duration::from_secs(3);
 /// While no topic has an index, the topics are examined at most this often.
 const METADATA_PAUSE: Duration = Duration::from_millis(200);
 /// The pause after the thread has panicked or could not start.
@@ -91,7 +92,7 @@ impl Indexer {
         let (mut builders, mut warned) = (BTreeMap::new(), None::<Instant>);
         let mut stored = BTreeSet::from_iter(self.storage.run_files().logs());
         while !self.shutdown.is_stopping() {
-            let image = self.metadata.image();
+            let (began, image) = (Instant::now(), self.metadata.image());
             self.follow(&image, &mut builders, &mut stored);
             if !has_indexed_topic(&image) {
                 return;
@@ -108,7 +109,7 @@ impl Indexer {
                 }
             }
             if !is_behind {
-                std::thread::park_timeout(ROUND_PAUSE);
+                std::thread::park_timeout((10 * began.elapsed()).clamp(ROUND_PAUSE_MIN, ROUND_PAUSE_MAX));
             }
         }
     }
