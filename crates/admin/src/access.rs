@@ -1,18 +1,21 @@
-//! The TLS and the credentials that a port demands.
+//! The TLS that a port demands, and the credentials that it demands for the probes and the metrics.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use chronik_node::{Config, HttpClient, HttpLogin, HttpRefusal, Observer};
+use chronik_node::{AddressPermit, Config, Gateway, HttpClient, HttpIdentity, HttpLogin, Observer, is_accepted_kind};
+use chronik_security::oauth::CodeFlow;
 use chronik_security::rustls::pki_types::CertificateDer;
-use chronik_security::tls::Certificates;
+use chronik_security::tls::{Certificates, Trust};
 use chronik_security::{FileError, Secret};
-use hyper::Request;
-use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::header::{AUTHORIZATION, COOKIE, HeaderValue};
+use hyper::http::request::Parts;
+use hyper::{HeaderMap, StatusCode};
 
-use crate::answers::Problem;
+use crate::browser;
+use crate::cookies::Cookies;
+use crate::problem::Problem;
 
 const PROBES: [&str; 2] = ["/livez", "/readyz"];
 
@@ -20,17 +23,21 @@ const PROBES: [&str; 2] = ["/livez", "/readyz"];
 #[derive(Default)]
 pub struct Access {
     pub(crate) certificates: Option<Arc<Certificates>>,
+    pub(crate) config: Config,
+    pub(crate) code_flow: Option<CodeFlow>,
     authenticates: bool,
-    has_open_probes: bool,
-    allows_login_without_tls: bool,
 }
 
 /// The other side of a connection.
-#[derive(Clone)]
 pub(crate) struct Peer {
     pub(crate) address: SocketAddr,
+    /// The address at which it has reached this node.
+    pub(crate) local: SocketAddr,
     pub(crate) has_tls: bool,
     pub(crate) certificate: Option<CertificateDer<'static>>,
+    /// Not newer than the trust that has verified the certificate.
+    pub(crate) trust: Weak<Trust>,
+    pub(crate) permit: OnceLock<AddressPermit>,
 }
 
 impl Access {
@@ -42,9 +49,9 @@ impl Access {
         let tls = config.http_tls().filter(|_| config.http_has_tls(address));
         Ok(Access {
             certificates: tls.map(|(files, clients)| Certificates::watch(&files, clients)).transpose()?,
+            config: config.clone(),
+            code_flow: config.security.http.oidc.clone().map(CodeFlow::new),
             authenticates: config.http_authenticates(address),
-            has_open_probes: config.security.http.has_open_probes,
-            allows_login_without_tls: config.security.allows_plain_without_tls,
         })
     }
 
@@ -58,41 +65,92 @@ impl Access {
         }
     }
 
-    pub(crate) async fn check(
-        &self,
-        request: &Request<Incoming>,
-        peer: Peer,
-        observer: &Observer,
-    ) -> Result<(), Problem> {
-        if self.has_open_probes && PROBES.contains(&request.uri().path()) {
+    /// Returns `https` or `http`.
+    pub fn scheme(&self) -> &'static str {
+        if self.certificates.is_some() { "https" } else { "http" }
+    }
+
+    /// Checks a request that is not for the API or the console.
+    pub(crate) async fn check(&self, head: &Parts, peer: &Peer, observer: &Observer) -> Result<(), Problem> {
+        if self.config.security.http.has_open_probes && PROBES.contains(&head.uri.path()) {
             return Ok(());
         }
-        if self.certificates.is_some() && !peer.has_tls {
-            return Err(Problem::needs_tls("use https://"));
-        }
+        self.check_tls(peer)?;
         if !self.authenticates {
             return Ok(());
         }
         // Before any challenge, so that a browser does not send the password.
-        if !peer.has_tls && !self.allows_login_without_tls && !peer.address.ip().to_canonical().is_loopback() {
+        if !self.allows_login(peer) {
             return Err(Problem::needs_tls(
                 "give the node a certificate in [tls], or set `allow_plain_without_tls` in [sasl]",
             ));
         }
-        let login =
-            request.headers().get(AUTHORIZATION).map(|header| login(header).ok_or_else(Problem::unauthenticated));
-        let client = HttpClient { peer: peer.address, certificate: peer.certificate, login: login.transpose()? };
-        observer.admit(&client).await.map_err(|refusal| match refusal {
-            HttpRefusal::Starting => Problem::starting(&[]),
-            HttpRefusal::Unauthenticated => Problem::unauthenticated(),
-            HttpRefusal::TooManyFailures => Problem::too_many_failures(),
-            HttpRefusal::Forbidden(principal) => Problem::forbidden(&principal),
-        })
+        let client =
+            HttpClient { peer: peer.address, certificate: peer.certificate.clone(), login: login(&head.headers)? };
+        Ok(observer.admit(&client, self.session(&head.headers, peer, observer)).await?)
+    }
+
+    pub(crate) fn check_tls(&self, peer: &Peer) -> Result<(), Problem> {
+        if self.certificates.is_some() && !peer.has_tls { Err(Problem::needs_tls("use https://")) } else { Ok(()) }
+    }
+
+    /// Tells whether credentials may cross this connection.
+    pub(crate) fn allows_login(&self, peer: &Peer) -> bool {
+        peer.has_tls || peer.is_loopback() || self.config.security.allows_plain_without_tls
+    }
+
+    /// Returns the current trust for client certificates.
+    pub(crate) fn trust(&self) -> Weak<Trust> {
+        let trust = self.certificates.as_ref().and_then(|certificates| certificates.trust());
+        trust.as_ref().map(Arc::downgrade).unwrap_or_default()
+    }
+
+    /// Returns false if the client has shown a certificate, and the TLS files have changed since.
+    pub(crate) fn still_trusts(&self, peer: &Peer) -> bool {
+        peer.certificate.is_none() || peer.trust.ptr_eq(&self.trust())
+    }
+
+    fn session(&self, headers: &HeaderMap, peer: &Peer, observer: &Observer) -> Option<HttpIdentity> {
+        let (config, gateway) = (&self.config, headers.get(COOKIE).and_then(|_| observer.gateway())?);
+        let session = Cookies::new(&gateway, &browser::origin(config, headers, peer.has_tls)).session(headers)?;
+        is_accepted_kind(config, &config.listeners(), session.kind, peer.certificate.is_some()).then_some(session)
     }
 }
 
+impl Peer {
+    /// Returns the address as ACLs name it: an IPv4 client of a socket for both families is an IPv4 client.
+    pub(crate) fn canonical_address(&self) -> SocketAddr {
+        SocketAddr::new(self.address.ip().to_canonical(), self.address.port())
+    }
+
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.canonical_address().ip().is_loopback()
+    }
+
+    /// Applies the limits per address of Kafka connections to this one, once. A limit of 0 is a way to shut addresses out.
+    pub(crate) fn count_for_its_address(&self, gateway: &Gateway) -> Result<(), Problem> {
+        if self.permit.get().is_none() {
+            let permit = gateway.count_connection(self.address.ip()).ok_or_else(|| {
+                Problem::new(
+                    StatusCode::TOO_MANY_REQUESTS,
+                    "TOO_MANY_CONNECTIONS",
+                    "this address is at its limit of connections",
+                )
+                .fix("reuse connections, or raise `max.connections.per.ip` or the quota `connection_creation_rate`")
+            })?;
+            _ = self.permit.set(permit);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the credentials in the header `Authorization`, if there is one.
+pub(crate) fn login(headers: &HeaderMap) -> Result<Option<HttpLogin>, Problem> {
+    headers.get(AUTHORIZATION).map(|header| parse_login(header).ok_or_else(Problem::unauthenticated)).transpose()
+}
+
 /// Parses the schemes Basic (RFC 7617) and Bearer (RFC 6750).
-fn login(header: &HeaderValue) -> Option<HttpLogin> {
+fn parse_login(header: &HeaderValue) -> Option<HttpLogin> {
     let (scheme, value) = header.to_str().ok()?.split_once(' ')?;
     match scheme.to_ascii_lowercase().as_str() {
         "basic" => {

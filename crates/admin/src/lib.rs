@@ -1,21 +1,36 @@
-//! Speaks HTTP: health, metrics, and what a node knows of its cluster.
+//! Speaks HTTP: probes and metrics, the API, and the files of the console.
 //!
-//! One thread, which sleeps until somebody asks. It looks at the node through [`chronik_node::Observer`] and changes nothing.
+//! The thread `http` has the connections, and answers probes through [`chronik_node::Observer`]. The handlers of the [`api`] run
+//! on a second thread, and act through [`chronik_node::Gateway`] with the rights of their caller (ADR 0055).
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `surface`
-//! - `answers`
+//! - `answers`, `body`, `console`, `cookies`, `slots`, `surface`
+//! - `problem`
+//! - `browser`
 //! - `access`
-//! - `port`, `routes`
+//! - `admission`, `port`, `routes`
+//! - `api`
+//! - `worker`
+//! - `dispatch`
 //! - `server`
 
 mod access;
+mod admission;
 mod answers;
+pub mod api;
+mod body;
+mod browser;
+mod console;
+mod cookies;
+mod dispatch;
 mod port;
+mod problem;
 mod routes;
 mod server;
+mod slots;
 mod surface;
+mod worker;
 
 use std::io;
 

@@ -1,35 +1,28 @@
-//! What there is to ask for.
+//! The probes, the metrics and the node's view of its cluster. They are served on the thread of the connections.
 
-use std::convert::Infallible;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chronik_node::{ClusterReport, Observer};
-use http_body_util::Full;
-use hyper::body::{Body, Incoming};
-use hyper::header::{CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::header::{ALLOW, HeaderValue};
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
 use serde::Serialize;
 use tokio::sync::Mutex;
 
 use crate::Surface;
-use crate::access::{Access, Peer};
-use crate::answers::{self, Cluster, Problem};
-
-/// An answer, whole.
-type Answer = Response<Full<Bytes>>;
+use crate::answers::{self, Cluster};
+use crate::body::{Answer, with};
+use crate::problem::{Dialect, Problem};
 
 /// How long threads may take to say that they live. A disk that makes a thread wait for longer is worth a restart.
 const LIFE_WITHIN: Duration = Duration::from_secs(5);
 
 const JSON: &str = "application/json";
-const PROBLEM: &str = "application/problem+json";
 /// What Prometheus calls its text.
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-const PATHS: &[&str] = &["/livez", "/readyz", "/clusterz", "/metrics", "/version", "/api/v1/cluster"];
+pub(crate) const PATHS: &[&str] = &["/livez", "/readyz", "/clusterz", "/metrics", "/version", "/api/v1/cluster"];
 
 /// How long an answer that took a walk over all partitions is given again: whoever asks in a loop keeps neither the node busy nor the
 /// probes waiting.
@@ -65,43 +58,42 @@ async fn fresh<T: Clone>(place: &Mutex<Option<(Instant, T)>>, make: impl Future<
     Some(answer)
 }
 
-/// The state that the connections of one port share.
-pub(crate) struct Site {
-    pub(crate) surface: Surface,
-    pub(crate) access: Access,
-    pub(crate) observer: Observer,
-    pub(crate) shelf: Arc<Shelf>,
-}
-
-/// Answers a request; there is always an answer. Sets `is_admitted` once the request has passed the check of its credentials.
+/// Answers a request that has passed the check of its credentials.
 pub(crate) async fn answer(
-    request: Request<Incoming>,
-    peer: Peer,
-    site: Arc<Site>,
-    is_admitted: Arc<AtomicBool>,
-) -> Result<Answer, Infallible> {
-    let refusal = site.access.check(&request, peer, &site.observer).await.err();
-    is_admitted.store(refusal.is_none(), Ordering::Relaxed);
-    Ok(match refusal.or_else(|| check(&request, site.surface)) {
+    head: &Parts,
+    has_body: bool,
+    surface: Surface,
+    observer: &Observer,
+    shelf: &Shelf,
+) -> Answer {
+    match check(head, has_body, surface) {
         Some(problem) => refused(&problem),
-        None => look(request.uri().path(), &site.observer, &site.shelf).await,
-    })
+        None => look(head.uri.path(), observer, shelf).await,
+    }
 }
 
 /// Why a request is not looked at.
-fn check(request: &Request<Incoming>, surface: Surface) -> Option<Problem> {
-    let path = request.uri().path();
-    let is_there = match surface {
-        Surface::Whole => PATHS.contains(&path),
-        Surface::Metrics => path == "/metrics",
+fn check(head: &Parts, has_body: bool, surface: Surface) -> Option<Problem> {
+    let path = head.uri.path();
+    let (is_there, fix) = match surface {
+        Surface::Whole => (PATHS.contains(&path), format!("use one of {}", PATHS.join(", "))),
+        Surface::Metrics => (path == "/metrics", "use /metrics: this port serves no other page".to_owned()),
+        Surface::SchemaRegistry => (false, "remove `api = false` from [http]".to_owned()),
     };
     if !is_there {
-        return Some(Problem::not_found(surface, PATHS));
+        return Some(Problem::not_found("this path does not exist").fix(fix));
     }
-    if request.method() != Method::GET && request.method() != Method::HEAD {
-        return Some(Problem::method());
+    if head.method != Method::GET && head.method != Method::HEAD {
+        return Some(
+            Problem::new(StatusCode::METHOD_NOT_ALLOWED, "METHOD_NOT_ALLOWED", "this path is read-only").fix("use GET"),
+        );
     }
-    (!request.body().is_end_stream()).then(Problem::body)
+    has_body.then(|| {
+        let detail = "the request has a body, which the server does not read";
+        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "BODY_NOT_ALLOWED", detail)
+            .title("request body not allowed")
+            .fix("send the request without a body")
+    })
 }
 
 async fn look(path: &str, observer: &Observer, shelf: &Shelf) -> Answer {
@@ -137,17 +129,9 @@ fn starting(observer: &Observer) -> Answer {
 }
 
 fn refused(problem: &Problem) -> Answer {
-    let mut answer = with(problem.status, PROBLEM, problem.to_json().to_string());
-    if problem.status == StatusCode::METHOD_NOT_ALLOWED {
-        answer.headers_mut().insert(hyper::header::ALLOW, HeaderValue::from_static("GET, HEAD"));
-    }
-    if problem.status == StatusCode::TOO_MANY_REQUESTS {
-        answer.headers_mut().insert(hyper::header::RETRY_AFTER, HeaderValue::from_static("1"));
-    }
-    if problem.status == StatusCode::UNAUTHORIZED {
-        for challenge in [r#"Basic realm="chronik", charset="UTF-8""#, r#"Bearer realm="chronik""#] {
-            answer.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
-        }
+    let mut answer = problem.answer(Dialect::Native, true);
+    if problem.status() == StatusCode::METHOD_NOT_ALLOWED {
+        answer.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     }
     answer
 }
@@ -164,13 +148,6 @@ fn text_of(document: &impl Serialize) -> String {
 
 fn document(report: &ClusterReport) -> Document {
     Document { is_unavailable: answers::is_unavailable(report), text: text_of(&Cluster::of(report)).into() }
-}
-
-fn with(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Answer {
-    let mut answer = Response::new(Full::new(body.into()));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-    answer
 }
 
 #[cfg(test)]

@@ -7,4 +7,6 @@ pub enum Surface {
     Whole,
     /// `/metrics`, and nothing else.
     Metrics,
+    /// The paths of the schema registry, and nothing else.
+    SchemaRegistry,
 }

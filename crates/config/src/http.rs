@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use chronik_runtime::config::http::SCHEMA_REGISTRY_PORT;
+
 use crate::addresses::{self, Resolve, port_conflict};
 use crate::problem::{Code, Problem};
 use crate::schema::{self, Key};
@@ -17,6 +19,8 @@ pub struct HttpAddresses {
     pub is_explicit: bool,
     /// Serves only `/metrics`.
     pub metrics: Option<SocketAddr>,
+    /// Serves only the schema registry.
+    pub schema_registry: Option<SocketAddr>,
 }
 
 /// Reads the settings; `others` are the ports of the node that it has besides.
@@ -41,8 +45,11 @@ pub(crate) fn config(
     let mut http = HttpAddresses { is_explicit, ..HttpAddresses::default() };
     let metrics = addresses::all(settings, &schema::LISTEN_METRICS, problems, resolve).first().copied();
     http.metrics = metrics.filter(|address| is_free(("metrics", *address), others, settings, problems));
+    let mut taken: Vec<_> = others.iter().copied().chain(metrics.map(|address| ("metrics", address))).collect();
+    let registry = addresses::all(settings, &schema::api::LISTEN_SCHEMA_REGISTRY, problems, resolve).first().copied();
+    http.schema_registry = registry.filter(|address| is_free((SCHEMA_REGISTRY_PORT, *address), &taken, settings, problems));
+    taken.extend(registry.map(|address| (SCHEMA_REGISTRY_PORT, address)));
     if is_enabled {
-        let taken: Vec<_> = others.iter().copied().chain(metrics.map(|address| ("metrics", address))).collect();
         let whole = addresses::all(settings, &schema::LISTEN_HTTP, problems, resolve).first().copied();
         http.main = whole.filter(|address| is_free(("http", *address), &taken, settings, problems));
         if whole.is_some() && http.main.is_none() && !is_explicit {
@@ -113,10 +120,10 @@ mod tests {
 
     #[test]
     fn a_node_listens_for_http_unless_it_is_told_not_to() {
-        assert_eq!(read("").0, HttpAddresses { main: by_default(), is_explicit: false, metrics: None });
+        assert_eq!(read("").0, HttpAddresses { main: by_default(), ..HttpAddresses::default() });
         assert_eq!(read("[http]\nenabled = false\n").0.main, None);
         let (http, problems) = read("[node.addresses]\nhttp = \"0.0.0.0:7000\"\nmetrics = \"0.0.0.0:13092\"\n");
-        assert_eq!(http, HttpAddresses { main: at(7000), is_explicit: true, metrics: at(13092) });
+        assert_eq!(http, HttpAddresses { main: at(7000), is_explicit: true, metrics: at(13092), schema_registry: None });
         assert!(problems.is_empty(), "{problems:?}");
     }
 

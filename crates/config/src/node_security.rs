@@ -2,14 +2,16 @@
 
 use chronik_runtime::config::Config;
 use chronik_runtime::config::http::HttpSecurity;
+use chronik_security::Secret;
 use chronik_security::nodes::{ClusterSecrets, Mode, NodeSecurity};
+use chronik_security::oauth::OidcClient;
 use chronik_security::tls::TlsFiles;
 
 use crate::problem::{Code, Problem};
-use crate::schema::{Key, nodes as keys};
+use crate::schema::{Key, api, nodes as keys, security};
 use crate::secret_file::{exposed_secret, unusable_file};
 use crate::settings::{Settings, invalid, text};
-use crate::value::Value;
+use crate::value::{Value, listed};
 
 pub(crate) fn nodes(settings: &Settings, tls: Option<TlsFiles>, problems: &mut Vec<Problem>) -> Option<NodeSecurity> {
     let secret_file = text(settings, &keys::CLUSTER_SECRET_FILE);
@@ -33,21 +35,77 @@ pub(crate) fn nodes(settings: &Settings, tls: Option<TlsFiles>, problems: &mut V
     None
 }
 
-pub(crate) fn http(settings: &Settings) -> HttpSecurity {
+pub(crate) fn http(settings: &Settings, problems: &mut Vec<Problem>) -> HttpSecurity {
     let flag = |key: &Key| settings.entry(key).value.as_ref().map(|value| *value == Value::Boolean(true));
     HttpSecurity {
         ports: Vec::new(),
         tls: flag(&keys::HTTP_TLS),
         authentication: flag(&keys::HTTP_AUTHENTICATION),
         has_open_probes: flag(&keys::OPEN_PROBES) == Some(true),
+        api: flag(&api::API),
+        hides_console: flag(&api::CONSOLE) == Some(false),
+        anonymous: flag(&api::ANONYMOUS),
+        read_only: flag(&api::READ_ONLY) == Some(true),
+        allowed_hosts: allowed_hosts(settings, problems),
+        public_url: public_url(settings, problems),
+        oidc: oidc(settings, problems),
+        has_elastic_product_header: flag(&api::ELASTIC_PRODUCT_HEADER) == Some(true),
     }
 }
 
-/// Checks the secret file, and that HTTP has the certificate that it is told to use.
+fn allowed_hosts(settings: &Settings, problems: &mut Vec<Problem>) -> Vec<String> {
+    let names = text(settings, &api::ALLOWED_HOSTS);
+    let names: Vec<_> = names.iter().flat_map(|names| listed(names)).map(str::to_ascii_lowercase).collect();
+    if !names.iter().all(|name| name == "*" || is_host(name, "")) {
+        let problem = invalid(settings, &api::ALLOWED_HOSTS, "an entry is not a host name");
+        problems.push(problem.fix(r#"write names without scheme and port, such as "kafka.example.com, .example.org""#));
+    }
+    names
+}
+
+fn public_url(settings: &Settings, problems: &mut Vec<Problem>) -> Option<String> {
+    let url = text(settings, &api::PUBLIC_URL)?.trim_end_matches('/').to_ascii_lowercase();
+    // Browsers leave the default port out of their headers.
+    for (scheme, default_port) in [("https://", ":443"), ("http://", ":80")] {
+        if url.strip_prefix(scheme).is_some_and(|authority| is_host(authority, ":[]")) {
+            return Some(url.strip_suffix(default_port).unwrap_or(&url).to_owned());
+        }
+    }
+    let problem = invalid(settings, &api::PUBLIC_URL, "it is not an HTTP URL without a path");
+    problems.push(problem.fix("write it like https://kafka.example.com"));
+    None
+}
+
+fn is_host(text: &str, further: &str) -> bool {
+    text.contains(|letter: char| letter.is_ascii_alphanumeric())
+        && text
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || ".-_".contains(letter) || further.contains(letter))
+}
+
+fn oidc(settings: &Settings, problems: &mut Vec<Problem>) -> Option<OidcClient> {
+    let client = OidcClient {
+        id: text(settings, &api::CLIENT_ID)?,
+        issuer: text(settings, &security::ISSUER)?,
+        secret_file: text(settings, &api::CLIENT_SECRET_FILE).map(Into::into),
+        scope: text(settings, &api::SCOPE).unwrap_or_default(),
+    };
+    if let Err(why) = client.discovery_url() {
+        let fix = "give the https URL of the OpenID Connect provider, or remove `client_id`";
+        problems.push(invalid(settings, &security::ISSUER, why).fix(fix));
+    }
+    Some(client)
+}
+
+/// Checks the secret files, and that HTTP has the certificate that it is told to use.
 pub(crate) fn check_files(broker: &Config, problems: &mut Vec<Problem>) {
     if let Some(nodes) = &broker.security.nodes {
         problems.extend(ClusterSecrets::read(&nodes.secret_file).err().as_ref().map(unusable_file));
         problems.extend(exposed_secret(&nodes.secret_file));
+    }
+    if let Some(path) = broker.security.http.oidc.as_ref().and_then(|client| client.secret_file.as_ref()) {
+        problems.extend(Secret::read(path).err().as_ref().map(unusable_file));
+        problems.extend(exposed_secret(path));
     }
     if broker.security.http.tls == Some(true) && broker.http_tls().is_none() {
         let problem = Problem::error(Code::Contradiction, "`http.tls` is true, but the node has no certificate");

@@ -30,6 +30,8 @@ const CERTIFICATES: (&str, &str) = (TLS, "wrong_expired_foreign_and_revoked_cert
 const STORES: (&str, &str) = ("tests/e2e/cases/credentials.py", "nodes_and_commands_read_the_stores_of_kafka");
 const TOKENS: (&str, &str) = (SASL, "invalid_tokens_are_refused_with_their_cause_in_the_log");
 const REGISTRY: (&str, &str) = ("tests/e2e/cases/schema_registry.py", "the_settings_choose_port_level_and_switch");
+const API: &str = "tests/e2e/cases/http_access.py";
+const OIDC: (&str, &str) = ("tests/e2e/cases/http_oidc.py", "a_browser_logs_in_at_the_identity_provider");
 const HTTP: &str = "crates/cli/tests/http.rs";
 
 #[rustfmt::skip]
@@ -109,6 +111,17 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("http.tls", HTTPS),
     ("http.authentication", HTTPS),
     ("http.open_probes", HTTPS),
+    ("http.api", (API, "the_api_is_not_served_beyond_the_listeners")),
+    ("http.public_url", (API, "the_api_is_not_served_beyond_the_listeners")),
+    ("http.anonymous", (API, "one_listener_with_a_login_closes_the_api")),
+    ("http.console", (API, "switches_limit_the_api")),
+    ("http.read_only", (API, "switches_limit_the_api")),
+    ("http.allowed_hosts", (API, "foreign_pages_cannot_use_the_api")),
+    ("http.elastic_product_header", ("tests/e2e/cases/search_elastic.py", "the_product_header_is_a_setting")),
+    ("node.addresses.schema_registry", (API, "switches_limit_the_api")),
+    ("oauth.client_id", OIDC),
+    ("oauth.client_secret_file", OIDC),
+    ("oauth.scope", OIDC),
     ("security.protocol", NEWCOMER),
     ("security.insecure", ("tests/e2e/cases/open_ports.py", "an_open_port_is_named_until_it_is_acknowledged")),
     ("tls.cert_file", NEWCOMER),

@@ -2,6 +2,7 @@
 //! reference page; a key that is not here does not exist.
 
 pub(crate) mod acl;
+pub(crate) mod api;
 pub mod audit;
 pub(crate) mod datacenters;
 pub(crate) mod discovery;
@@ -134,8 +135,8 @@ pub(crate) const LISTEN_RAFT: Key = Key {
 pub(crate) const LISTEN_HTTP: Key = Key {
     kind: Kind::Address,
     default: Some("[::]:6092"),
-    about: "Address on which this node listens for HTTP: health, metrics, and cluster status. The interface is \
-            read-only. With port 0 the system chooses a port. If the key is not set, the \
+    about: "Address on which this node listens for HTTP: health, metrics, the API and the console. \
+            With port 0 the system chooses a port. If the key is not set, the \
             node listens on the interface of `node.addresses.kafka`, and runs without HTTP if the port is in use.",
     former_name: Some("search"),
     ..key("node.addresses", "http")
@@ -473,6 +474,7 @@ pub static KEYS: &[&Key] = &[
     &LISTEN_RAFT,
     &LISTEN_HTTP,
     &LISTEN_METRICS,
+    &api::LISTEN_SCHEMA_REGISTRY,
     &ADVERTISE_KAFKA,
     &ADVERTISE_WAL,
     &ADVERTISE_RAFT,
@@ -555,10 +557,20 @@ pub static KEYS: &[&Key] = &[
     &security::ISSUER,
     &security::AUDIENCE,
     &security::SUBJECT_CLAIM,
+    &api::CLIENT_ID,
+    &api::CLIENT_SECRET_FILE,
+    &api::SCOPE,
     &HTTP_ENABLED,
     &nodes::HTTP_TLS,
     &nodes::HTTP_AUTHENTICATION,
     &nodes::OPEN_PROBES,
+    &api::API,
+    &api::CONSOLE,
+    &api::ANONYMOUS,
+    &api::READ_ONLY,
+    &api::ALLOWED_HOSTS,
+    &api::PUBLIC_URL,
+    &api::ELASTIC_PRODUCT_HEADER,
     &acl::ENABLED,
     &acl::SUPER_USERS,
     &acl::ALLOW_EVERYONE,

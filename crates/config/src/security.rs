@@ -69,6 +69,9 @@ pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         (&keys::ADMIN_PASSWORD_FILE, &keys::ADMIN_USER),
         (&keys::ISSUER, &keys::JWKS),
         (&keys::AUDIENCE, &keys::JWKS),
+        (&crate::schema::api::CLIENT_ID, &keys::ISSUER),
+        (&crate::schema::api::CLIENT_SECRET_FILE, &crate::schema::api::CLIENT_ID),
+        (&crate::schema::api::SCOPE, &crate::schema::api::CLIENT_ID),
     ];
     for (key, needed) in
         needs.iter().filter(|(key, needed)| text(settings, key).is_some() && text(settings, needed).is_none())
@@ -94,7 +97,7 @@ pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         has_audit_trail: is_true(&crate::schema::audit::ENABLED),
         oauth: oauth(settings, problems),
         nodes: node_security::nodes(settings, tls.files(), problems),
-        http: node_security::http(settings),
+        http: node_security::http(settings, problems),
         is_insecure: is_true(&keys::INSECURE),
     }
 }

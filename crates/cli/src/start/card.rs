@@ -25,6 +25,8 @@ pub(crate) struct Card {
     pub(crate) nodes: Option<String>,
     /// Where health and metrics are, or why not; empty for nothing to tell.
     pub(crate) http: String,
+    /// The URL of the console, if it is served.
+    pub(crate) console: Option<String>,
     pub(crate) data_dir: String,
     pub(crate) sync: String,
     pub(crate) mode: String,
@@ -48,6 +50,7 @@ impl Card {
             is_secured: config.security.protocol != chronik_security::Protocol::Plaintext,
             nodes: nodes(config),
             http: String::new(),
+            console: None,
             data_dir: absolute(&config.data_dir),
             sync: match config.sync {
                 SyncPolicy::Commit => "acknowledged records are on disk".to_owned(),
@@ -79,6 +82,9 @@ impl Card {
         }
         if !self.http.is_empty() {
             row("http", &self.http);
+        }
+        if let Some(console) = &self.console {
+            row("console", console);
         }
         for (index, line) in self.access.iter().enumerate() {
             row(if index == 0 { "access" } else { "" }, line);

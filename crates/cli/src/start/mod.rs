@@ -95,7 +95,7 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
         ports.serve(&observer);
     }
     let ended = chronik_node::run(config.clone(), &observer, |ready| {
-        tell_ready(&loaded, &config, ready, &ports.told);
+        tell_ready(&loaded, &config, ready, &ports);
         ports.serve(&observer);
     });
     notify::stopping();
@@ -111,12 +111,12 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
     }
 }
 
-fn tell_ready(loaded: &LoadedConfig, config: &Config, ready: &Ready, http: &str) {
+fn tell_ready(loaded: &LoadedConfig, config: &Config, ready: &Ready, ports: &http::Ports) {
     let config = &mut Config { node_id: ready.node_id, ..config.clone() };
     if let Some((cluster, address)) = config.cluster.as_mut().zip(ready.wal_listening) {
         cluster.wal_listen = address;
     }
-    let card = Card { http: http.to_owned(), ..Card::new(config, &ready.listening, &ready.cluster_id, print::source(loaded)) };
+    let card = Card { http: ports.told.clone(), console: ports.console.clone(), ..Card::new(config, &ready.listening, &ready.cluster_id, print::source(loaded)) };
     if logging::is_json(&loaded.settings) || child::is_one() {
         // The card as one line of the log: what reads the log expects nothing else.
         info!(
@@ -128,6 +128,7 @@ fn tell_ready(loaded: &LoadedConfig, config: &Config, ready: &Ready, http: &str)
             access = card.access.join("; "),
             nodes = card.nodes,
             http = card.http,
+            console = card.console,
             data = card.data_dir,
             config = card.source,
             "ready"

@@ -23,7 +23,8 @@ pub(crate) const HTTP_TLS: Key = Key {
 };
 pub(crate) const HTTP_AUTHENTICATION: Key = Key {
     unset: "on beyond loopback, if clients must authenticate",
-    about: "Whether the HTTP ports demand the credentials of a Kafka client and, with ACLs, Describe on the cluster.",
+    about: "Whether metrics and cluster status demand the credentials of a Kafka client and, with ACLs, \
+            Describe on the cluster.",
     ..key("http", "authentication")
 };
 pub(crate) const OPEN_PROBES: Key = Key {
