@@ -8,6 +8,7 @@ use chronik_controller::messages::Origin;
 use chronik_kafka::authentication::Authenticator;
 use chronik_kafka::quota::connections::AddressPermit;
 use chronik_runtime::config::Config;
+use chronik_search::Search;
 use chronik_security::seal::SealingKey;
 use chronik_state::access::Principal;
 use chronik_state::access::acl::{Operation, Resource};
@@ -41,6 +42,11 @@ impl Observer {
 }
 
 impl Gateway {
+    /// Returns the part that answers searches.
+    pub fn search(&self) -> Arc<Search> {
+        Arc::clone(&self.node.search)
+    }
+
     /// Returns the configuration at the start.
     pub fn config(&self) -> &Config {
         &self.node.config

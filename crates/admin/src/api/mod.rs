@@ -3,10 +3,12 @@
 //! A handler gets a [`Request`] that has passed the login and the rules for browsers. It acts with the rights of the caller:
 //! through [`Request::kafka`], or after [`Request::check`].
 
+mod elastic;
 pub mod kafka;
 mod request;
 pub mod response;
 mod route;
+mod search;
 mod session;
 
 use hyper::Method;
@@ -23,6 +25,8 @@ pub use crate::problem::Problem;
 #[rustfmt::skip]
 const TABLE: &[&[Route]] = &[
     session::ROUTES,
+    search::ROUTES,
+    elastic::ROUTES,
 ];
 
 /// The first segments of paths that belong to the API even without a route.

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use chronik_command::http::Stream;
 use chronik_config::{Code, Problem};
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use super::arguments::SearchArguments;
 use super::hits;
 use super::output::Output;
-use super::pages::{PATH, Pages, Range, list, print_ranges};
+use super::pages::{PATH, Pages, Range, list, positions, print_ranges};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
@@ -37,12 +37,7 @@ pub(super) async fn run(arguments: &SearchArguments, mut pages: Pages) -> Result
         earlier["coverage"] = "partitions".into();
         let result = hits::run(&mut pages, earlier, true, &mut output).await?;
         has_gaps = pages.finish(&result) != Exit::Done;
-        let position = |log: &Json| {
-            // The end of a partition without a leader is unknown. None of its records has been printed.
-            let offset = if log["end_offset"].is_null() { &log["start_offset"] } else { &log["end_offset"] };
-            json!({"topic": log["topic"], "partition": log["partition"], "offset": offset})
-        };
-        request["as_of"] = pages.logs().iter().map(position).collect();
+        request["as_of"] = positions(pages.ends());
     }
     (request["follow"], request["rate_max"]) = (true.into(), 0.into());
     let mut follower = Follower { output, has_gaps, is_behind: false };

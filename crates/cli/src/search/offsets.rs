@@ -5,10 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::json;
-
 use super::arguments::SearchArguments;
-use super::pages::{Pages, integer, list};
+use super::pages::{Pages, integer, list, positions};
 use crate::connection::Failure;
 use crate::print;
 use crate::text::counted;
@@ -34,8 +32,7 @@ pub(super) async fn run(arguments: &SearchArguments, pages: &mut Pages) -> Resul
             break;
         }
         if pages.has_more() {
-            let end = |((topic, partition), offset): (&(String, i64), &i64)| json!({"topic": topic, "partition": partition, "offset": offset});
-            request["as_of"] = lowest.iter().map(end).collect();
+            request["as_of"] = positions(&lowest);
             pages.restart();
         }
     }

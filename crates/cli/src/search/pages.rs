@@ -39,8 +39,8 @@ pub(super) struct Pages {
     cost: BTreeMap<String, u64>,
     explanation: Json,
     partitions: usize,
-    /// The offsets of each partition at the first page, if the request has asked for them.
-    logs: Json,
+    /// By topic and partition, the offset after those that the pages had to cover, if the request has asked for it.
+    ends: BTreeMap<(String, i64), i64>,
     /// Whether the time ran out while further hits were wanted.
     is_cut_short: bool,
 }
@@ -81,7 +81,7 @@ impl Pages {
             cost: BTreeMap::new(),
             explanation: Json::Null,
             partitions: 0,
-            logs: Json::Null,
+            ends: BTreeMap::new(),
             is_cut_short: false,
         }
     }
@@ -132,18 +132,23 @@ impl Pages {
             }
             let body = Some(("application/json", request.to_string().into_bytes()));
             let response = self.client.send(Method::POST, PATH, body).await?;
-            let is_busy = [429, 503].contains(&response.status);
-            if !is_busy || began.elapsed() > PATIENCE || left.is_some_and(|left| left < RETRY_PAUSE) {
+            if ![429, 503].contains(&response.status) {
                 return response.into_json();
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            // A quota slows the search down, as it does a consumer.
+            let problem: Json = serde_json::from_slice(&response.body).unwrap_or_default();
+            let throttled = problem["retry_after_ms"].as_u64().map(Duration::from_millis);
+            let pause = throttled.unwrap_or_default().max(RETRY_PAUSE);
+            if (throttled.is_none() && began.elapsed() > PATIENCE) || left.is_some_and(|left| left < pause) {
+                return Err(response.failure());
+            }
+            tokio::time::sleep(pause).await;
         }
     }
 
     fn note(&mut self, body: &mut Json) {
         // A later page sees only a part of the records, so its warning about a field may be wrong.
         if self.cost.is_empty() {
-            self.logs = body["coverage"]["partitions"].take();
             self.warnings = list(&body["warnings"]).iter().filter_map(Json::as_str).map(str::to_owned).collect();
             self.explanation = body["explain"].take();
             self.partitions = body["coverage"]["partition_count"].as_u64().unwrap_or_default() as usize;
@@ -158,14 +163,24 @@ impl Pages {
         let (pending, lost): (Vec<_>, Vec<_>) = ranges.partition(|range| range.is_retried);
         self.pending = pending;
         self.lost.extend(lost);
+        let logs = list(&body["coverage"]["partitions"])
+            .iter()
+            .map(Range::of)
+            .filter_map(|log| Some((log.topic, log.partition, log.end?)));
+        let open = self.pending.iter().filter(|range| range.end.is_none());
+        for (topic, partition, end) in logs.chain(open.map(|range| (range.topic.clone(), range.partition, range.start)))
+        {
+            let known = self.ends.entry((topic, partition)).or_default();
+            *known = end.max(*known);
+        }
     }
 
     pub(super) fn is_complete(&self) -> bool {
         self.lost.is_empty() && self.pending.is_empty() && !self.is_cut_short
     }
 
-    pub(super) fn logs(&self) -> &[Json] {
-        list(&self.logs)
+    pub(super) fn ends(&self) -> &BTreeMap<(String, i64), i64> {
+        &self.ends
     }
 
     /// Notes that the search has ended before its last hit, and returns `result` with the reason.
@@ -252,6 +267,14 @@ impl Range {
         let last = self.end.map_or_else(|| "the end".to_owned(), |end| (end - 1).to_string());
         format!("  {}/{}, {} to {last}: {advice}", escaped(&self.topic), self.partition, self.start)
     }
+}
+
+/// Returns the value of `as_of` for offsets by topic and partition.
+pub(super) fn positions(offsets: &BTreeMap<(String, i64), i64>) -> Json {
+    offsets
+        .iter()
+        .map(|((topic, partition), offset)| json!({"topic": topic, "partition": partition, "offset": offset}))
+        .collect()
 }
 
 pub(super) fn print_ranges<'a>(mut ranges: impl Iterator<Item = &'a Range>) {

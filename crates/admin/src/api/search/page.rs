@@ -1,0 +1,150 @@
+//! One page of a search.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use chronik_query::{Cursor, Fields, Query, Reason, Tally, Types};
+use chronik_search::Question;
+use hyper::StatusCode;
+use serde_json::{Value, json};
+
+use super::parameters::{Coverage, Parameters, refuse};
+use super::record::{self, RecordWriter};
+use super::searcher::{self, Searcher};
+use crate::api::{Answer, Problem, Request, response};
+
+pub(super) async fn answer(request: &Request, parameters: Parameters) -> Result<Answer, Problem> {
+    let began = Instant::now();
+    refuse(&[("rate_max", parameters.rate_max.is_some()), ("format", parameters.format.is_some())], "a page")?;
+    let cursor = parameters.decoded_cursor()?;
+    let now_ms = cursor.as_ref().map_or_else(searcher::now_ms, Cursor::now_ms);
+    let question = Question::Native(parameters.native(now_ms)?);
+    let compiled = searcher::compile(&question, now_ms)?;
+    let searcher = Searcher::of(request);
+    let topics = searcher.topics(&parameters.topics)?;
+    let cursor = match cursor {
+        Some(cursor) => cursor,
+        None => Cursor::start(&compiled, now_ms, searcher::extents(&topics, &parameters)?),
+    };
+    let mut answer = searcher.page(&question, cursor, parameters.options()).await?;
+    check_at_least(&answer, &parameters)?;
+    let highlighted = (parameters.highlights != Some(false)).then_some(&compiled.query);
+    let writer = RecordWriter::new(request, highlighted, parameters.value_bytes_max);
+    let hits = std::mem::take(&mut answer.hits);
+    let body = writer.write(hits, move |hits| {
+        // One hit at a time, because its JSON values are many times larger than its text.
+        let mut body = String::from(r#"{"hits":["#);
+        hits.enumerate().for_each(|(index, hit)| body.extend([if index == 0 { "" } else { "," }, &hit.to_string()]));
+        let rest = document(&answer, &parameters, &compiled.query, began.elapsed()).to_string();
+        body + "]," + &rest[1..] + "\n"
+    });
+    Ok(response::with(StatusCode::OK, "application/json", body.await?))
+}
+
+/// A producer that names its acknowledged offsets must not take an answer without them for a "no".
+pub(super) fn check_at_least(answer: &chronik_query::Answer, parameters: &Parameters) -> Result<(), Problem> {
+    let named: BTreeSet<_> =
+        parameters.at_least.iter().map(|position| (&*position.topic, position.partition)).collect();
+    let uncovered = answer.missing.iter().filter(|missing| {
+        matches!(missing.reason, Reason::NotStable | Reason::Unavailable)
+            && named.contains(&(&*missing.partition.topic, missing.partition.partition))
+    });
+    let uncovered: Vec<_> = uncovered.collect();
+    let Some(first) = uncovered.first() else { return Ok(()) };
+    let (code, why) = match first.reason {
+        Reason::NotStable => ("NOT_STABLE", "it is not committed, or a transaction is open before it"),
+        _ => ("UNAVAILABLE", "its leader does not answer"),
+    };
+    let (topic, partition) = (&first.partition.topic, first.partition.partition);
+    let detail = format!("the offset of `at_least` in partition {partition} of `{topic}` cannot be searched: {why}");
+    let missing: Value = uncovered.into_iter().map(record::missing).collect();
+    Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, code, detail).fix("try again later").with("missing", missing))
+}
+
+pub(super) fn fields(fields: &Fields) -> Value {
+    let names =
+        [(Types::TEXT, "text"), (Types::INTEGER, "integer"), (Types::FLOAT, "float"), (Types::BOOLEAN, "boolean")];
+    let field = |(name, types): (&str, Types)| {
+        let types: Value = names.iter().filter(|(kind, _)| types.contains(*kind)).map(|(_, name)| *name).collect();
+        json!({"name": name, "types": types})
+    };
+    fields.iter().map(field).collect()
+}
+
+/// Returns all but the hits.
+fn document(answer: &chronik_query::Answer, parameters: &Parameters, query: &Query, took: Duration) -> Value {
+    let cost = &answer.cost;
+    let mut document = json!({
+        "count": answer.count,
+        "is_count_exact": answer.is_count_exact,
+        "complete": answer.is_complete(),
+        "cursor": answer.cursor.as_ref().map(Cursor::encode),
+        "warnings": answer.warnings,
+        "cost": {
+            "took_ms": took.as_millis() as u64,
+            "scanned_bytes": cost.scanned_bytes,
+            "unindexed_bytes": cost.unindexed_bytes,
+            "examined_records": cost.examined_records,
+            "runs": cost.runs,
+            "index_bytes": cost.index_bytes,
+            "blocks": cost.blocks,
+            "selected_blocks": cost.selected_blocks,
+        },
+    });
+    document["coverage"] = coverage(answer, parameters.coverage == Coverage::Partitions);
+    if !parameters.facets.is_empty() {
+        let tallies = parameters.facets.iter().zip(&answer.tallies);
+        document["facets"] = tallies.map(|(field, tally)| facet(field, tally, parameters.facet_size())).collect();
+    }
+    if let Some((interval_ms, tally)) = parameters.histogram_ms().zip(answer.tallies.last()) {
+        document["histogram"] = histogram(interval_ms, tally);
+    }
+    if parameters.fields {
+        document["fields"] = fields(&answer.fields);
+    }
+    if parameters.explain {
+        let plan = query.explain();
+        document["explain"] =
+            json!({"query": plan.query, "index": plan.index, "prefilter": plan.prefilter, "unindexed": plan.unindexed});
+    }
+    document
+}
+
+fn coverage(answer: &chronik_query::Answer, lists_partitions: bool) -> Value {
+    let mut coverage = json!({
+        "topics": answer.extents.chunk_by(|left, right| left.0.topic == right.0.topic).count(),
+        "partition_count": answer.extents.len(),
+        "missing_count": answer.missing.len(),
+    });
+    coverage["missing"] = answer.missing.iter().map(record::missing).collect();
+    if lists_partitions {
+        let logs = answer.extents.iter().map(|(partition, offsets)| {
+            json!({
+                "topic": *partition.topic,
+                "partition": partition.partition,
+                "start_offset": record::number(offsets.start),
+                "end_offset": record::end_offset(offsets.end),
+            })
+        });
+        coverage["partitions"] = logs.collect();
+    }
+    coverage
+}
+
+fn facet(field: &str, tally: &Tally, size: usize) -> Value {
+    let top = tally.top(size);
+    let other_count =
+        tally.counts().map(|(_, count)| count).sum::<u64>() - top.iter().map(|(_, count)| count).sum::<u64>();
+    let value = |(value, count): (&chronik_query::Value, u64)| json!({"value": value.to_string(), "count": count, "query": Query::of_facet(field, value).to_string()});
+    let values: Value = top.into_iter().map(value).collect();
+    json!({"field": field, "values": values, "other_count": other_count, "left_out": tally.left_out()})
+}
+
+fn histogram(interval_ms: i64, tally: &Tally) -> Value {
+    let bars = tally.counts().filter_map(|(start, count)| match start {
+        chronik_query::Value::Time(start_ms) => Some(json!({"start_ms": record::number(*start_ms), "count": count})),
+        _ => None,
+    });
+    let interval_ms = if interval_ms == 0 { tally.automatic_interval_ms() } else { Some(interval_ms) };
+    json!({"interval_ms": interval_ms, "bars": bars.collect::<Value>(), "left_out": tally.left_out()})
+}
