@@ -11,7 +11,7 @@ use chronik_runtime::config::Config;
 use chronik_search::Search;
 use chronik_security::seal::SealingKey;
 use chronik_state::access::Principal;
-use chronik_state::access::acl::{Operation, Resource};
+use chronik_state::access::acl::{Client, Explanation, Operation, Resource};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use tokio::sync::watch;
@@ -95,6 +95,16 @@ impl Gateway {
     /// Like [`Gateway::allows`], but logs, counts and audits a denial.
     pub fn check(&self, caller: &Caller, operation: Operation, resource: Resource<'_>) -> bool {
         self.node.authorizer.principal_may(&caller.principal, caller.address.ip(), operation, resource)
+    }
+
+    /// Returns the reason for the verdict on an operation of any client, and whether this node enforces its verdicts.
+    pub fn explain_access(
+        &self,
+        client: Client<'_>,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> (Explanation, bool) {
+        (self.node.authorizer.explain(client, operation, resource), self.node.authorizer.is_enforced())
     }
 
     /// Returns the origin with which any node serves a request of `caller`.

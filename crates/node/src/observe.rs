@@ -19,7 +19,6 @@ use chronik_runtime::shutdown::Shutdown;
 use chronik_schema_store::SchemaStore;
 use chronik_search::Search;
 use chronik_security::nodes::Transport;
-use chronik_state::access::acl;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -124,17 +123,6 @@ impl Observer {
     pub async fn admit(&self, client: &HttpClient, session: Option<HttpIdentity>) -> Result<(), HttpRefusal> {
         let node = self.node().ok_or(HttpRefusal::Starting)?;
         node.authenticator.admit_http(&node.authorizer, client, session).await
-    }
-
-    /// Returns the reason why the node would allow or deny an operation of a client, and whether it enforces its ACLs. Returns
-    /// none if no node runs.
-    pub fn explain_access(
-        &self,
-        client: acl::Client<'_>,
-        operation: acl::Operation,
-        resource: acl::Resource<'_>,
-    ) -> Option<(acl::Explanation, bool)> {
-        self.node().map(|node| (node.authorizer.explain(client, operation, resource), node.authorizer.is_enforced()))
     }
 
     /// Returns the reasons why the node is not ready for clients; empty if it is ready.

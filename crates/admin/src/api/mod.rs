@@ -3,13 +3,21 @@
 //! A handler gets a [`Request`] that has passed the login and the rules for browsers. It acts with the rights of the caller:
 //! through [`Request::kafka`], or after [`Request::check`].
 
+mod access;
+mod cluster;
 mod elastic;
+mod groups;
 pub mod kafka;
+mod lists;
+mod openapi;
+mod produce;
 mod request;
 pub mod response;
 mod route;
 mod search;
 mod session;
+mod topics;
+mod values;
 
 use hyper::Method;
 pub use request::Request;
@@ -25,6 +33,12 @@ pub use crate::problem::Problem;
 #[rustfmt::skip]
 const TABLE: &[&[Route]] = &[
     session::ROUTES,
+    openapi::ROUTES,
+    topics::ROUTES,
+    produce::ROUTES,
+    groups::ROUTES,
+    cluster::ROUTES,
+    access::ROUTES,
     search::ROUTES,
     elastic::ROUTES,
 ];

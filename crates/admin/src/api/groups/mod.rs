@@ -1,0 +1,201 @@
+//! Groups of all four types: their state, members, offsets and lag.
+
+mod history;
+pub(super) mod readers;
+mod reset;
+mod survey;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_client::Cluster;
+use chronik_command::position::now_ms;
+use chronik_lines::timestamp::rfc3339;
+use chronik_operations::groups::catalogue::Listed;
+use chronik_operations::groups::gather::{Group, Parts};
+use chronik_operations::groups::members::Member;
+use chronik_operations::groups::{changes, lag};
+use serde_json::{Value, json};
+
+use super::lists::{Listing, choice};
+use super::values::{Long, accepted, sum};
+use super::{Answer, Problem, Request, Route, response, route};
+use history::{History, Sample};
+use survey::{Survey, lag_ms};
+
+pub(super) const ROUTES: &[Route] = &[
+    route!(GET "/api/v1/groups", Reads, list),
+    route!(GET "/api/v1/groups/{group}", Reads, describe),
+    route!(DELETE "/api/v1/groups/{group}", Changes, delete),
+    route!(GET "/api/v1/groups/{group}/members", Reads, list_members),
+    route!(GET "/api/v1/groups/{group}/offsets", Reads, list_offsets),
+    route!(GET "/api/v1/groups/{group}/lag", Reads, lag_history),
+    route!(POST "/api/v1/groups/{group}:reset", Changes, reset::reset),
+    route!(GET "/api/v1/topics/{topic}/groups", Reads, readers::of_topic),
+    route!(GET "/api/v1/topics/{topic}/partitions/{partition}/offsets/{offset}/groups", Reads, readers::of_record),
+];
+
+const TYPES: &[&str] = &["classic", "consumer", "share", "streams"];
+/// The samples of the history in an item of the list.
+const TREND_SAMPLES: usize = 30;
+
+/// Only the figure that sorts the list is gathered for all groups, the others for one page.
+async fn list(request: Request) -> Result<Answer, Problem> {
+    let listing = Listing::of(&request, &["name", "type", "state", "members", "lag_records"])?;
+    let (kind, state) = (choice(&request, "type", TYPES)?, request.query("state").filter(|state| !state.is_empty()));
+    let cluster = request.kafka().await?;
+    let survey = Survey::of(&request, &cluster);
+    let (mut listed, warnings) = survey.list().await?;
+    listed.retain(|group| {
+        let has_state = state.is_none_or(|state| state.eq_ignore_ascii_case(&group.state));
+        has_state && kind.is_none_or(|kind| kind == group.kind) && listing.matches(&group.name)
+    });
+    let by_figure = |groups: &mut [Group]| match listing.key {
+        "members" => listing.sort(groups, members),
+        "lag_records" => listing.sort(groups, Group::lag),
+        _ => {}
+    };
+    match listing.key {
+        "name" => listing.direct(&mut listed),
+        "type" => listing.sort(&mut listed, |group| Some(group.kind.clone())),
+        "state" => listing.sort(&mut listed, |group| Some(group.state.clone())),
+        key => {
+            let mut groups = match key {
+                "members" => survey.describe(listed, Parts::WithMembers).await?,
+                _ => survey.measure(listed, Parts::Offsets).await?,
+            };
+            by_figure(&mut groups);
+            listed = groups.into_iter().map(|group| group.listed).collect();
+        }
+    }
+    let mut page = listing.page(listed);
+    page.warnings = warnings;
+    let mut groups = survey.measure(std::mem::take(&mut page.items), Parts::WithMembers).await?;
+    // The figures may have changed since the list was sorted.
+    by_figure(&mut groups);
+    let history = History::watch(&request, &cluster);
+    Ok(response::json(&page.with(groups.iter().map(|group| {
+        let samples = history.latest(group, TREND_SAMPLES);
+        let mut document = document(group);
+        document["lag_trend"] = json!(Vec::from_iter(samples.iter().map(|sample| Long(sample.lag_records))));
+        document
+    }))))
+}
+
+async fn describe(request: Request) -> Result<Answer, Problem> {
+    let (_, group) = measured(&request).await?;
+    let mut document = document(&group);
+    document["assignor"] = group.membership.assignor.into();
+    Ok(response::json(&document))
+}
+
+async fn delete(request: Request) -> Result<Answer, Problem> {
+    let (cluster, name) = (request.kafka().await?, request.param("group"));
+    let listed = Survey::of(&request, &cluster).find(name).await?.ok_or_else(|| survey::unknown(name))?;
+    accepted(changes::delete(&cluster, &[listed]).await?.remove(name))?;
+    Ok(response::no_content())
+}
+
+async fn list_members(request: Request) -> Result<Answer, Problem> {
+    let listing = Listing::of(&request, &["client_id", "lag_records"])?;
+    let (_, group) = measured(&request).await?;
+    let lags: BTreeMap<(&str, i32), Option<i64>> = group
+        .partitions
+        .iter()
+        .map(|partition| ((partition.topic.as_str(), partition.index), partition.lag()))
+        .collect();
+    let lag = |member: &Member| {
+        let assigned = member.assigned.iter();
+        let places = assigned.flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.as_str(), *index)));
+        sum(places.map(|place| lags.get(&place).copied().flatten()))
+    };
+    let is_wanted =
+        |member: &&Member| [&member.client, &member.id, &member.host].iter().any(|name| listing.matches(name));
+    let mut members: Vec<&Member> = group.membership.members.iter().filter(is_wanted).collect();
+    members.sort_by_key(|member| (&member.client, &member.id));
+    match listing.key {
+        "client_id" => listing.direct(&mut members),
+        _ => listing.sort(&mut members, |member| lag(member)),
+    }
+    Ok(response::json(&listing.page(members).map(|member| {
+        let assignment =
+            member.assigned.iter().map(|(topic, indexes)| json!({ "topic": topic, "partitions": indexes }));
+        json!({
+            "member_id": member.id,
+            "instance_id": member.instance,
+            "client_id": member.client,
+            "host": member.host,
+            "assignment": Vec::from_iter(assignment),
+            "lag_records": lag(member).map(Long),
+        })
+    })))
+}
+
+async fn list_offsets(request: Request) -> Result<Answer, Problem> {
+    let listing = Listing::of(&request, &["topic", "lag_records"])?;
+    let (_, group) = measured(&request).await?;
+    let mut partitions = Vec::from_iter(group.partitions.iter().filter(|partition| listing.matches(&partition.topic)));
+    match listing.key {
+        "topic" => listing.direct(&mut partitions),
+        _ => listing.sort(&mut partitions, |partition| partition.lag()),
+    }
+    Ok(response::json(&listing.page(partitions).map(|partition| {
+        let member = partition.member.and_then(|position| group.membership.members.get(position));
+        json!({
+            "topic": partition.topic,
+            "partition": partition.index,
+            "committed_offset": partition.committed.map(Long),
+            "end_offset": partition.end.map(Long),
+            "lag_records": partition.lag().map(Long),
+            "lag_ms": partition.lag_ms,
+            "member_id": member.map(|member| &member.id),
+            "client_id": member.map(|member| &member.client),
+            "host": member.map(|member| &member.host),
+        })
+    })))
+}
+
+async fn lag_history(request: Request) -> Result<Answer, Problem> {
+    let (history, group) = measured(&request).await?;
+    let mut samples = history.latest(&group, usize::MAX);
+    samples.extend(Sample::of(&group, now_ms()));
+    let points = samples.iter().map(|sample| {
+        json!({ "time": rfc3339(sample.time_ms), "lag_records": Long(sample.lag_records), "lag_ms": sample.lag_ms })
+    });
+    Ok(response::json(&json!({ "interval_ms": history.interval_ms(), "points": Vec::from_iter(points) })))
+}
+
+/// Returns the caller's history, and the group of the path with its members and its lag.
+async fn measured(request: &Request) -> Result<(History, Group), Problem> {
+    let (cluster, name) = (request.kafka().await?, request.param("group"));
+    let mut group = described(request, &cluster, name).await?.ok_or_else(|| survey::unknown(name))?;
+    lag::measure(&cluster, std::slice::from_mut(&mut group)).await?;
+    Ok((History::watch(request, &cluster), group))
+}
+
+/// Returns a group with its members and offsets; none if it does not exist.
+async fn described(request: &Request, cluster: &Cluster, name: &str) -> Result<Option<Group>, Problem> {
+    let survey = Survey::of(request, cluster);
+    let listed = Vec::from_iter(survey.find(name).await?);
+    let Some(mut group) = survey.describe(listed, Parts::WithMembers).await?.pop() else { return Ok(None) };
+    group.refusal.take().map_or(Ok(Some(group)), |refusal| Err(refusal.into()))
+}
+
+fn members(group: &Group) -> Option<usize> {
+    group.refusal.is_none().then_some(group.membership.members.len())
+}
+
+fn document(group: &Group) -> Value {
+    let Listed { name, kind, protocol_type, coordinator, .. } = &group.listed;
+    json!({
+        "name": name,
+        "type": kind,
+        "protocol_type": protocol_type,
+        "state": group.membership.state,
+        "coordinator": coordinator,
+        "members": members(group),
+        "topics": BTreeSet::from_iter(group.partitions.iter().map(|partition| &partition.topic)),
+        "partitions": group.partitions.len(),
+        "lag_records": group.lag().map(Long),
+        "lag_ms": lag_ms(group),
+    })
+}

@@ -1,0 +1,94 @@
+//! Lists and describes groups for one caller. A list logs no denials: it does not ask for groups that the ACLs close.
+
+use std::time::Duration;
+
+use chronik_client::{Cluster, ErrorCode};
+use chronik_command::broker_error::refusal;
+use chronik_command::connection::Failure;
+use chronik_node::{Caller, Gateway};
+use chronik_operations::groups::catalogue::{self, Catalogue, Listed};
+use chronik_operations::groups::gather::{Group, Parts, ask_coordinators};
+use chronik_operations::groups::lag;
+use chronik_operations::groups::members::Membership;
+use chronik_state::access::acl::{Operation, Resource};
+
+use crate::api::{Problem, Request};
+
+/// A node that hangs delays a list of groups by three quarters of this time.
+const LIST_WITHIN: Duration = Duration::from_secs(4);
+
+/// A caller and its connection.
+#[derive(Clone)]
+pub(super) struct Survey {
+    pub(super) gateway: Gateway,
+    caller: Caller,
+    cluster: Cluster,
+}
+
+impl Survey {
+    pub(super) fn of(request: &Request, cluster: &Cluster) -> Survey {
+        Survey { gateway: request.gateway().clone(), caller: request.caller().clone(), cluster: cluster.clone() }
+    }
+
+    /// Returns the groups by name, and a warning for each node that has not listed its own.
+    pub(super) async fn list(&self) -> Result<(Vec<Listed>, Vec<String>), Failure> {
+        let Catalogue { groups, silent } = Catalogue::load(&self.cluster.with_total_timeout(LIST_WITHIN)).await?;
+        let warnings = silent.iter().map(|(id, error)| format!("the groups of node {id} are missing: {error}"));
+        Ok((groups.into_values().collect(), warnings.collect()))
+    }
+
+    /// Returns none if the group does not exist. Fails if the caller may not describe it, whether or not it exists.
+    pub(super) async fn find(&self, name: &str) -> Result<Option<Listed>, Problem> {
+        if !self.may_describe(name)
+            && let Some(denial) = catalogue::denial(&self.cluster, name).await?
+        {
+            return Err(denial.into());
+        }
+        let (groups, mut warnings) = self.list().await?;
+        match (groups.into_iter().find(|group| group.name == name), warnings.pop()) {
+            (None, Some(warning)) => Err(Problem::unavailable(format!("group `{name}` was not found, and {warning}"))),
+            (found, _) => Ok(found),
+        }
+    }
+
+    /// Describes these groups, in their order, without their lag.
+    pub(super) async fn describe(&self, listed: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, Failure> {
+        let are_open: Vec<bool> = listed.iter().map(|group| self.may_describe(&group.name)).collect();
+        let mut is_open = are_open.iter();
+        let (open, closed): (Vec<_>, Vec<_>) = listed.into_iter().partition(|_| is_open.next() == Some(&true));
+        let mut open = ask_coordinators(&self.cluster, open, parts).await?.into_iter();
+        let mut closed = closed.into_iter().map(without_details);
+        Ok(are_open.iter().filter_map(|is_open| if *is_open { open.next() } else { closed.next() }).collect())
+    }
+
+    /// The same with their lag.
+    pub(super) async fn measure(&self, listed: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, Failure> {
+        let mut groups = self.describe(listed, parts).await?;
+        lag::measure(&self.cluster, &mut groups).await?;
+        Ok(groups)
+    }
+
+    fn may_describe(&self, group: &str) -> bool {
+        self.gateway.allows(&self.caller, Operation::Describe, Resource::Group(group))
+    }
+}
+
+/// Returns the age of the oldest record that the group has not passed.
+pub(super) fn lag_ms(group: &Group) -> Option<i64> {
+    group.partitions.iter().filter_map(|partition| partition.lag_ms).max()
+}
+
+pub(super) fn unknown(name: &str) -> Problem {
+    Problem::not_found(format!("group `{name}` does not exist")).fix("list the groups: GET /api/v1/groups")
+}
+
+/// The right to describe the cluster lists all groups, and opens none of them.
+fn without_details(listed: Listed) -> Group {
+    let what = format!("group `{}` cannot be described", listed.name);
+    Group {
+        membership: Membership { state: listed.state.clone(), ..Membership::default() },
+        listed,
+        partitions: Vec::new(),
+        refusal: Some(refusal(what, ErrorCode::GroupAuthorizationFailed.code(), None)),
+    }
+}
