@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_controller::messages::Origin;
+use chronik_kafka::audit::HttpChange;
 use chronik_kafka::authentication::Authenticator;
 use chronik_kafka::quota::connections::AddressPermit;
 use chronik_runtime::config::Config;
+use chronik_schema_store::SchemaStore;
 use chronik_search::Search;
 use chronik_security::seal::SealingKey;
 use chronik_state::access::Principal;
@@ -70,6 +72,16 @@ impl Gateway {
     /// Returns a receiver whose value becomes true when the node stops.
     pub fn stopping(&self) -> watch::Receiver<bool> {
         self.node.shutdown.stopping()
+    }
+
+    /// Returns the schema registry. Its callers pass the rights.
+    pub fn schemas(&self) -> &SchemaStore {
+        &self.node.schemas
+    }
+
+    /// Writes the audit line of a change that is no Kafka request.
+    pub fn audit(&self, change: &HttpChange<'_>) {
+        self.node.audit.http_change(change);
     }
 
     /// Returns the part that checks credentials.

@@ -36,7 +36,7 @@ mod wiring;
 pub use chronik_controller::messages::Origin;
 pub use chronik_controller::metadata::LoadError;
 pub use chronik_controller::recover::{PreparedRecovery, RecoverError};
-pub use chronik_kafka::audit::AUDIT_TARGET;
+pub use chronik_kafka::audit::{AUDIT_TARGET, HttpChange};
 pub use chronik_kafka::authentication::http::{
     CredentialKind, HttpClient, HttpIdentity, HttpLogin, HttpRefusal, is_accepted_kind,
 };

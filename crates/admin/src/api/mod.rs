@@ -11,6 +11,7 @@ pub mod kafka;
 mod lists;
 mod openapi;
 mod produce;
+mod registry;
 mod request;
 pub mod response;
 mod route;
@@ -32,6 +33,7 @@ pub use crate::problem::Problem;
 /// All routes, by family.
 #[rustfmt::skip]
 const TABLE: &[&[Route]] = &[
+    registry::ROUTES,
     session::ROUTES,
     openapi::ROUTES,
     topics::ROUTES,

@@ -44,6 +44,14 @@ pub struct Target {
     segments: Vec<String>,
 }
 
+impl Target {
+    /// Returns the context that the route itself names, as it was sent.
+    pub fn context_in_path(&self) -> Option<&str> {
+        let named = self.route.segments().zip(&self.segments).find(|(name, _)| *name == "{context}");
+        named.map(|(_, context)| context.as_str())
+    }
+}
+
 impl Request<'_> {
     /// Finds the route. An error is the answer to the request, whatever the state of the registry.
     pub fn target(&self) -> Result<Target, ApiError> {
