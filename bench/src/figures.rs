@@ -6,6 +6,7 @@ mod cluster;
 mod cluster_moves;
 mod compaction;
 mod compressed;
+mod console;
 mod coordinator_load;
 mod fetch;
 mod idle;
@@ -79,6 +80,7 @@ pub(crate) const APART: &[Figure] = &[
     sites::FIGURE,
     quorum_cost::FIGURE,
     schemas::FIGURE,
+    console::FIGURE,
 ];
 
 /// What a change to the server is looked at with: a few minutes, and nothing to be fetched.

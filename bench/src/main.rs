@@ -3,6 +3,7 @@
 mod disk;
 mod figure;
 mod figures;
+mod http;
 mod kafka;
 mod lab;
 mod long;

@@ -1,8 +1,6 @@
 //! The schema registry: lookups, registrations, memory and start with few and with many versions, and the cost of
 //! validation.
 
-mod http;
-
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -11,8 +9,8 @@ use chronik_wire::ErrorCode;
 use chronik_wire::messages::{ProduceRequest, ProduceResponse};
 use serde_json::json;
 
-use self::http::Client;
 use crate::figure::{Claim, Figure, Outcome};
+use crate::http::{self, Client};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::process::{Broker, free_port};

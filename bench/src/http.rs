@@ -8,10 +8,10 @@ use serde_json::Value as Json;
 
 use crate::session::TIMEOUT;
 
-pub(super) struct Client(BufReader<TcpStream>);
+pub(crate) struct Client(BufReader<TcpStream>);
 
 impl Client {
-    pub(super) fn connect(port: u16) -> Result<Client> {
+    pub(crate) fn connect(port: u16) -> Result<Client> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
@@ -19,11 +19,11 @@ impl Client {
     }
 
     /// Returns the body of the response, and fails unless its status is 200.
-    pub(super) fn get(&mut self, path: &str) -> Result<Vec<u8>> {
+    pub(crate) fn get(&mut self, path: &str) -> Result<Vec<u8>> {
         self.exchange(&format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n"))
     }
 
-    pub(super) fn post(&mut self, path: &str, document: &Json) -> Result<Json> {
+    pub(crate) fn post(&mut self, path: &str, document: &Json) -> Result<Json> {
         let body = document.to_string();
         let head = format!("Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
         Ok(serde_json::from_slice(&self.exchange(&format!("POST {path} HTTP/1.1\r\n{head}\r\n\r\n{body}"))?)?)
@@ -41,7 +41,7 @@ impl Client {
 }
 
 /// Answers the requests of so many connections with `body`, on a thread for each. Returns the port.
-pub(super) fn serve_static(body: &[u8], connections: usize) -> Result<u16> {
+pub(crate) fn serve_static(body: &[u8], connections: usize) -> Result<u16> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let port = listener.local_addr()?.port();
     let head = format!("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n", body.len());
