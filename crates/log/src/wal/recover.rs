@@ -315,8 +315,8 @@ fn damaged(path: &Path, position: u64, what: String) -> StorageError {
 /// Reads an aligned range; what lies beyond the file's end is zeros.
 fn read_range(file: &dyn crate::disk::DiskFile, pool: &Arc<ChunkPool>, position: u64, length: usize) -> io::Result<ChunkSlice> {
     let mut range = pool.take(length).take(length);
-    range.fill_zero();
-    file.read_at(range.bytes_mut(), position)?;
+    let read = file.read_at(range.bytes_mut(), position)?;
+    range.bytes_mut()[read..].fill(0);
     Ok(range.freeze())
 }
 
@@ -452,6 +452,8 @@ impl<'a> Scanner<'a> {
         }
         let rest = self.length.saturating_sub(position).next_multiple_of(BLOCK_BYTES as u64);
         let size = length.max(rest.min(self.window_bytes as u64) as usize);
+        // Unless entries keep it, the chunk of the last window serves again.
+        self.window = None;
         let window = read_range(self.file.handle.as_ref(), self.pool, position, size)?;
         self.window = Some((position, window.clone()));
         Ok(window.slice(0..length))
