@@ -6,6 +6,7 @@ from core import apis, gate, lists, pins
 from core.outcome import FAIL, PASS, SKIP, UNSTEADY
 
 PAGE = pins.ROOT / "docs" / "compatibility.md"
+REGISTRY = pins.ROOT / "tests" / "conformance" / "schema-registry.txt"
 
 HEAD = """\
 # Compatibility
@@ -61,7 +62,8 @@ def text(suites, explanations):
         outside=", ".join(lists.OUTSIDE.values()),
         settings=settings(BASE_SETTINGS),
     )
-    return head + "\n".join(rows) + "\n" + not_served(suites, explanations) + "".join(details) + apis.table()
+    registry = REGISTRY.read_text()
+    return head + "\n".join(rows) + "\n" + not_served(suites, explanations) + "".join(details) + apis.table() + registry
 
 
 def not_served(suites, explanations):
