@@ -8,7 +8,8 @@ use crate::settings::{Listener, Origin, Settings};
 use crate::value::{Address, Value};
 
 /// Tables whose keys should be the same on all nodes.
-const TABLES: [&str; 7] = ["audit", "raft", "replication", "cluster", "cluster.discovery", "tier", schema::KAFKA];
+const TABLES: [&str; 8] =
+    ["audit", "schema_registry", "raft", "replication", "cluster", "cluster.discovery", "tier", schema::KAFKA];
 /// Their secrets are in files, so only paths are shared.
 const SECURITY_TABLES: [&str; 6] = ["security", "tls", "sasl", "oauth", "acl", "http"];
 /// The placeholder for a new node's own host, in the settings that it takes over from the cluster.
