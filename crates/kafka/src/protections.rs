@@ -162,6 +162,11 @@ fn protections(config: &Config, acl: &AclSettings) -> Vec<(String, bool)> {
         let is_required = security.nodes.as_ref().is_some_and(|nodes| nodes.mode == Mode::Require);
         add("other nodes must prove the cluster secret", is_required);
     }
+    // Otherwise the API follows a protection that is already listed.
+    let has_api = security.http.api != Some(false) && security.http.ports.iter().any(|(name, _)| *name != "metrics");
+    if has_api && (security.http.anonymous.is_some() || listeners.iter().any(ListenerConfig::authenticates)) {
+        add("the HTTP API demands a login", config.api_authenticates());
+    }
     for (name, address) in &security.http.ports {
         add(&format!("port `{name}` demands TLS"), config.http_has_tls(*address));
         add(&format!("port `{name}` demands authentication"), config.http_authenticates(*address));

@@ -74,7 +74,7 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         &["tokio", "mio", "socket2", "chronik-wire", "chronik-runtime"],
         "a member of the Raft group is the same in the server and in the simulator",
     ),
-    ("chronik-admin", &["chronik-client", "chronik-cli"], "admin asks the broker of its own process and nobody else"),
+    ("chronik-admin", &["chronik-cli", "chronik-backup"], "admin serves HTTP, and contains no command"),
     ("chronik-config", &["clap", "chronik-cli"], "config is handed the flags, and parses no command line"),
     ("chronik-command", &["chronik-controller", "chronik-backup"], "commands reach a node only through its ports"),
     ("chronik-backup", &["chronik-controller"], "a backup is made by a Kafka client"),
@@ -113,6 +113,18 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
     ("crates/wire/src/", &["std::fs", "std::net"], &[], "wire knows no sockets and files"),
     ("crates/", &["hyper::", "http_body_util::"], &["crates/admin/src/"], "one crate speaks HTTP"),
     ("crates/admin/src/", &["std::fs", "std::env", "std::process"], &[], "admin looks at the node and at nothing else"),
+    (
+        "crates/admin/src/",
+        &["chronik_log", "chronik_replica", "chronik_kafka", "Origin::of_node", "TcpStream::connect"],
+        &[],
+        "a handler reaches records only through the gateway, with the rights of its caller",
+    ),
+    (
+        "crates/admin/src/",
+        &["Cluster::connect"],
+        &["crates/admin/src/api/kafka.rs"],
+        "the Kafka client of a handler uses local connections",
+    ),
 ];
 
 /// Packages that a crate must not depend on.

@@ -1,0 +1,103 @@
+"""The Kafka requests of HTTP callers on a cluster: their principal and address reach the node that serves them."""
+
+import time
+
+from harness import acls, http, wire
+from harness.acls import ALL, CREATE, DELETE, DESCRIBE, GROUP, TOPIC, WRITE, Administrator, Right, User
+from harness.browser import SESSION, Browser, basic
+from harness.context import equal, eventually
+from harness.identities import write_private
+from harness.node_security import restart
+from harness.registry import breadth, case
+from harness.security import ADMIN, Security, start_secured
+
+from cases.audit import trail
+
+TOPICS, ALICE, SOURCE = "/api/v1/topics", User("User:alice", []), "127.0.0.5"
+
+
+def produce(browser, topic, partition, value="a"):
+    return browser.post(f"{TOPICS}/{topic}/records", {"records": [{"partition": partition, "value": value}]})
+
+
+def leaders(cx, topic):
+    """Returns the node that leads each partition."""
+    _, partitions = wire.metadata(cx.cluster[1].port, [topic]).topics[topic]
+    return [cx.cluster[partitions[index].leader] for index in sorted(partitions)]
+
+
+@case(acls.SETTINGS, nodes=3, only_chronik=True)
+def rights_quotas_and_the_audit_trail_follow_a_caller_to_other_nodes(cx):
+    secret = write_private(cx.directory / "cluster.secret", b"0123456789abcdef" * 4)
+    security = start_secured(cx, acl={"enabled": True}, security={"cluster_secret_file": secret})
+    security.add_user("alice")
+    admin, topic, logs = Administrator(cx.cluster.nodes), cx.topic(3), [node.log_path for node in cx.cluster.nodes]
+    own = next(node for node in cx.cluster.nodes if node is not cx.cluster.metadata_leader())
+    browser = Browser(own.http_port, source=SOURCE)
+    equal(browser.log_in("alice").outcome, 200)
+    for node in cx.cluster.nodes:
+        other = Browser(node.http_port)
+        other.cookies = browser.cookies
+        equal(other.principal(), "User:alice", "every node with the cluster secret accepts the session")
+
+    remote, leader = next((index, node) for index, node in enumerate(leaders(cx, topic)) if node is not own)
+    admin.give(ALICE, Right(DESCRIBE, TOPIC, topic), Right(WRITE, TOPIC, topic, host="127.0.0.6"))
+    equal([produce(browser, topic, partition).status for partition in range(3)], [403] * 3)
+    assert trail(leader.log_path, event="denial", principal="User:alice", address=SOURCE, action="Write", resource=topic)
+    admin.give(ALICE, Right(WRITE, TOPIC, topic, host=SOURCE), Right(CREATE, TOPIC, "new"), Right(ALL, GROUP, "*"))
+    equal([produce(browser, topic, partition).json for partition in range(3)], [{"records": [{"partition": index, "offset": 0}]} for index in range(3)])
+
+    equal([browser.post(TOPICS, {"name": name}).status for name in ("new", "denied")], [201, 403])
+    (line,) = trail(*logs, event="change", action="CreateTopic", resource="new")
+    equal([line[key] for key in ("principal", "address", "client_id", "result")], ["User:alice", SOURCE, "chronik-http", "success"])
+
+    # Enough groups that some have their coordinator on another node.
+    groups = [f"group-{number}" for number in range(8)]
+    admin.do("FindCoordinator", {"CoordinatorKeys": groups})
+    for group in groups:
+        admin.do("OffsetCommit", {"GroupId": group, "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": topic, "Partitions": [{}]}]}, 8)
+    admin.give(ALICE, *(Right(DELETE, GROUP, group) for group in groups[1:]), Right(DESCRIBE, GROUP, "*"), Right(WRITE, TOPIC, topic))
+    equal([browser.send("DELETE", f"/api/v1/groups/{group}").status for group in groups], [403] + [204] * 7)
+    deleted = [trail(log, event="change", action="DeleteGroup", result="success", principal="User:alice", address=SOURCE) for log in logs]
+    assert sum(map(len, deleted)) == 7 and sum(map(bool, deleted)) > 1, deleted
+
+    quota = {"Entity": [{"EntityType": "user", "EntityName": "alice"}], "Ops": [{"Key": "producer_byte_rate", "Value": 10_000}]}
+    admin.do("AlterClientQuotas", {"Entries": [quota]})
+    eventually(lambda: all(found["Entries"] for found in admin.ask_all("DescribeClientQuotas", {})), "all nodes have the quota")
+    began = time.monotonic()
+    for _ in range(2):
+        equal(produce(Browser(own.http_port, headers=basic("alice")), topic, remote, "x" * 120_000).status, 200)
+    assert time.monotonic() - began > 0.9, "the leader holds the next request back, although its connection is new"
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def a_login_on_one_node_closes_the_api_of_all(cx):
+    cluster = cx.new_cluster()
+    security = Security(cx).attach(cluster[1])
+    cluster.start()
+    equal([Browser(node.http_port).get(TOPICS).status for node in cluster.nodes], [401] * 3)
+    security.add_user("alice")
+    browser, other = Browser(cluster[2].http_port), Browser(cluster[3].http_port)
+    eventually(lambda: browser.log_in("alice").status == 200, "the node knows the user")
+    other.cookies = browser.cookies
+    equal([browser.principal(), other.principal()], ["User:alice", None], "without a cluster secret each node has its own key")
+    restart(cluster[2])
+    browser.connection.close()
+    equal(browser.get(SESSION).json["principal"], None)
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def the_api_writes_through_a_failover(cx):
+    start_secured(cx)
+    topic = cx.topic(3)
+    own, lost = cx.cluster[1], cx.cluster[2]
+    browser = Browser(own.http_port, headers=basic(ADMIN))
+    partition = leaders(cx, topic).index(lost)
+    equal(produce(browser, topic, partition).status, 200)
+    lost.kill()
+    written = eventually(lambda: produce(browser, topic, partition).json.get("records"), "the new leader takes the record", timeout_s=60)
+    equal(written, [{"partition": partition, "offset": 1}])
+    equal(http.get(own, "/livez").status, 200)
+    equal(own.stop(), 0, "an open connection of the API does not hold the node")
