@@ -74,6 +74,12 @@
               <classifier>test</classifier><destFileName>eos.jar</destFileName>
               <outputDirectory>${outputDirectory}/drivers</outputDirectory>
             </artifactItem>
+            <!-- Confluent's Avro converter for Connect. Maven Central has it only in this jar. -->
+            <artifactItem>
+              <groupId>org.apache.pulsar</groupId><artifactId>kafka-connect-avro-converter-shaded</artifactId><version>2.10.2</version>
+              <destFileName>avro-converter.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
           </artifactItems>
         </configuration>
       </plugin>
