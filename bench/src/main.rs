@@ -70,6 +70,9 @@ struct Arguments {
     /// librdkafka's shared library.
     #[arg(long)]
     librdkafka: Option<PathBuf>,
+    /// The jar that runs Apicurio Registry, for `schemas`.
+    #[arg(long)]
+    apicurio: Option<PathBuf>,
     /// A place on the disk to be measured; emptied.
     #[arg(long)]
     directory: PathBuf,
@@ -136,6 +139,7 @@ fn run(arguments: &Arguments) -> Result<()> {
         baseline: arguments.baseline.as_ref().map(resolve).transpose()?,
         kafka_jars: arguments.kafka_jars.clone(),
         librdkafka: arguments.librdkafka.clone(),
+        apicurio: arguments.apicurio.clone(),
     };
     // Brokers are started in directories of their own.
     let directory = std::path::absolute(&arguments.directory)?;

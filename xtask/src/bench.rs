@@ -42,6 +42,9 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         {
             bench.arg("--baseline").arg(program);
         }
+        if arguments.iter().any(|argument| argument == "schemas") {
+            bench.arg("--apicurio").arg(prepare::apicurio()?);
+        }
         places(&mut bench, kept);
     }
     step("measuring", bench.args(arguments.iter().filter(|argument| *argument != "--keep")))

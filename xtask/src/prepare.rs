@@ -92,6 +92,21 @@ pub(crate) fn kafka_jars() -> Result<PathBuf> {
     Ok(directory)
 }
 
+/// Fetches Apicurio Registry, which the schema registry is measured beside. Returns the jar that runs it.
+pub(crate) fn apicurio() -> Result<PathBuf> {
+    const VERSION: &str = "2.3.1.Final";
+    let directory = cache().join(format!("apicurio-{VERSION}"));
+    when_changed(&directory, &[], || {
+        let mut maven = Command::new("mvn");
+        maven.args(["--batch-mode", "--quiet", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"]);
+        maven.arg(format!("-Dartifact=io.apicurio:apicurio-registry-app:{VERSION}:tar.gz:all"));
+        run("fetching Apicurio Registry", maven.arg("-DoutputDirectory=.").current_dir(&directory))?;
+        let archive = format!("apicurio-registry-app-{VERSION}-all.tar.gz");
+        run("unpacking Apicurio Registry", Command::new("tar").args(["-xzf", &archive]).current_dir(&directory))
+    })?;
+    Ok(directory.join(format!("apicurio-registry-app-{VERSION}-runner.jar")))
+}
+
 /// The program with franz-go and kafka-go. Go's own build cache decides what has to be built.
 pub(crate) fn go_cases() -> Result<PathBuf> {
     let binary = cache().join("go-cases");
