@@ -1,4 +1,4 @@
-//! `cargo xtask lint`: rustfmt, ruff and clippy, each with every finding an error. The gate has clippy compile the tests.
+//! `cargo xtask lint`: rustfmt, ruff, the console's checks and clippy, each with every finding an error. The gate has clippy compile the tests.
 //!
 //! Files that were there before the checks of rustfmt and ruff and do not pass one are listed in `xtask/lint.txt`, a check and a path in each line. The list only gets
 //! shorter: an entry without findings is an error as well, so the change that rebuilds a file takes it off.
@@ -8,8 +8,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::prepare;
 use crate::process::{self, cargo, root, timed};
+use crate::{console, prepare};
 
 const EXCEPTIONS: &str = "xtask/lint.txt";
 
@@ -28,7 +28,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     process::run("clippy", clippy.args(["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"]))
 }
 
-/// rustfmt and ruff. With `--record` the list of exceptions becomes what does not pass now.
+/// rustfmt, ruff and the console's checks. With `--record` the list of exceptions becomes what does not pass now.
 pub(crate) fn format(arguments: &[String]) -> Result<()> {
     let is_recorded = match arguments {
         [] => false,
@@ -46,7 +46,7 @@ pub(crate) fn format(arguments: &[String]) -> Result<()> {
     let complaints = judge(&findings, &exceptions);
     complaints.iter().for_each(|complaint| eprintln!("{complaint}"));
     match complaints.len() {
-        0 => Ok(()),
+        0 => console::lint(),
         count => bail!("{count} findings of rustfmt and ruff"),
     }
 }

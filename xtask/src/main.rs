@@ -3,6 +3,7 @@
 mod bench;
 mod callgrind;
 mod conformance;
+mod console;
 mod differ;
 mod fuzz;
 mod layout;
@@ -76,7 +77,8 @@ cargo xtask <command>
         Which functions a node runs, for the linker, which lays them side by side: an idle node has less of its program in memory.
 
   lint [--record]
-        rustfmt, clippy and ruff, with every finding an error, but for the files in xtask/lint.txt. --record writes that list anew.
+        rustfmt, clippy, ruff, and Biome and tsc for the console, with every finding an error, but for the files in xtask/lint.txt.
+        --record writes that list anew.
 
   package [--binary PATH] [--out DIR]
         A tar archive, a Debian package and an RPM of the server, in target/packages.

@@ -8,14 +8,16 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::package;
 use crate::process::{cache, cargo, linted, root, run};
+use crate::{package, toolchain};
 
 /// Environment variables for the runner of the cases.
 pub(crate) type Environment = Vec<(&'static str, OsString)>;
 
 /// The variable that names the directory with `consul`, `etcd` and `etcdctl`.
 const REGISTRIES: &str = "E2E_REGISTRIES";
+/// The variable that names the directory of [`console_tools`].
+pub(crate) const CONSOLE_TOOLS: &str = "E2E_CONSOLE_TOOLS";
 
 /// Prepares the clients and Toxiproxy, which any case may use. Does not run cargo, so it can overlap with compiling.
 pub(crate) fn clients() -> Result<Environment> {
@@ -30,6 +32,10 @@ pub(crate) fn clients() -> Result<Environment> {
 /// Builds a tool that a case declares with `@needs`. Returns its environment variable, or none if the case has to skip.
 pub(crate) fn tool(name: &str, server: &Path) -> Result<Option<(&'static str, OsString)>> {
     match name {
+        "browser" => {
+            toolchain::require_browser()?;
+            Ok(Some((CONSOLE_TOOLS, console_tools()?.into())))
+        }
         "helm" => Ok(Some(("E2E_HELM", helm()?.into()))),
         "registries" => Ok(registries()?.map(|programs| (REGISTRIES, programs.into()))),
         "packages" => {
@@ -118,17 +124,27 @@ pub(crate) fn go_cases() -> Result<PathBuf> {
 
 /// Installs KafkaJS. Returns its `node_modules`.
 fn node_modules() -> Result<PathBuf> {
-    let pins = ["package.json", "package-lock.json"].map(|name| root().join("tests/node").join(name));
-    let directory = cache().join("node");
+    Ok(npm_packages("node", "fetching KafkaJS")?.join("node_modules"))
+}
+
+/// Installs the tools that check and drive the web console. Returns the directory that holds their `node_modules`.
+pub(crate) fn console_tools() -> Result<PathBuf> {
+    npm_packages("console", "fetching the console's tools")
+}
+
+/// Installs the packages that a folder of `tests` pins. Returns their directory in the cache.
+fn npm_packages(folder: &str, what: &str) -> Result<PathBuf> {
+    let pins = ["package.json", "package-lock.json"].map(|name| root().join("tests").join(folder).join(name));
+    let directory = cache().join(folder);
     when_changed(&directory, &pins, || {
         for pin in &pins {
             fs::copy(pin, directory.join(pin.file_name().expect("a pin is a file")))?;
         }
         let mut npm = Command::new("npm");
         npm.current_dir(&directory).args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent"]);
-        run("fetching KafkaJS", &mut npm)
+        run(what, &mut npm)
     })?;
-    Ok(directory.join("node_modules"))
+    Ok(directory)
 }
 
 /// What stands between nodes whose network is at fault.

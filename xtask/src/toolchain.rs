@@ -84,6 +84,14 @@ const SUITE_TOOLS: &[Tool] = &[
     },
 ];
 
+/// Needed by the cases of the web console.
+const BROWSER: &[Tool] = &[Tool {
+    program: "chromium",
+    probe: &["--version"],
+    needed_for: "the tests of the web console (any Chrome works, under this name on the PATH)",
+    debian_package: "chromium fonts-inter fonts-jetbrains-mono",
+}];
+
 /// Provides the programs for the unit tests and the end-to-end cases.
 pub(crate) fn require() -> Result<()> {
     rust_components()?;
@@ -94,6 +102,11 @@ pub(crate) fn require() -> Result<()> {
 pub(crate) fn require_for_suites() -> Result<()> {
     require()?;
     provide(SUITE_TOOLS)
+}
+
+/// Provides the browser.
+pub(crate) fn require_browser() -> Result<()> {
+    provide(BROWSER)
 }
 
 /// A minimal toolchain has neither rustfmt nor clippy.
