@@ -1,4 +1,5 @@
-//! The checks of the web console's JavaScript and CSS: Biome formats and lints, and TypeScript checks the JSDoc types.
+//! The checks of the web console's JavaScript and CSS: Prettier formats, since it knows HTML templates; Biome lints; and
+//! TypeScript checks the JSDoc types.
 
 use std::fs;
 use std::process::Command;
@@ -8,6 +9,8 @@ use anyhow::{Context, Result};
 use crate::prepare::{self, CONSOLE_TOOLS};
 use crate::process::{root, run};
 
+const SOURCES: [&str; 3] = ["crates/admin/console/**/*.{js,css}", "!crates/admin/console/vendor", "tests/console/*.js"];
+
 /// Runs all checks; every finding is an error.
 pub(crate) fn lint() -> Result<()> {
     let tools = prepare::console_tools()?;
@@ -16,8 +19,9 @@ pub(crate) fn lint() -> Result<()> {
         command.current_dir(root());
         command
     };
-    run("biome", tool("biome").args(["ci", "--error-on-warnings", "crates/admin/console", "tests/console"]))
-        .with_context(|| format!("`{}/node_modules/.bin/biome check --write` formats the files", tools.display()))?;
+    run("prettier", tool("prettier").arg("--check").args(SOURCES))
+        .with_context(|| format!("`{}/node_modules/.bin/prettier --write FILE` formats a file", tools.display()))?;
+    run("biome", tool("biome").args(["ci", "--error-on-warnings", "crates/admin/console", "tests/console"]))?;
 
     // The configuration looks for the packages beside the file that extends it.
     let project = tools.join("tsconfig.json");

@@ -77,8 +77,8 @@ cargo xtask <command>
         Which functions a node runs, for the linker, which lays them side by side: an idle node has less of its program in memory.
 
   lint [--record]
-        rustfmt, clippy, ruff, and Biome and tsc for the console, with every finding an error, but for the files in xtask/lint.txt.
-        --record writes that list anew.
+        rustfmt, clippy, ruff, and Prettier, Biome and tsc for the console, with every finding an error, but for the files in
+        xtask/lint.txt. --record writes that list anew.
 
   package [--binary PATH] [--out DIR]
         A tar archive, a Debian package and an RPM of the server, in target/packages.

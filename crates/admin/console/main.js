@@ -51,7 +51,11 @@ function App() {
   if (problem) return html`<${Gate} title="The console is not available"><${ProblemNotice} problem=${problem} onRetry=${reload} /><//>`;
   if (!session) return null;
   if (!session.principal) {
-    return html`<${Login} methods=${session.login_methods} hasEnded=${latest?.hasEnded} onLogin=${(/** @type {Session} */ begun) => setLatest({ session: begun })} />`;
+    return html`<${Login}
+      methods=${session.login_methods}
+      hasEnded=${latest?.hasEnded}
+      onLogin=${(/** @type {Session} */ begun) => setLatest({ session: begun })}
+    />`;
   }
   return html`<${SessionContext.Provider} value=${session}><${Frame} session=${session} onLogout=${() => logOut(false)} /><//>`;
 }
@@ -78,9 +82,8 @@ function Frame({ session, onLogout }) {
       <a class="brand" href=${link([])}><img src="icon.svg" alt="" width="26" height="26" />Chronik</a>
       <nav aria-label="Pages">
         ${SECTIONS.map(
-          ({ name, title, icon }) => html`<a href=${link([name])} aria-current=${name === current ? "page" : undefined}>
-          <${Icon} name=${icon} />${title}
-        </a>`,
+          ({ name, title, icon }) =>
+            html`<a href=${link([name])} aria-current=${name === current ? "page" : undefined}> <${Icon} name=${icon} />${title} </a>`,
         )}
       </nav>
       <div class="account">

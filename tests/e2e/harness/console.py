@@ -27,7 +27,7 @@ def drive(node, *scenarios, arguments=()):
     """Runs scenarios one after the other, in one window."""
     command = ["node", ROOT / "tests/console/run.js", ",".join(scenarios), node.http_port, *arguments]
     assert "E2E_CONSOLE_TOOLS" in os.environ, 'the case needs @needs("browser")'
-    equal(subprocess.run(list(map(str, command))).returncode, 0, "the exit code of the browser test")
+    equal(subprocess.run(list(map(str, command)), check=False).returncode, 0, "the exit code of the browser test")
 
 
 class Shop:

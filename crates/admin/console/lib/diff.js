@@ -61,7 +61,7 @@ function commonLines(left, right) {
         lengths[l][r] = isSame ? lengths[l + 1][r + 1] + 1 : Math.max(lengths[l + 1][r], lengths[l][r + 1]);
       }
     }
-    for (let l = 0, r = 0; l < height && r < width; ) {
+    for (let l = 0, r = 0; l < height && r < width;) {
       if (left[head + l] === right[head + r]) pairs.push([head + l++, head + r++]);
       else if (lengths[l + 1][r] >= lengths[l][r + 1]) l++;
       else r++;

@@ -6,6 +6,7 @@
 /** @typedef {{ path: string, token: Token }} Field */
 
 const INDENT_LEVELS_MAX = 32;
+const PATH_LENGTH_MAX = 1000;
 
 /**
  * Returns the tokens of a text that is JSON, or that is its beginning. They end before the first other character.
@@ -67,7 +68,7 @@ export function fields(text, limit) {
   let path = "";
   for (const token of tokens(text)) {
     const source = text.slice(token.start, token.end);
-    if (token.kind === "name") path = [parents.at(-1), unquoted(source)].filter(Boolean).join(".");
+    if (token.kind === "name") path = [parents.at(-1), unquoted(source)].filter(Boolean).join(".").slice(0, PATH_LENGTH_MAX);
     else if (source === "{" || source === "[") parents.push(path);
     else if (source === "}" || source === "]") path = parents.pop() ?? "";
     else if (token.kind !== "punctuation" && found.push({ path, token }) === limit) break;

@@ -37,10 +37,10 @@ export function Login({ methods, hasEnded, onLogin }) {
     ${
       hasPassword &&
       html`<form onSubmit=${submit}>
-      <${Field} label="User" name="username" autocomplete="username" required autofocus ...${bind("user")} />
-      <${Field} label="Password" name="password" type="password" autocomplete="current-password" required ...${bind("password")} />
-      <button type="submit" class="button primary" disabled=${isBusy}>Log in</button>
-    </form>`
+        <${Field} label="User" name="username" autocomplete="username" required autofocus ...${bind("user")} />
+        <${Field} label="Password" name="password" type="password" autocomplete="current-password" required ...${bind("password")} />
+        <button type="submit" class="button primary" disabled=${isBusy}>Log in</button>
+      </form>`
     }
     ${hasOidc && html`<${Button} href=${oidcStart} kind=${hasPassword ? undefined : "primary"}>Log in with single sign-on<//>`}
     <p class="hint">
@@ -62,6 +62,10 @@ export function Gate({ title, children }) {
     document.title = title;
   }, [title]);
   return html`<main class="gate">
-    <div class="card"><img src="icon.svg" alt="" width="40" height="40" /><h1>${title}</h1>${children}</div>
+    <div class="card">
+      <img src="icon.svg" alt="" width="40" height="40" />
+      <h1>${title}</h1>
+      ${children}
+    </div>
   </main>`;
 }

@@ -13,6 +13,7 @@ import { THEME_CHANGED } from "../lib/theme.js";
  * @property {[number, number | null][]} points Times in milliseconds, ascending, with their values.
  * @property {(value: number) => string} describe The text of a value under the pointer.
  * @property {(value: number) => string} [tick] The text of a value on the axis.
+ * @property {number[]} [steps] The distances that the values on the axis may have.
  * @property {number} [barMs] Draws bars of this width, each beginning at its time.
  * @property {(fromMs: number, toMs: number) => void} [onSelect] Is called after a drag, or a click on a bar.
  * @property {number} [height]
@@ -59,8 +60,8 @@ export function Chart(props) {
       hover &&
       typeof value === "number" &&
       html`<div class="chart-tip" style=${{ left: `clamp(90px, ${hover.left}px, 100% - 90px)` }}>
-      <strong>${props.describe(value)}</strong>${time(timeMs).slice(0, barMs && barMs < SECOND ? 23 : 19)}
-    </div>`
+        <strong>${props.describe(value)}</strong>${time(timeMs).slice(0, barMs && barMs < SECOND ? 23 : 19)}
+      </div>`
     }
   </div>`;
 }
@@ -72,7 +73,7 @@ export function Chart(props) {
  * @returns {Omit<Plot.Options, "width" | "height">}
  */
 function options(element, props, onHover) {
-  const { barMs = 0, onSelect, tick = compact } = props.current;
+  const { barMs = 0, onSelect, tick = compact, steps = WHOLE_STEPS } = props.current;
   // A canvas needs resolved colours, so the style sheet puts them into properties that this element does not use.
   const style = getComputedStyle(element);
   const axis = { stroke: () => style.color, font: `11px ${style.fontFamily}`, ticks: { show: false } };
@@ -112,7 +113,7 @@ function options(element, props, onHover) {
         ...axis,
         size: 52,
         space: 28,
-        incrs: WHOLE_STEPS,
+        incrs: steps,
         grid: { stroke: () => style.borderTopColor, width: 1 },
         values: (_chart, values) => values.map(tick),
       },

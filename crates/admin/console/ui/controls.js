@@ -56,8 +56,7 @@ export function Field({ label, hint, options, suggestions, rows, ...rest }) {
   if (rows) input = html`<textarea rows=${rows} ...${text} />`;
   return html`<div class="field">
     <label for=${id}>${label}</label>
-    ${input}
-    ${suggestions && html`<datalist id=${`${id}-list`}>${suggestions.map((name) => html`<option value=${name} />`)}</datalist>`}
+    ${input} ${suggestions && html`<datalist id=${`${id}-list`}>${suggestions.map((name) => html`<option value=${name} />`)}</datalist>`}
     ${hint && html`<p class="hint" id=${`${id}-hint`}>${hint}</p>`}
   </div>`;
 }
@@ -65,7 +64,9 @@ export function Field({ label, hint, options, suggestions, rows, ...rest }) {
 /** @param {{ options: (string | [string, string])[] }} props Each option is its value, or its value and its text. */
 export function Select({ options, ...rest }) {
   const pairs = options.map((option) => (Array.isArray(option) ? option : [option, option]));
-  return html`<select ...${rest}>${pairs.map(([value, text]) => html`<option value=${value}>${text}</option>`)}</select>`;
+  return html`<select ...${rest}>
+    ${pairs.map(([value, text]) => html`<option value=${value}>${text}</option>`)}
+  </select>`;
 }
 
 /** @param {{ checked: boolean, onChange: (checked: boolean) => void, children: Children }} props */
@@ -80,8 +81,15 @@ export function Checkbox({ checked, onChange, children }) {
 export function Filter({ label, value, onChange }) {
   return html`<div class="search-box filter">
     <${Icon} name="search" />
-    <input type="search" data-search aria-label=${label} placeholder=${label} spellcheck=${false} value=${value}
-      onInput=${(/** @type {Event} */ event) => onChange(textOf(event))} />
+    <input
+      type="search"
+      data-search
+      aria-label=${label}
+      placeholder=${label}
+      spellcheck=${false}
+      value=${value}
+      onInput=${(/** @type {Event} */ event) => onChange(textOf(event))}
+    />
     <kbd aria-hidden="true">/</kbd>
   </div>`;
 }

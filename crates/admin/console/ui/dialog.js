@@ -63,7 +63,9 @@ export function FormDialog({ title, submit, onSubmit, onClose, isDangerous, isIn
       <div class="dialog-footer">
         ${actions}
         <${Button} onClick=${onClose}>Cancel<//>
-        <button type="submit" class=${classes("button", isDangerous ? "danger" : "primary")} disabled=${isBusy || isIncomplete}>${submit}</button>
+        <button type="submit" class=${classes("button", isDangerous ? "danger" : "primary")} disabled=${isBusy || isIncomplete}>
+          ${submit}
+        </button>
       </div>
     </form>
   <//>`;
@@ -79,8 +81,12 @@ export function DeleteDialog({ name, children, ...rest }) {
     <p>${children}</p>
     ${
       name !== undefined &&
-      html`<${Field} label="Type the name to confirm" placeholder=${name} value=${typed}
-      onInput=${(/** @type {Event} */ event) => setTyped(textOf(event))} />`
+      html`<${Field}
+        label="Type the name to confirm"
+        placeholder=${name}
+        value=${typed}
+        onInput=${(/** @type {Event} */ event) => setTyped(textOf(event))}
+      />`
     }
   <//>`;
 }

@@ -34,10 +34,9 @@ export function Card({ title, note, actions, padded, children }) {
     ${
       (title || actions) &&
       html`<div class="card-header">
-      ${title && html`<h2>${title}</h2>`}
-      ${note && html`<span class="muted">${note}</span>`}
-      <div class=${classes("actions", !title && "spread")}>${actions}</div>
-    </div>`
+        ${title && html`<h2>${title}</h2>`} ${note && html`<span class="muted">${note}</span>`}
+        <div class=${classes("actions", !title && "spread")}>${actions}</div>
+      </div>`
     }
     ${padded ? html`<div class="card-body">${children}</div>` : children}
   </section>`;
@@ -46,7 +45,14 @@ export function Card({ title, note, actions, padded, children }) {
 /** @param {{ items: ([string, Children, Children?] | false)[] }} props Each item is a name, a figure and a note. */
 export function Figures({ items }) {
   return html`<dl class="figures">
-    ${items.map((item) => item && html`<div><dt>${item[0]}</dt><dd>${item[1]}${item[2] && html`<small>${item[2]}</small>`}</dd></div>`)}
+    ${items.map(
+      (item) =>
+        item &&
+        html`<div>
+          <dt>${item[0]}</dt>
+          <dd>${item[1]}${item[2] && html`<small>${item[2]}</small>`}</dd>
+        </div>`,
+    )}
   </dl>`;
 }
 
@@ -54,9 +60,10 @@ export function Figures({ items }) {
 export function Tabs({ current, tabs }) {
   return html`<nav class="tabs" aria-label="Sections">
     ${tabs.map(
-      ([name, text, total]) => html`<a href=${linkWith({ tab: name })} aria-current=${name === current ? "page" : undefined}>
-      ${text}${total !== undefined && html`<span class="total">${count(total)}</span>`}
-    </a>`,
+      ([name, text, total]) =>
+        html`<a href=${linkWith({ tab: name })} aria-current=${name === current ? "page" : undefined}>
+          ${text}${total !== undefined && html`<span class="total">${count(total)}</span>`}
+        </a>`,
     )}
   </nav>`;
 }
@@ -69,8 +76,7 @@ export function Empty({ icon, title, command, actions, children }) {
   return html`<div class="empty">
     <span class="empty-icon"><${Icon} name=${icon} /></span>
     <h2>${title}</h2>
-    ${children && html`<p>${children}</p>`}
-    ${command && html`<${Command} text=${command} />`}
+    ${children && html`<p>${children}</p>`} ${command && html`<${Command} text=${command} />`}
     ${actions && html`<div class="actions">${actions}</div>`}
   </div>`;
 }
@@ -94,8 +100,7 @@ export function ProblemNotice({ problem, onRetry }) {
   if (!problem) return null;
   const retry = onRetry && html`<${Button} onClick=${onRetry}>Retry<//>`;
   return html`<${Notice} tone="bad" title=${sentence(problem.title)} actions=${retry}>
-    ${problem.detail && html`<p>${problem.detail}</p>`}
-    ${problem.fix && html`<p><${Prose} text=${sentence(problem.fix)} /></p>`}
+    ${problem.detail && html`<p>${problem.detail}</p>`} ${problem.fix && html`<p><${Prose} text=${sentence(problem.fix)} /></p>`}
   <//>`;
 }
 

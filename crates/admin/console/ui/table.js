@@ -32,9 +32,9 @@ import { loaded, Notice, sentence } from "./page.js";
 export function listTable(label, list, empty, columns) {
   return loaded(
     list,
-    ({ items, total, warnings = [] }) => html`
-    ${warnings.map((warning) => html`<${Notice} tone="warning" title=${sentence(warning)} />`)}
-    ${total === 0 && empty ? empty : html`<${Table} label=${label} rows=${items} total=${total} paging=${list} columns=${columns.filter(Boolean)} />`}`,
+    ({ items, total, warnings = [] }) =>
+      html` ${warnings.map((warning) => html`<${Notice} tone="warning" title=${sentence(warning)} />`)}
+      ${total === 0 && empty ? empty : html`<${Table} label=${label} rows=${items} total=${total} paging=${list} columns=${columns.filter(Boolean)} />`}`,
   );
 }
 
@@ -54,7 +54,13 @@ export function table(label, rows, columns, pageRows = PAGE_ROWS) {
 function PagedRows({ rows, pageRows, ...rest }) {
   const [wanted, setFirst] = useState(0);
   const first = wanted < rows.length ? wanted : 0;
-  return html`<${Table} rows=${rows.slice(first, first + pageRows)} total=${rows.length} pageRows=${pageRows} paging=${{ first, setFirst }} ...${rest} />`;
+  return html`<${Table}
+    rows=${rows.slice(first, first + pageRows)}
+    total=${rows.length}
+    pageRows=${pageRows}
+    paging=${{ first, setFirst }}
+    ...${rest}
+  />`;
 }
 
 /**
@@ -78,19 +84,30 @@ function Table({ label, rows, total, pageRows = PAGE_ROWS, paging, columns }) {
 
   return html`<div class="table-scroll" tabindex="0" role="group" aria-label=${label}>
       <table aria-label=${label}>
-        <thead><tr>${columns.map(heading)}</tr></thead>
-        <tbody>${rows.map((row) => html`<tr>${columns.map((column) => html`<td class=${styleOf(column)}>${column.cell(row)}</td>`)}</tr>`)}</tbody>
+        <thead>
+          <tr>
+            ${columns.map(heading)}
+          </tr>
+        </thead>
+        <tbody>
+          ${rows.map(
+            (row) =>
+              html`<tr>
+                ${columns.map((column) => html`<td class=${styleOf(column)}>${column.cell(row)}</td>`)}
+              </tr>`,
+          )}
+        </tbody>
       </table>
     </div>
     ${total === 0 && html`<p class="card-footer muted">No row matches the filter.</p>`}
     ${
       (total > pageRows || first > 0) &&
       html`<div class="card-footer">
-      <span class="muted">${count(Math.min(total, first + 1))} to ${count(Math.min(total, first + pageRows))} of ${count(total)}</span>
-      <div class="actions">
-        <${Button} disabled=${first === 0} onClick=${() => setFirst(first - pageRows)}>Previous<//>
-        <${Button} disabled=${first + pageRows >= total} onClick=${() => setFirst(first + pageRows)}>Next<//>
-      </div>
-    </div>`
+        <span class="muted">${count(Math.min(total, first + 1))} to ${count(Math.min(total, first + pageRows))} of ${count(total)}</span>
+        <div class="actions">
+          <${Button} disabled=${first === 0} onClick=${() => setFirst(first - pageRows)}>Previous<//>
+          <${Button} disabled=${first + pageRows >= total} onClick=${() => setFirst(first + pageRows)}>Next<//>
+        </div>
+      </div>`
     }`;
 }

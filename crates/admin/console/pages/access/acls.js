@@ -16,7 +16,18 @@ import { toast } from "../../ui/toast.js";
 
 /** @import { List } from "../../lib/list.js" */
 /** @import { Column } from "../../ui/table.js" */
-/** @typedef {{ principal: string, permission: string, operation: string, resource: string, pattern: string, name: string, host: string }} Acl */
+
+/**
+ * @typedef {object} Acl
+ * @property {string} principal
+ * @property {string} permission
+ * @property {string} operation
+ * @property {string} resource
+ * @property {string} pattern
+ * @property {string} name
+ * @property {string} host
+ */
+
 /** @typedef {{ is_allowed: boolean, is_enforced: boolean, explanation: string, rules: Acl[] }} Decision */
 
 /** @type {Record<string, string[]>} */
@@ -36,7 +47,8 @@ const COLUMNS = [
     title: "Resource",
     kind: "name",
     cell: (acl) =>
-      html`<span class="muted">${acl.resource}</span> ${acl.resource !== "Cluster" && html`<code>${acl.name}</code>`} ${acl.pattern === "Prefixed" && html`<${Badge}>prefix<//>`}`,
+      html`<span class="muted">${acl.resource}</span> ${acl.resource !== "Cluster" && html`<code>${acl.name}</code>`}
+        ${acl.pattern === "Prefixed" && html`<${Badge}>prefix<//>`}`,
   },
   { title: "Host", isMinor: true, cell: (acl) => (acl.host === "*" ? html`<span class="muted">any</span>` : acl.host) },
 ];
@@ -56,12 +68,20 @@ export function Acls({ filter }) {
     };
     open(html`<${DeleteDialog} title="Delete the ACL" onSubmit=${remove} onClose=${close}>${ruleText(acl)}<//>`);
   };
-  const tools = html`<${Filter} label="Filter by principal or name" value=${filter} onChange=${(/** @type {string} */ q) => replaceQuery({ q })} />
+  const tools = html`<${Filter}
+      label="Filter by principal or name"
+      value=${filter}
+      onChange=${(/** @type {string} */ q) => replaceQuery({ q })}
+    />
     ${mayChange && html`<${Button} kind="primary" icon="plus" onClick=${() => open(html`<${AddDialog} onDone=${acls.reload} onClose=${close} />`)}>Add ACLs<//>`}`;
   const empty = isOff
-    ? html`<${Empty} icon="access" title="ACLs are switched off">Every client may do everything. Set <code>acl.enabled = true</code> in the configuration of each node to restrict them.<//>`
+    ? html`<${Empty} icon="access" title="ACLs are switched off"
+        >Every client may do everything. Set <code>acl.enabled = true</code> in the configuration of each node to restrict them.<//
+      >`
     : !filter &&
-      html`<${Empty} icon="access" title="No ACLs yet">An ACL allows or denies a principal an operation on topics, groups or the cluster.<//>`;
+      html`<${Empty} icon="access" title="No ACLs yet"
+        >An ACL allows or denies a principal an operation on topics, groups or the cluster.<//
+      >`;
   return html`<${Card} actions=${tools}>
       ${listTable("ACLs", acls, empty, [
         ...COLUMNS,
@@ -103,10 +123,13 @@ export function RightCheck({ principal }) {
     <${ProblemNotice} problem=${problem} />
     ${
       decision &&
-      html`<${Notice} tone=${decision.is_allowed ? "good" : "bad"} title=${decision.is_allowed ? "Allowed" : decision.is_enforced ? "Denied" : "Denied, but only logged"}>
-        <p><${Prose} text=${sentence(decision.explanation)} /></p>
-      <//>
-      ${decision.rules.length > 0 && html`<${Card} title="Deciding rules">${table("Deciding rules", decision.rules, COLUMNS)}<//>`}`
+      html`<${Notice}
+          tone=${decision.is_allowed ? "good" : "bad"}
+          title=${decision.is_allowed ? "Allowed" : decision.is_enforced ? "Denied" : "Denied, but only logged"}
+        >
+          <p><${Prose} text=${sentence(decision.explanation)} /></p>
+        <//>
+        ${decision.rules.length > 0 && html`<${Card} title="Deciding rules">${table("Deciding rules", decision.rules, COLUMNS)}<//>`}`
     }`;
 }
 
@@ -140,15 +163,26 @@ function AddDialog({ onDone, onClose }) {
     ${
       !isCluster &&
       html`<div class="field-row">
-      <${Field} label="Name" required placeholder="A name, or * for all" ...${bind("name")} />
-      <${Field} label="Match" options=${[["Literal", "This name"], ["Prefixed", "Names that begin so"]]} ...${bind("pattern")} />
-    </div>`
+        <${Field} label="Name" required placeholder="A name, or * for all" ...${bind("name")} />
+        <${Field}
+          label="Match"
+          options=${[
+            ["Literal", "This name"],
+            ["Prefixed", "Names that begin so"],
+          ]}
+          ...${bind("pattern")}
+        />
+      </div>`
     }
     <fieldset class="choices">
       <legend>Operations</legend>
       ${offered.map(
-        (operation) => html`<${Checkbox} checked=${ticked.includes(operation)}
-        onChange=${(/** @type {boolean} */ isOn) => setTicked(isOn ? [...ticked, operation] : ticked.filter((one) => one !== operation))}>${operation}<//>`,
+        (operation) =>
+          html`<${Checkbox}
+            checked=${ticked.includes(operation)}
+            onChange=${(/** @type {boolean} */ isOn) => setTicked(isOn ? [...ticked, operation] : ticked.filter((one) => one !== operation))}
+            >${operation}<//
+          >`,
       )}
     </fieldset>
   <//>`;

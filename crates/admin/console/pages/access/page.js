@@ -10,9 +10,15 @@ import { Users } from "./users.js";
 export function AccessPage({ query }) {
   const tab = query.get("tab") ?? "users";
   return html`<${Header} title="Access" />
-    <${Tabs} current=${tab} tabs=${[["users", "Users"], ["acls", "ACLs"], ["quotas", "Quotas"], ["check", "Check a right"]]} />
-    ${tab === "users" && html`<${Users} />`}
-    ${tab === "acls" && html`<${Acls} filter=${query.get("q") ?? ""} />`}
-    ${tab === "quotas" && html`<${Quotas} />`}
-    ${tab === "check" && html`<${RightCheck} principal=${query.get("principal") ?? ""} />`}`;
+    <${Tabs}
+      current=${tab}
+      tabs=${[
+        ["users", "Users"],
+        ["acls", "ACLs"],
+        ["quotas", "Quotas"],
+        ["check", "Check a right"],
+      ]}
+    />
+    ${tab === "users" && html`<${Users} />`} ${tab === "acls" && html`<${Acls} filter=${query.get("q") ?? ""} />`}
+    ${tab === "quotas" && html`<${Quotas} />`} ${tab === "check" && html`<${RightCheck} principal=${query.get("principal") ?? ""} />`}`;
 }

@@ -14,7 +14,13 @@ import { toast } from "../../ui/toast.js";
 
 /** @import { List } from "../../lib/list.js" */
 /** @import { Column } from "../../ui/table.js" */
-/** @typedef {{ entity: Record<string, string | null>, limits: Record<string, number> }} Quota In an entity, null is the default of that type. */
+
+/**
+ * In an entity, null is the default of that type.
+ * @typedef {object} Quota
+ * @property {Record<string, string | null>} entity
+ * @property {Record<string, number>} limits
+ */
 
 /** @type {Record<string, string>} */
 const PARTS = { user: "User", client_id: "Client id", ip: "Address" };
@@ -44,10 +50,14 @@ export function Quotas() {
       quotas.reload();
     };
     open(
-      html`<${DeleteDialog} title="Delete the quota" onSubmit=${remove} onClose=${close}>This removes all limits of: ${entityText(entity)}.<//>`,
+      html`<${DeleteDialog} title="Delete the quota" onSubmit=${remove} onClose=${close}
+        >This removes all limits of: ${entityText(entity)}.<//
+      >`,
     );
   };
-  const empty = html`<${Empty} icon="access" title="No quotas yet">A quota slows down a user, a client id or an address that exceeds it.<//>`;
+  const empty = html`<${Empty} icon="access" title="No quotas yet"
+    >A quota slows down a user, a client id or an address that exceeds it.<//
+  >`;
   /** @type {Column<Quota>[]} */
   const limitColumns = LIMITS.map(({ name, title, show }, index) => ({
     title,
@@ -55,17 +65,30 @@ export function Quotas() {
     isMinor: index > 1,
     cell: ({ limits }) => (name in limits ? show(limits[name]) : html`<span class="muted">${UNKNOWN}</span>`),
   }));
-  return html`<${Card} title="Quotas" note="Each node applies them by itself." actions=${mayChange && html`<${Button} kind="primary" icon="plus" onClick=${() => edit(undefined)}>Set quota<//>`}>
+  return html`<${Card}
+      title="Quotas"
+      note="Each node applies them by itself."
+      actions=${mayChange && html`<${Button} kind="primary" icon="plus" onClick=${() => edit(undefined)}>Set quota<//>`}
+    >
       ${listTable("Quotas", quotas, empty, [
         { title: "Applies to", kind: "name", cell: (quota) => html`<strong>${entityText(quota.entity)}</strong>` },
         ...limitColumns,
         mayChange && {
           title: "Change",
           kind: "actions",
-          cell: (
-            quota,
-          ) => html`<${Button} kind="quiet" icon="edit" label=${`Change the quota of ${entityText(quota.entity)}`} onClick=${() => edit(quota)} />
-            <${Button} kind="quiet" icon="trash" label=${`Delete the quota of ${entityText(quota.entity)}`} onClick=${() => askToDelete(quota)} />`,
+          cell: (quota) =>
+            html`<${Button}
+                kind="quiet"
+                icon="edit"
+                label=${`Change the quota of ${entityText(quota.entity)}`}
+                onClick=${() => edit(quota)}
+              />
+              <${Button}
+                kind="quiet"
+                icon="trash"
+                label=${`Delete the quota of ${entityText(quota.entity)}`}
+                onClick=${() => askToDelete(quota)}
+              />`,
         },
       ])}
     <//>
@@ -104,13 +127,19 @@ function QuotaDialog({ quota, onDone, onClose }) {
     ["user client_id", "A user with a client id"],
     ["ip", "An address"],
   ];
-  return html`<${FormDialog} title=${quota ? entityText(entity) : "Set a quota"} submit="Save" isIncomplete=${!changed.length} onSubmit=${save} onClose=${onClose}>
+  return html`<${FormDialog}
+    title=${quota ? entityText(entity) : "Set a quota"}
+    submit="Save"
+    isIncomplete=${!changed.length}
+    onSubmit=${save}
+    onClose=${onClose}
+  >
     ${
       !quota &&
       html`<${Field} label="Applies to" options=${kinds} ...${bind("parts")} />
-      <div class="field-row">
-        ${Object.keys(entity).map((part) => html`<${Field} key=${part} label=${PARTS[part]} placeholder="Each without a quota of its own" ...${bind(part)} />`)}
-      </div>`
+        <div class="field-row">
+          ${Object.keys(entity).map((part) => html`<${Field} key=${part} label=${PARTS[part]} placeholder="Each without a quota of its own" ...${bind(part)} />`)}
+        </div>`
     }
     <div class="field-row">
       ${offered.map(({ name, title, unit }) => html`<${Field} key=${name} label=${`${title} (${unit})`} type="number" min="0" step="any" placeholder="No limit" ...${bind(name)} />`)}

@@ -30,17 +30,19 @@ export function Users() {
       toast(`Deleted the user ${name}`);
       users.reload();
     };
-    open(html`<${DeleteDialog} title="Delete the user" name=${name} onSubmit=${remove} onClose=${close}>
-      This deletes the password of <strong>${name}</strong> and ends the user's connections. The ACLs and quotas stay.
-    <//>`);
+    open(
+      html`<${DeleteDialog} title="Delete the user" name=${name} onSubmit=${remove} onClose=${close}>
+        This deletes the password of <strong>${name}</strong> and ends the user's connections. The ACLs and quotas stay.
+      <//>`,
+    );
   };
   const tools = html`<${Filter} label="Filter users" value=${filter} onChange=${setFilter} />
     ${mayChange && html`<${Button} kind="primary" icon="plus" onClick=${() => edit(undefined)}>Create user<//>`}`;
   const empty =
     !filter &&
     html`<${Empty} icon="access" title="No users yet">
-    A user logs in with a password on a listener with SASL. Clients with a certificate or a token need no user.
-  <//>`;
+      A user logs in with a password on a listener with SASL. Clients with a certificate or a token need no user.
+    <//>`;
   return html`<${Card} actions=${tools}>
       ${listTable("Users", users, empty, [
         { title: "User", kind: "name", cell: (user) => html`<strong>${user.name}</strong>` },
@@ -51,16 +53,16 @@ export function Users() {
         },
         {
           title: "Rights",
-          cell: ({ name }) => html`<a href=${link(["access"], { tab: "acls", q: `User:${name}` })}>ACLs</a>${" · "}
-            <a href=${link(["access"], { tab: "check", principal: `User:${name}` })}>Check</a>`,
+          cell: ({ name }) =>
+            html`<a href=${link(["access"], { tab: "acls", q: `User:${name}` })}>ACLs</a> ·
+              <a href=${link(["access"], { tab: "check", principal: `User:${name}` })}>Check</a>`,
         },
         mayChange && {
           title: "Change",
           kind: "actions",
-          cell: (
-            user,
-          ) => html`<${Button} kind="quiet" icon="edit" label=${`Set the password of ${user.name}`} onClick=${() => edit(user)} />
-            <${Button} kind="quiet" icon="trash" label=${`Delete ${user.name}`} onClick=${() => askToDelete(user)} />`,
+          cell: (user) =>
+            html`<${Button} kind="quiet" icon="edit" label=${`Set the password of ${user.name}`} onClick=${() => edit(user)} />
+              <${Button} kind="quiet" icon="trash" label=${`Delete ${user.name}`} onClick=${() => askToDelete(user)} />`,
         },
       ])}
     <//>
@@ -76,7 +78,12 @@ function PasswordDialog({ user, onDone, onClose }) {
     toast(`Set the password of ${values.name}`);
     onDone();
   };
-  return html`<${FormDialog} title=${user ? `Set the password of ${user.name}` : "Create a user"} submit="Save" onSubmit=${save} onClose=${onClose}>
+  return html`<${FormDialog}
+    title=${user ? `Set the password of ${user.name}` : "Create a user"}
+    submit="Save"
+    onSubmit=${save}
+    onClose=${onClose}
+  >
     ${!user && html`<${Field} label="Name" required hint="If this user exists, the password is replaced." ...${bind("name")} />`}
     <${Field} label="Password" type="password" autocomplete="new-password" required ...${bind("password")} />
   <//>`;

@@ -42,22 +42,31 @@ export function ClusterMap({ nodes, sites }) {
   const withoutSite = nodes.map((node) => node.id).filter((id) => !sites.some((site) => site.nodes.includes(id)));
   const allSites = [...sites, { name: "", nodes: withoutSite, round_trips_us: {} }].filter((site) => site.nodes.length);
   const tools = html`<${Filter} label="Filter by topic" value=${filter} onChange=${setFilter} />
-    <ul class="legend">${ROLES.map((role) => html`<li><i class=${`replica ${role}`} />${role.replaceAll("-", " ")}</li>`)}</ul>`;
+    <ul class="legend">
+      ${ROLES.map((role) => html`<li><i class=${`replica ${role}`} />${role.replaceAll("-", " ")}</li>`)}
+    </ul>`;
   return html`<${Card} actions=${tools}>
     ${loaded(
       found,
-      ({ items, total }) => html`
-      <div class="sites">
-        ${allSites.map(
-          (site) => html`<section class=${classes("site", site.name && "named")}>
-          ${site.name && html`<div class="site-name"><h2>${site.name}</h2><span class="muted">${roundTrips(site)}</span></div>`}
-          <div class="site-nodes">
-            ${nodes.filter((node) => site.nodes.includes(node.id)).map((node) => html`<${NodeBox} node=${node} partitions=${items} />`)}
+      ({ items, total }) =>
+        html` <div class="sites">
+            ${allSites.map(
+              (site) =>
+                html`<section class=${classes("site", site.name && "named")}>
+                  ${
+                    site.name &&
+                    html`<div class="site-name">
+                      <h2>${site.name}</h2>
+                      <span class="muted">${roundTrips(site)}</span>
+                    </div>`
+                  }
+                  <div class="site-nodes">
+                    ${nodes.filter((node) => site.nodes.includes(node.id)).map((node) => html`<${NodeBox} node=${node} partitions=${items} />`)}
+                  </div>
+                </section>`,
+            )}
           </div>
-        </section>`,
-        )}
-      </div>
-      ${total > items.length && html`<p class="card-footer muted">${count(items.length)} of ${count(total)} partitions are drawn, those in the worst condition first.</p>`}`,
+          ${total > items.length && html`<p class="card-footer muted">${count(items.length)} of ${count(total)} partitions are drawn, those in the worst condition first.</p>`}`,
     )}
   <//>`;
 }
@@ -82,9 +91,15 @@ function NodeBox({ node, partitions }) {
     leader === null ? "offline" : leader === node.id ? "leader" : in_sync.includes(node.id) ? "follower" : "out-of-sync";
   const summary = `${plural(node.leaders, "leader")} · ${plural(node.replicas, "replica")}`;
   return html`<div class=${classes("node", node.state !== "up" && "is-down")}>
-    <div class="node-name"><strong>Node ${node.id}</strong>${node.leads_metadata && html`<${Badge} tone="info">metadata leader<//>`}${nodeState(node)}</div>
+    <div class="node-name">
+      <strong>Node ${node.id}</strong>${node.leads_metadata && html`<${Badge} tone="info">metadata leader<//>`}${nodeState(node)}
+    </div>
     <p class="muted">${summary}${node.log_bytes !== null && ` · ${bytes(node.log_bytes)}`}</p>
-    <div class=${classes("replicas", own.length > 300 && "dense")} role="img" aria-label=${`${summary}, ${count(node.out_of_sync)} out of sync`}>
+    <div
+      class=${classes("replicas", own.length > 300 && "dense")}
+      role="img"
+      aria-label=${`${summary}, ${count(node.out_of_sync)} out of sync`}
+    >
       ${own.map((one) => html`<i class=${`replica ${roleOf(one)}`} title=${`${one.topic}-${one.partition}`} onClick=${() => navigate(link(["topics", one.topic]))} />`)}
     </div>
   </div>`;

@@ -31,7 +31,15 @@ import { ClusterMap, nodeState } from "./map.js";
  * @property {{ address: string, why: string }[]} not_reached
  */
 
-/** @typedef {{ topic: string, partition: number, from: number[], to: number[], total_bytes: number | null, left_bytes: number | null }} Move */
+/**
+ * @typedef {object} Move
+ * @property {string} topic
+ * @property {number} partition
+ * @property {number[]} from
+ * @property {number[]} to
+ * @property {number | null} total_bytes
+ * @property {number | null} left_bytes
+ */
 
 /**
  * @typedef {object} Transaction
@@ -52,31 +60,39 @@ export function ClusterPage({ query }) {
   /** @type {List<Transaction>} */
   const transactions = useList("/api/v1/transactions");
   const tab = query.get("tab") ?? "map";
-  return html`<${Header} title="Cluster" badges=${found.data && html`<code class="muted">${found.data.cluster_id}</code>`} />
-    ${loaded(
+  return html`<${Header} title="Cluster" badges=${found.data && html`<code class="muted">${found.data.cluster_id}</code>`} /> ${loaded(
       found,
-      (status) => html`
-      <${Verdict} status=${status} />
-      <${Figures} items=${[
-        [
-          "Nodes up",
-          `${status.nodes.filter((node) => node.state === "up").length} of ${status.nodes.length}`,
-          status.sites.length > 0 && `in ${plural(status.sites.length, "site")}`,
-        ],
-        ["Partitions", count(status.partitions), `of ${plural(status.topics, "topic")}`],
-        ["Offline", alarming(status.offline_partitions), "partitions"],
-        ["Under-replicated", alarming(status.under_replicated_partitions), "partitions"],
-        [
-          "Metadata leader",
-          status.metadata.leader === null ? "None" : `Node ${status.metadata.leader}`,
-          status.metadata.term !== null && `term ${status.metadata.term}`,
-        ],
-      ]} />
-      <${Tabs} current=${tab} tabs=${[["map", "Map"], ["nodes", "Nodes", status.nodes.length], ["moves", "Moves", moves.data?.total], ["transactions", "Open transactions", transactions.data?.total]]} />
-      ${tab === "map" && html`<${ClusterMap} nodes=${status.nodes} sites=${status.sites} />`}
-      ${tab === "nodes" && html`<${Card}>${nodeTable(status.nodes)}<//>`}
-      ${tab === "moves" && html`<${Card}>${moveTable(moves)}<//>`}
-      ${tab === "transactions" && html`<${Card}>${transactionTable(transactions)}<//>`}`,
+      (status) =>
+        html` <${Verdict} status=${status} />
+          <${Figures}
+            items=${[
+              [
+                "Nodes up",
+                `${status.nodes.filter((node) => node.state === "up").length} of ${status.nodes.length}`,
+                status.sites.length > 0 && `in ${plural(status.sites.length, "site")}`,
+              ],
+              ["Partitions", count(status.partitions), `of ${plural(status.topics, "topic")}`],
+              ["Offline", alarming(status.offline_partitions), "partitions"],
+              ["Under-replicated", alarming(status.under_replicated_partitions), "partitions"],
+              [
+                "Metadata leader",
+                status.metadata.leader === null ? "None" : `Node ${status.metadata.leader}`,
+                status.metadata.term !== null && `term ${status.metadata.term}`,
+              ],
+            ]}
+          />
+          <${Tabs}
+            current=${tab}
+            tabs=${[
+              ["map", "Map"],
+              ["nodes", "Nodes", status.nodes.length],
+              ["moves", "Moves", moves.data?.total],
+              ["transactions", "Open transactions", transactions.data?.total],
+            ]}
+          />
+          ${tab === "map" && html`<${ClusterMap} nodes=${status.nodes} sites=${status.sites} />`}
+          ${tab === "nodes" && html`<${Card}>${nodeTable(status.nodes)}<//>`} ${tab === "moves" && html`<${Card}>${moveTable(moves)}<//>`}
+          ${tab === "transactions" && html`<${Card}>${transactionTable(transactions)}<//>`}`,
     )}`;
 }
 
@@ -94,31 +110,40 @@ function toneOf(severity) {
 function Verdict({ status: { verdict, problems, upgrade, not_reached } }) {
   const tone = toneOf(verdict);
   const meaning = {
-    good: "All nodes are up, and all partitions have their replicas.",
-    warning: "The cluster serves its clients, with less than its full redundancy.",
+    good: "The cluster serves its clients, and needs no repair.",
+    warning: "The cluster serves its clients, but needs attention.",
   }[tone];
   return html`<section class=${`card verdict ${tone}`}>
       <div class="verdict-head">
         <${Icon} name=${tone} />
-        <div><h2>${label(verdict)}</h2><p>${meaning ?? "Some requests of clients fail."}</p></div>
+        <div>
+          <h2>${label(verdict)}</h2>
+          <p>${meaning ?? "Some requests of clients fail."}</p>
+        </div>
       </div>
       ${
         problems.length > 0 &&
         html`<ul class="problems">
-        ${problems.map(
-          ({ severity, title, fix, examples }) => html`<li>
-          <${Badge} tone=${toneOf(severity)}>${label(severity)}<//>
-          <div>
-            <strong>${sentence(title)}</strong>
-            ${examples.length > 0 && html`<p class="muted">${examples.join(", ")}</p>`}
-            <p><${Prose} text=${sentence(fix)} /></p>
-          </div>
-        </li>`,
-        )}
-      </ul>`
+          ${problems.map(
+            ({ severity, title, fix, examples }) =>
+              html`<li>
+                <${Badge} tone=${toneOf(severity)}>${label(severity)}<//>
+                <div>
+                  <strong>${sentence(title)}</strong>
+                  ${examples.length > 0 && html`<p class="muted">${examples.join(", ")}</p>`}
+                  <p><${Prose} text=${sentence(fix)} /></p>
+                </div>
+              </li>`,
+          )}
+        </ul>`
       }
     </section>
-    ${upgrade?.next_step && html`<${Notice} tone="info" title=${`Upgrade: ${label(upgrade.state)}`}><p><${Prose} text=${sentence(upgrade.next_step)} /></p><//>`}
+    ${
+      upgrade?.next_step &&
+      html`<${Notice} tone="info" title=${`Upgrade: ${label(upgrade.state)}`}
+        ><p><${Prose} text=${sentence(upgrade.next_step)} /></p
+      ><//>`
+    }
     ${not_reached.map(({ address, why }) => html`<${Notice} tone="warning" title=${`${address} did not answer`}><p>${sentence(why)}</p><//>`)}`;
 }
 
@@ -169,7 +194,9 @@ function moveTable(moves) {
 
 /** @param {List<Transaction>} transactions */
 function transactionTable(transactions) {
-  const empty = html`<${Empty} icon="check" title="No transaction is open">An open transaction holds back searches, and consumers that read only committed records.<//>`;
+  const empty = html`<${Empty} icon="check" title="No transaction is open"
+    >An open transaction holds back searches, and consumers that read only committed records.<//
+  >`;
   return listTable("Open transactions", transactions, empty, [
     { title: "Transactional id", kind: "name", cell: (one) => html`<strong>${one.transactional_id}</strong>` },
     { title: "State", cell: (one) => label(one.state) },

@@ -46,6 +46,9 @@ import { ResetDialog, reset } from "./reset.js";
  * @property {Offset | null} lag_records
  */
 
+const DAYS = [1, 2, 5, 10, 30, 100, 1000, 10_000].map((days) => days * 86_400);
+const STEPS_SECONDS = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, ...DAYS];
+
 /**
  * The last reset of each group. It can be undone after a look at other pages, until the console is loaded again.
  * @type {Map<string, Reset>}
@@ -81,38 +84,60 @@ export function GroupPage({ name, query }) {
     navigate(link(["groups"]));
   };
   const askToDelete = () =>
-    open(html`<${DeleteDialog} title="Delete the group" name=${name} onSubmit=${remove} onClose=${close}>
-    This deletes <strong>${name}</strong> with its committed offsets. It cannot be undone.
-  <//>`);
+    open(
+      html`<${DeleteDialog} title="Delete the group" name=${name} onSubmit=${remove} onClose=${close}>
+        This deletes <strong>${name}</strong> with its committed offsets. It cannot be undone.
+      <//>`,
+    );
   const tab = query.get("tab") ?? "offsets";
   const { data: group } = found;
-  return html`<${Header} title=${name} parent=${["Groups", link(["groups"])]} badges=${group && html`<${Badge}>${label(group.type)} group<//>${groupState(group.state)}`}>
+  return html`<${Header}
+      title=${name}
+      parent=${["Groups", link(["groups"])]}
+      badges=${group && html`<${Badge}>${label(group.type)} group<//>${groupState(group.state)}`}
+    >
       ${
         useMayChange() &&
         group &&
         html`<${Button} icon="trash" label="Delete the group" onClick=${askToDelete} />
-        <${Button} kind="primary" icon="undo" onClick=${() => open(html`<${ResetDialog} group=${group} onDone=${keep} onClose=${close} />`)}>Reset offsets<//>`
+          <${Button}
+            kind="primary"
+            icon="undo"
+            onClick=${() => open(html`<${ResetDialog} group=${group} onDone=${keep} onClose=${close} />`)}
+            >Reset offsets<//
+          >`
       }
     <//>
     ${
       last &&
-      html`<${ResetNotice} done=${last} actions=${html`<${Button} icon="undo" disabled=${undoing.isBusy} onClick=${undo}>Undo<//>
-      <${Button} kind="quiet" icon="close" label="Keep the new offsets" onClick=${() => keep(undefined)} />`} />`
+      html`<${ResetNotice}
+        done=${last}
+        actions=${html`<${Button} icon="undo" disabled=${undoing.isBusy} onClick=${undo}>Undo<//>
+          <${Button} kind="quiet" icon="close" label="Keep the new offsets" onClick=${() => keep(undefined)} />`}
+      />`
     }
     <${ProblemNotice} problem=${undoing.problem} />
     ${loaded(
       found,
-      ({ lag_records, lag_ms, members, assignor, partitions, topics, coordinator }) => html`
-      <${Figures} items=${[
-        ["Lag", lagRecords(lag_records), "records"],
-        ["Behind by", lagTime(lag_ms), "age of the oldest waiting record"],
-        ["Members", count(members), assignor && `assignor ${assignor}`],
-        ["Partitions", count(partitions), topics.length > 0 && html`of ${topicLinks(topics)}`],
-        ["Coordinator", `Node ${coordinator}`],
-      ]} />
-      <${History} key=${`history ${changes}`} target=${target} />
-      <${Tabs} current=${tab} tabs=${[["offsets", "Offsets", partitions], ["members", "Members", members ?? undefined]]} />
-      ${tab === "members" ? html`<${Members} target=${target} />` : html`<${Offsets} key=${changes} target=${target} />`}`,
+      ({ lag_records, lag_ms, members, assignor, partitions, topics, coordinator }) =>
+        html` <${Figures}
+            items=${[
+              ["Lag", lagRecords(lag_records), "records"],
+              ["Behind by", lagTime(lag_ms), "age of the oldest waiting record"],
+              ["Members", count(members), assignor && `assignor ${assignor}`],
+              ["Partitions", count(partitions), topics.length > 0 && html`of ${topicLinks(topics)}`],
+              ["Coordinator", `Node ${coordinator}`],
+            ]}
+          />
+          <${History} key=${`history ${changes}`} target=${target} />
+          <${Tabs}
+            current=${tab}
+            tabs=${[
+              ["offsets", "Offsets", partitions],
+              ["members", "Members", members ?? undefined],
+            ]}
+          />
+          ${tab === "members" ? html`<${Members} target=${target} />` : html`<${Offsets} key=${changes} target=${target} />`}`,
     )}
     ${dialog}`;
 }
@@ -140,14 +165,27 @@ function History({ target }) {
   const inSeconds = (/** @type {number} */ value) => (value ? duration(value * 1000) : "0");
   return loaded(
     history,
-    () => html`<div class="columns">
-    <${Card} title="Lag in records">
-      <${Chart} label="The lag in records over time" points=${records} height=${150} describe=${(/** @type {number} */ lag) => plural(lag, "record")} />
-    <//>
-    <${Card} title="Lag in time">
-      <${Chart} label="The lag in seconds over time" points=${seconds} height=${150} describe=${inSeconds} tick=${inSeconds} />
-    <//>
-  </div>`,
+    () =>
+      html`<div class="columns">
+        <${Card} title="Lag in records">
+          <${Chart}
+            label="The lag in records over time"
+            points=${records}
+            height=${150}
+            describe=${(/** @type {number} */ lag) => plural(lag, "record")}
+          />
+        <//>
+        <${Card} title="Lag in time">
+          <${Chart}
+            label="The lag in seconds over time"
+            points=${seconds}
+            height=${150}
+            describe=${inSeconds}
+            tick=${inSeconds}
+            steps=${STEPS_SECONDS}
+          />
+        <//>
+      </div>`,
   );
 }
 

@@ -44,8 +44,8 @@ export function GroupsPage({ query }) {
     !filter &&
     !kind &&
     html`<${Empty} icon="groups" title="No groups yet" command="chronik-server consume greetings --group readers">
-    A group appears here when a consumer joins it, if you may describe it. Start one in a terminal:
-  <//>`;
+      A group appears here when a consumer joins it, if you may describe it. Start one in a terminal:
+    <//>`;
   return html`<${Header} title="Groups" badges=${groups.data && html`<${Badge}>${count(groups.data.total)}<//>`} />
     <${Card} actions=${filters}>
       ${listTable("Groups", groups, empty, [
@@ -68,6 +68,7 @@ function sparkline(samples) {
   const points = samples.map((lag, index) => `${(80 * index) / (samples.length - 1)},${18 - (16 * lag) / highest}`).join(" ");
   const text = `The lag went from ${count(samples[0])} to ${count(samples.at(-1))}`;
   return html`<svg class="sparkline" viewBox="0 0 80 20" role="img" aria-label=${text}>
-    <polygon points=${`0,20 ${points} 80,20`} /><polyline points=${points} />
+    <polygon points=${`0,20 ${points} 80,20`} />
+    <polyline points=${points} />
   </svg>`;
 }

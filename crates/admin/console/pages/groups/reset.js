@@ -11,7 +11,17 @@ import { table } from "../../ui/table.js";
 
 /** @import { Offset } from "../../lib/format.js" */
 /** @import { Group } from "./list.js" */
-/** @typedef {{ topic: string, partition: number, before: Offset | null, after: Offset, requested: Offset | null, error: string | null }} Change */
+
+/**
+ * @typedef {object} Change
+ * @property {string} topic
+ * @property {number} partition
+ * @property {Offset | null} before
+ * @property {Offset} after
+ * @property {Offset | null} requested
+ * @property {string | null} error
+ */
+
 /** @typedef {{ members: number, offsets: Change[], undo: object }} Reset */
 
 const TARGETS = [
@@ -40,7 +50,14 @@ export function ResetDialog({ group, onDone, onClose }) {
   const planned = preview.data?.offsets.filter((one) => !one.error) ?? [];
   const apply = async () =>
     onDone(await reset(group.name, { offsets: planned.map(({ topic, partition, after }) => ({ topic, partition, offset: after })) }));
-  return html`<${FormDialog} title="Reset offsets" kind="wide" submit="Reset" isIncomplete=${!planned.length} onSubmit=${apply} onClose=${onClose}>
+  return html`<${FormDialog}
+    title="Reset offsets"
+    kind="wide"
+    submit="Reset"
+    isIncomplete=${!planned.length}
+    onSubmit=${apply}
+    onClose=${onClose}
+  >
     <div class="field-row">
       <${Field} label="Reset to" options=${TARGETS} ...${bind("target")} />
       ${values.target === "time" && html`<${Field} label=${`Time (${timeZone()})`} type="datetime-local" step="1" ...${bind("time")} />`}

@@ -69,10 +69,21 @@ export function SearchBar({ question, isLive, onSearch }) {
     else if (value !== "chosen") search({ from: value, to: null });
   };
   return html`<form class="search-bar" role="search" onSubmit=${submit}>
-      <${TopicPicker} topics=${question.topics ?? []} onChange=${(/** @type {string[]} */ topic) => search({ topic, facet: null, facets: null })} />
+      <${TopicPicker}
+        topics=${question.topics ?? []}
+        onChange=${(/** @type {string[]} */ topic) => search({ topic, facet: null, facets: null })}
+      />
       <div class="search-box query">
         <${Icon} name="search" />
-        <input data-search aria-label="Query" placeholder="An id, a word, or field:value" autocomplete="off" autocapitalize="off" spellcheck=${false} ...${bind("q")} />
+        <input
+          data-search
+          aria-label="Query"
+          placeholder="An id, a word, or field:value"
+          autocomplete="off"
+          autocapitalize="off"
+          spellcheck=${false}
+          ...${bind("q")}
+        />
         <${Button} kind="quiet" icon="info" label="Query syntax" onClick=${() => open(html`<${SyntaxDialog} onClose=${close} />`)} />
       </div>
       ${!isLive && html`<${Select} aria-label="Range of time" options=${ranges} value=${isPreset ? from : "chosen"} onChange=${chooseRange} />`}
@@ -177,7 +188,7 @@ function TopicChoices({ topics, onChange }) {
       ${loaded(found, ({ items, total }) => {
         const names = new Set([...(filter.includes("*") ? [filter] : []), ...chosenBefore, ...items.map((topic) => topic.name), ...topics]);
         return html`${[...names].map((name) => html`<${Checkbox} key=${name} checked=${topics.includes(name)} onChange=${() => toggle(name)}>${name}<//>`)}
-          ${total > items.length && html`<p class="hint">Type to find the other ${count(total - items.length)}.</p>`}`;
+        ${total > items.length && html`<p class="hint">Type to find the other ${count(total - items.length)}.</p>`}`;
       })}
     </div>
   </div>`;

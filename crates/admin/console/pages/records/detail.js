@@ -24,7 +24,17 @@ import { PREVIEW_BYTES } from "./search.js";
 /** @import { Resource } from "../../lib/resource.js" */
 /** @import { Data, Hit, Place } from "./record.js" */
 /** @import { Missing } from "./search.js" */
-/** @typedef {{ record: Hit | null, before: Hit[], after: Hit[], start_offset: Offset, end_offset: Offset, missing: Missing[] }} Surroundings */
+
+/**
+ * @typedef {object} Surroundings
+ * @property {Hit | null} record
+ * @property {Hit[]} before
+ * @property {Hit[]} after
+ * @property {Offset} start_offset
+ * @property {Offset} end_offset
+ * @property {Missing[]} missing
+ */
+
 /** @typedef {(condition: string) => void} Narrow */
 
 const NEIGHBOURS = 3;
@@ -41,24 +51,32 @@ export function RecordDrawer({ place, query, onNarrow, onClose }) {
   const found = useResource(name, (signal) => call("GET", path`/api/v1/topics/${topic}/records`, { query: around, signal }));
   const address = new URL(link(["records"], { topic, q: query, record: name }), location.href).href;
   const copyLink = html`<${CopyButton} icon="link" text=${address} label="Copy a link to this record" />`;
-  return html`<${Dialog} kind="drawer" title=${`${topic} · partition ${partition} · offset ${offset}`} actions=${copyLink} onClose=${onClose}>
+  return html`<${Dialog}
+    kind="drawer"
+    title=${`${topic} · partition ${partition} · offset ${offset}`}
+    actions=${copyLink}
+    onClose=${onClose}
+  >
     <div class="dialog-body">
       ${loaded(
         found,
-        ({ record, before, after, start_offset, end_offset, missing }) => html`
-        <${MissingRanges} missing=${missing} />
-        ${
-          record
-            ? html`<${Contents} hit=${record} onNarrow=${onNarrow} />`
-            : !missing.length &&
-              html`<${Notice} tone="info" title="This offset has no record">
-              <p>The partition begins at offset ${count(start_offset)} and ends before ${count(end_offset)}. Compaction and transactions leave offsets without a record.</p>
-            <//>`
-        }
-        <${Readers} key=${name} place=${place} />
-        <${Card} title="Neighbours" note="in the order of offsets">
-          <${HitTable} label="Neighbours" hits=${[...before, ...(record ? [record] : []), ...after]} current=${name} />
-        <//>`,
+        ({ record, before, after, start_offset, end_offset, missing }) =>
+          html` <${MissingRanges} missing=${missing} />
+            ${
+              record
+                ? html`<${Contents} hit=${record} onNarrow=${onNarrow} />`
+                : !missing.length &&
+                  html`<${Notice} tone="info" title="This offset has no record">
+                    <p>
+                      The partition begins at offset ${count(start_offset)} and ends before ${count(end_offset)}. Compaction and
+                      transactions leave offsets without a record.
+                    </p>
+                  <//>`
+            }
+            <${Readers} key=${name} place=${place} />
+            <${Card} title="Neighbours" note="in the order of offsets">
+              <${HitTable} label="Neighbours" hits=${[...before, ...(record ? [record] : []), ...after]} current=${name} />
+            <//>`,
       )}
     </div>
   <//>`;
@@ -71,8 +89,10 @@ function Contents({ hit, onNarrow }) {
     data.format === "binary" ? hex(bytesOf(data).subarray(0, 256)) : marked(data.text, 0, SHOWN_BYTES_MAX, spansOf(hit, part, data, name));
   const isPlainKey = key && key.base64 === undefined;
   return html`<dl class="facts">
-      <dt>Topic</dt><dd>${topicLink(hit.topic)}</dd>
-      <dt>Time</dt><dd>${time(hit.timestamp_ms)} ${timeZone()} <span class="muted">${hit.timestamp_ms >= 0 && age(hit.timestamp_ms)}</span></dd>
+      <dt>Topic</dt>
+      <dd>${topicLink(hit.topic)}</dd>
+      <dt>Time</dt>
+      <dd>${time(hit.timestamp_ms)} ${timeZone()} <span class="muted">${hit.timestamp_ms >= 0 && `· ${age(hit.timestamp_ms)}`}</span></dd>
       <dt>Key</dt>
       <dd>
         ${key ? html`<code>${text(key, "key")}</code><${CopyButton} text=${copied(key)} label="Copy the key" />` : html`<span class="muted">null</span>`}
@@ -81,13 +101,24 @@ function Contents({ hit, onNarrow }) {
       ${
         headers.length > 0 &&
         html`<dt>Headers</dt>
-        <dd><ul>${headers.map(({ name, value }) => html`<li><code><span class="json-name">${name}</span>: ${value ? text(value, "header", name) : "null"}</code></li>`)}</ul></dd>`
+          <dd>
+            <ul>
+              ${headers.map(
+                ({ name, value }) =>
+                  html`<li>
+                    <code><span class="json-name">${name}</span>: ${value ? text(value, "header", name) : "null"}</code>
+                  </li>`,
+              )}
+            </ul>
+          </dd>`
       }
     </dl>
     ${
       value
         ? html`<${Value} key=${placeText(hit)} hit=${hit} data=${value} onNarrow=${onNarrow} />`
-        : html`<${Notice} tone="info" title="This record is a tombstone"><p>Its value is null. In a compacted topic it deletes its key.</p><//>`
+        : html`<${Notice} tone="info" title="This record is a tombstone"
+            ><p>Its value is null. In a compacted topic it deletes its key.</p><//
+          >`
     }`;
 }
 
@@ -112,7 +143,13 @@ function Value({ hit, data, onNarrow }) {
   const isCut = view === "hex" ? data.size_bytes > SHOWN_BYTES_MAX : data.text.length > SHOWN_LENGTH_MAX;
   const content = () => {
     if (view === "hex") return hexDump(bytesOf(data).subarray(0, SHOWN_BYTES_MAX));
-    return html`<${Code} text=${data.text} isJson=${view === "json"} isIndented spans=${spans} end=${Math.min(data.text.length, SHOWN_LENGTH_MAX)} />`;
+    return html`<${Code}
+      text=${data.text}
+      isJson=${view === "json"}
+      isIndented
+      spans=${spans}
+      end=${Math.min(data.text.length, SHOWN_LENGTH_MAX)}
+    />`;
   };
   return html`<${Card} title="Value" note=${note} actions=${actions}>
     ${
@@ -123,7 +160,9 @@ function Value({ hit, data, onNarrow }) {
               title: "Value",
               kind: "name",
               cell: ({ token }) =>
-                html`<code class=${`json-${token.kind}`}>${marked(data.text, token.start, Math.min(token.end, token.start + 500), spans)}</code>`,
+                html`<code class=${`json-${token.kind}`}
+                  >${marked(data.text, token.start, Math.min(token.end, token.start + 500), spans)}</code
+                >`,
             },
             {
               title: "Narrow the search",
@@ -133,7 +172,7 @@ function Value({ hit, data, onNarrow }) {
                 return (
                   field &&
                   html`<${Button} kind="quiet" icon="plus" label=${`Find this ${field}`} onClick=${() => onNarrow(condition)} />
-                <${Button} kind="quiet" icon="minus" label=${`Exclude this ${field}`} onClick=${() => onNarrow(`NOT ${condition}`)} />`
+                    <${Button} kind="quiet" icon="minus" label=${`Exclude this ${field}`} onClick=${() => onNarrow(`NOT ${condition}`)} />`
                 );
               },
             },

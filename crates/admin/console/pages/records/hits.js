@@ -78,7 +78,7 @@ class Row extends Component {
       <td class="hit-key"><div class="preview">${hit.key ? preview(hit, "key", hit.key) : html`<span class="muted">null</span>`}</div></td>
       <td>
         <div class="preview">
-          ${headers.map(({ name, value }) => value && html`<${Badge}>${name}: ${marked(value.text, 0, 64, spansOf(hit, "header", value, name))}<//>${" "}`)}
+          ${headers.map(({ name, value }) => value && html`<${Badge}>${name}: ${marked(value.text, 0, 64, spansOf(hit, "header", value, name))}<//> `)}
           ${hit.value ? preview(hit, "value", hit.value) : html`<${Badge}>tombstone<//>`}
         </div>
       </td>
@@ -95,7 +95,9 @@ function preview(hit, part, data) {
   const spans = spansOf(hit, part, data);
   const beyondCut = data.is_truncated && !spans.length && hit.highlights?.find((one) => one.part === part);
   if (beyondCut)
-    return html`… ${beyondCut.name && `${beyondCut.name}: `}${marked(beyondCut.text, Math.max(0, (beyondCut.spans[0]?.[0] ?? 0) - 40), beyondCut.text.length, beyondCut.spans)} …`;
+    return html`…
+    ${beyondCut.name && `${beyondCut.name}: `}${marked(beyondCut.text, Math.max(0, (beyondCut.spans[0]?.[0] ?? 0) - 40), beyondCut.text.length, beyondCut.spans)}
+    …`;
   if (data.format === "binary" && !spans.length) {
     return html`<span class="muted">${hex(bytesOf(data).subarray(0, 48))}${data.size_bytes > 48 && ` … ${bytes(data.size_bytes)}`}</span>`;
   }

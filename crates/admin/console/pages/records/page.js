@@ -56,9 +56,21 @@ export function RecordsPage({ query }) {
   const shared = { question, showsTopic: !onlyTopic, current: query.get("record") };
   const key = JSON.stringify([question, round]);
   return html`<${Header} title="Records">
-      <${Segments} label="Mode" value=${isLive ? "live" : "search"} options=${[["search", "Search"], ["live", "Live"]]}
-        onChange=${(/** @type {string} */ mode) => search({ live: mode === "live" })} />
-      <${CopyButton} kind=${null} icon="link" label="Copy a link to this search" text=${isLive ? location.href : fixedLink(question, found)} />
+      <${Segments}
+        label="Mode"
+        value=${isLive ? "live" : "search"}
+        options=${[
+          ["search", "Search"],
+          ["live", "Live"],
+        ]}
+        onChange=${(/** @type {string} */ mode) => search({ live: mode === "live" })}
+      />
+      <${CopyButton}
+        kind=${null}
+        icon="link"
+        label="Copy a link to this search"
+        text=${isLive ? location.href : fixedLink(question, found)}
+      />
       <${Button} icon="download" onClick=${() => open(html`<${ExportDialog} question=${question} onClose=${close} />`)}>Export<//>
       ${useMayChange() && html`<${Button} icon="send" onClick=${produce}>Produce<//>`}
     <//>
@@ -66,12 +78,19 @@ export function RecordsPage({ query }) {
     ${
       isLive
         ? html`<${Tail} key=${key} onRestart=${repeat} ...${shared} />`
-        : html`<${SearchProblem} problem=${found.problem} text=${question.query} onRetry=${found.more} />
-          ${
-            found.answer
-              ? html`<${Results} key=${key} found=${found} answer=${found.answer} query=${query} onSearch=${search} onNarrow=${narrow} ...${shared} />`
-              : found.isLoading && html`<${Loading} />`
-          }`
+        : html`<${SearchProblem} problem=${found.problem} text=${question.query} onRetry=${found.more} /> ${
+              found.answer
+                ? html`<${Results}
+                    key=${key}
+                    found=${found}
+                    answer=${found.answer}
+                    query=${query}
+                    onSearch=${search}
+                    onNarrow=${narrow}
+                    ...${shared}
+                  />`
+                : found.isLoading && html`<${Loading} />`
+            }`
     }
     ${place && html`<${RecordDrawer} place=${place} query=${found.problem ? "" : question.query} onNarrow=${narrow} onClose=${() => replaceQuery({ record: null })} />`}
     ${dialog}`;
@@ -103,30 +122,44 @@ function Results({ question, found, answer, query, showsTopic, current, onSearch
   const notices = html`${answer.warnings.map((warning) => html`<${Notice} tone="info" title=${html`<${Prose} text=${sentence(warning)} />`} />`)}
     <${MissingRanges} missing=${coverage.missing} actions=${cursor && more(found, "Continue the search")} />`;
   if (!hasHits)
-    return html`${notices}<section class="card"><${NoHits} question=${question} answer=${answer} onSearch=${onSearch} /></section>`;
+    return html`${notices}
+      <section class="card"><${NoHits} question=${question} answer=${answer} onSearch=${onSearch} /></section>`;
 
   const total = [answer, summary].find((one) => one?.is_count_exact && one.complete);
   const zoom = (/** @type {number} */ fromMs, /** @type {number} */ toMs) => onSearch({ from: timeText(fromMs), to: timeText(toMs) });
   return html`${notices}
     <section class="card" aria-label="Summary" aria-busy=${counted.isLoading}>
       <div class="card-header plain">
-        <h2 class="total">${total ? plural(total.count, "record") : `At least ${plural(Math.max(answer.count, summary?.count ?? 0), "record")}`}</h2>
+        <h2 class="total">
+          ${total ? plural(total.count, "record") : `At least ${plural(Math.max(answer.count, summary?.count ?? 0), "record")}`}
+        </h2>
         ${complete && html`<${Badge} tone="good" title="No range of offsets is missing.">Complete<//>`}
-        <span class="muted">${plural(coverage.partition_count, "partition")} · ${duration(cost.took_ms)} · ${bytes(cost.scanned_bytes)} read</span>
+        <span class="muted"
+          >${plural(coverage.partition_count, "partition")} · ${duration(cost.took_ms)} · ${bytes(cost.scanned_bytes)} read</span
+        >
         <div class="actions">
-          <${Segments} label="Order" value=${question.order} options=${[["newest", "Newest"], ["oldest", "Oldest"]]}
-            onChange=${(/** @type {string} */ order) => onSearch({ order: order === "oldest" && order })} />
+          <${Segments}
+            label="Order"
+            value=${question.order}
+            options=${[
+              ["newest", "Newest"],
+              ["oldest", "Oldest"],
+            ]}
+            onChange=${(/** @type {string} */ order) => onSearch({ order: order === "oldest" && order })}
+          />
         </div>
       </div>
-      <div class="histogram">${summary?.histogram?.bars.length ? html`<${TimeHistogram} histogram=${summary.histogram} onSelect=${zoom} />` : null}</div>
+      <div class="histogram">
+        ${summary?.histogram?.bars.length ? html`<${TimeHistogram} histogram=${summary.histogram} onSelect=${zoom} />` : null}
+      </div>
       <${ProblemNotice} problem=${counted.problem} onRetry=${counted.more} />
       ${
         summary &&
         !summary.complete &&
         html`<div class="card-footer">
-        <span class="muted">The histogram and the facets leave out ${plural(summary.coverage.missing.length, "range")} of offsets.</span>
-        ${summary.cursor && more(counted, "Continue counting")}
-      </div>`
+          <span class="muted">The histogram and the facets leave out ${plural(summary.coverage.missing.length, "range")} of offsets.</span>
+          ${summary.cursor && more(counted, "Continue counting")}
+        </div>`
       }
     </section>
     <div class="results">
@@ -134,8 +167,13 @@ function Results({ question, found, answer, query, showsTopic, current, onSearch
         <${HitTable} label="Records" hits=${hits} showsTopic=${showsTopic} current=${current} />
         ${cursor && html`<div class="card-footer"><span class="muted">${count(hits.length)} shown</span>${more(found, "Show more")}</div>`}
       </section>
-      <${Facets} names=${names} facets=${summary?.facets} offered=${answer.fields?.map((field) => fieldName(field.name)) ?? []} onNarrow=${onNarrow}
-        onChange=${(/** @type {string[]} */ facet) => replaceQuery({ facet, facets: facet.length === 0 && "none" })} />
+      <${Facets}
+        names=${names}
+        facets=${summary?.facets}
+        offered=${answer.fields?.map((field) => fieldName(field.name)) ?? []}
+        onNarrow=${onNarrow}
+        onChange=${(/** @type {string[]} */ facet) => replaceQuery({ facet, facets: facet.length === 0 && "none" })}
+      />
     </div>`;
 }
 
@@ -150,9 +188,10 @@ function NoHits({ question, answer: { complete, coverage }, onSearch }) {
     <//>`;
   }
   const widen = html`${hasRange && html`<${Button} onClick=${() => onSearch({ from: null, to: null })}>Search all time<//>`}
-    ${question.topics && html`<${Button} onClick=${() => onSearch({ topic: null })}>Search all topics<//>`}`;
+  ${question.topics && html`<${Button} onClick=${() => onSearch({ topic: null })}>Search all topics<//>`}`;
   return html`<${Empty} icon="search" title="No record matches" actions=${widen}>
-    The search covered ${plural(coverage.partition_count, "partition")} of ${plural(coverage.topics, "topic")} without a gap${hasRange && ", within the range of time"}.
+    The search covered ${plural(coverage.partition_count, "partition")} of ${plural(coverage.topics, "topic")} without a
+    gap${hasRange && ", within the range of time"}.
   <//>`;
 }
 
@@ -188,7 +227,14 @@ function ExportDialog({ question: { query, topics, from, to, order }, onClose })
   };
   return html`<${FormDialog} title="Export the records" submit="Download" onSubmit=${download} onClose=${onClose}>
     <div class="field-row">
-      <${Field} label="Format" options=${[["jsonl", "JSON, a record in each line"], ["csv", "CSV"]]} ...${bind("format")} />
+      <${Field}
+        label="Format"
+        options=${[
+          ["jsonl", "JSON, a record in each line"],
+          ["csv", "CSV"],
+        ]}
+        ...${bind("format")}
+      />
       <${Field} label="Records at most" type="number" min="1" max="1000000" required ...${bind("limit")} />
     </div>
     <p class="hint">The file has the hits of this search, ${order} first. It says if ranges are missing, or if more records match.</p>

@@ -10,7 +10,17 @@ import { oldestFirst } from "./record.js";
 /** @import { Hit } from "./record.js" */
 
 /** @typedef {{ query: string, topics?: string[], from?: string, to?: string, order: string }} Question */
-/** @typedef {{ topic: string, partition: number, start_offset: Offset, end_offset: Offset | null, reason: string, is_retried: boolean }} Missing */
+
+/**
+ * @typedef {object} Missing
+ * @property {string} topic
+ * @property {number} partition
+ * @property {Offset} start_offset
+ * @property {Offset | null} end_offset
+ * @property {string} reason
+ * @property {boolean} is_retried
+ */
+
 /** @typedef {{ interval_ms: number | null, bars: { start_ms: number, count: number }[] }} Histogram */
 /** @typedef {{ field: string, values: { value: string, count: number, query: string }[], other_count: number }} Facet */
 

@@ -11,13 +11,19 @@ import { Button, Select } from "../../ui/controls.js";
 
 const BARS_MIN = 24;
 const BARS_MAX = 400;
-export const FACET_VALUES = 6;
+const FACET_VALUES = 6;
 
 /** @param {{ histogram: Histogram, onSelect: (fromMs: number, toMs: number) => void }} props */
 export function TimeHistogram({ histogram, onSelect }) {
   const { intervalMs, points } = useMemo(() => withEmptyBars(histogram), [histogram]);
-  return html`<${Chart} label=${`Records per ${duration(intervalMs)}`} points=${points} barMs=${intervalMs} height=${116} onSelect=${onSelect}
-    describe=${(/** @type {number} */ records) => `${plural(records, "record")} in ${duration(intervalMs)}`} />`;
+  return html`<${Chart}
+    label=${`Records per ${duration(intervalMs)}`}
+    points=${points}
+    barMs=${intervalMs}
+    height=${116}
+    onSelect=${onSelect}
+    describe=${(/** @type {number} */ records) => `${plural(records, "record")} in ${duration(intervalMs)}`}
+  />`;
 }
 
 /**
@@ -43,16 +49,26 @@ export function Facets({ names, facets = [], offered, onChange, onNarrow }) {
   const others = [...new Set(["key", "partition", ...offered])].filter((name) => !names.includes(name));
   return html`<aside class="facets" aria-label="Facets">
     ${names.map(
-      (name, index) => html`<section key=${name}>
-      <div class="facet-name">
-        <h2>${name}</h2>
-        <${Button} kind="quiet" icon="close" label=${`Remove the facet ${name}`} onClick=${() => onChange(names.filter((one) => one !== name))} />
-      </div>
-      ${facets[index] ? html`<${Values} facet=${facets[index]} onNarrow=${onNarrow} />` : html`<p class="hint">Counting…</p>`}
-    </section>`,
+      (name, index) =>
+        html`<section key=${name}>
+          <div class="facet-name">
+            <h2>${name}</h2>
+            <${Button}
+              kind="quiet"
+              icon="close"
+              label=${`Remove the facet ${name}`}
+              onClick=${() => onChange(names.filter((one) => one !== name))}
+            />
+          </div>
+          ${facets[index] ? html`<${Values} facet=${facets[index]} onNarrow=${onNarrow} />` : html`<p class="hint">Counting…</p>`}
+        </section>`,
     )}
-    <${Select} aria-label="Add a facet" value="" options=${[["", "Add a facet…"], ...others]}
-      onChange=${(/** @type {Event} */ event) => onChange([...names, textOf(event)])} />
+    <${Select}
+      aria-label="Add a facet"
+      value=""
+      options=${[["", "Add a facet…"], ...others]}
+      onChange=${(/** @type {Event} */ event) => onChange([...names, textOf(event)])}
+    />
   </aside>`;
 }
 
@@ -63,13 +79,14 @@ function Values({ facet, onNarrow }) {
   if (!shown.length) return html`<p class="hint">No record has this field.</p>`;
   return html`<ul>
       ${shown.map(
-        ({ value, count: records, query }) => html`<li>
-        <button type="button" class="facet-value" title=${`${value}: ${count(records)}`} onClick=${() => onNarrow(query)}>
-          <i style=${{ width: `${(100 * records) / shown[0].count}%` }} />
-          <span>${value === "" ? "(empty)" : value}</span><b>${compact(records)}</b>
-        </button>
-        <${Button} kind="quiet" icon="minus" label=${`Exclude ${value}`} onClick=${() => onNarrow(`NOT ${query}`)} />
-      </li>`,
+        ({ value, count: records, query }) =>
+          html`<li>
+            <button type="button" class="facet-value" title=${`${value}: ${count(records)}`} onClick=${() => onNarrow(query)}>
+              <i style=${{ width: `${(100 * records) / shown[0].count}%` }} />
+              <span>${value === "" ? "(empty)" : value}</span><b>${compact(records)}</b>
+            </button>
+            <${Button} kind="quiet" icon="minus" label=${`Exclude ${value}`} onClick=${() => onNarrow(`NOT ${query}`)} />
+          </li>`,
       )}
     </ul>
     ${rest > 0 && html`<p class="hint">${compact(rest)} with other values</p>`}`;

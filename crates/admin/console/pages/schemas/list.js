@@ -34,7 +34,9 @@ export function SubjectsPage({ query }) {
   return html`<${Header} title="Schemas" badges=${subjects.data && html`<${Badge}>${count(subjects.data.length)}<//>`}>
       ${useMayChange() && html`<${Button} kind="primary" icon="plus" onClick=${register}>Register schema<//>`}
     <//>
-    <${Card} actions=${html`<${Filter} label="Filter subjects" value=${filter} onChange=${(/** @type {string} */ q) => replaceQuery({ q })} />`}>
+    <${Card}
+      actions=${html`<${Filter} label="Filter subjects" value=${filter} onChange=${(/** @type {string} */ q) => replaceQuery({ q })} />`}
+    >
       ${loaded(subjects, (names) =>
         names.length === 0
           ? empty
@@ -66,5 +68,8 @@ function Latest({ subject }) {
   /** @type {Resource<Version>} */
   const { data, problem } = useResource(subject, (signal) => call("GET", path`/subjects/${subject}/versions/latest`, { signal }));
   if (!data) return html`<span class="muted" aria-busy=${!problem}>${problem?.detail}</span>`;
-  return html`<span class="latest"><span><${Badge} tone="info">${formatOf(data)}<//></span><span>Version ${data.version}</span><span class="muted">id ${data.id}</span></span>`;
+  return html`<span class="latest"
+    ><span><${Badge} tone="info">${formatOf(data)}<//></span
+    ><span>Version ${data.version}</span><span class="muted">id ${data.id}</span></span
+  >`;
 }

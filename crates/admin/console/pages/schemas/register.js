@@ -42,7 +42,14 @@ export function RegisterDialog({ latest, onDone, onClose }) {
     onDone(subject);
   };
   const checkButton = latest && html`<${Button} disabled=${checking.isBusy} onClick=${() => checking.run(check)}>Check<//>`;
-  return html`<${FormDialog} title=${latest ? "Register a new version" : "Register a schema"} kind="wide" submit="Register" actions=${checkButton} onSubmit=${register} onClose=${onClose}>
+  return html`<${FormDialog}
+    title=${latest ? "Register a new version" : "Register a schema"}
+    kind="wide"
+    submit="Register"
+    actions=${checkButton}
+    onSubmit=${register}
+    onClose=${onClose}
+  >
     <div class="field-row">
       <${Field} label="Subject" required readonly=${Boolean(latest)} placeholder="orders-value" ...${bind("subject")} />
       <${Field} label="Format" options=${[...FORMATS]} ...${bind("schemaType")} />
@@ -61,7 +68,9 @@ function Result({ verdict }) {
   const title =
     version && level ? `Not ${label(level).toLowerCase()} compatible with version ${version}` : "The registry refuses this schema";
   return html`<${Notice} tone="bad" title=${title}>
-    <ul class="reasons">${reasons.map(({ kind, text }) => html`<li>${text} ${kind && html`<code>${kind}</code>`}</li>`)}</ul>
+    <ul class="reasons">
+      ${reasons.map(({ kind, text }) => html`<li>${text} ${kind && html`<code>${kind}</code>`}</li>`)}
+    </ul>
   <//>`;
 }
 

@@ -1,5 +1,6 @@
 // One subject: two of its versions side by side, and its compatibility level.
 
+import { h } from "preact";
 import { useMemo } from "preact/hooks";
 import { call, path } from "../../lib/api.js";
 import { align } from "../../lib/diff.js";
@@ -44,28 +45,45 @@ export function SubjectPage({ name, query }) {
     navigate(link(["schemas"]));
   };
   const askToDelete = () =>
-    open(html`<${DeleteDialog} title="Delete the subject" name=${name} onSubmit=${remove} onClose=${close}>
-    This deletes all versions of <strong>${name}</strong>. Their ids still resolve, so existing records stay readable.
-  <//>`);
+    open(
+      html`<${DeleteDialog} title="Delete the subject" name=${name} onSubmit=${remove} onClose=${close}>
+        This deletes all versions of <strong>${name}</strong>. Their ids still resolve, so existing records stay readable.
+      <//>`,
+    );
   const { data } = found;
-  return html`<${Header} title=${name} parent=${["Schemas", link(["schemas"])]} badges=${data && html`<${Badge} tone="info">${formatOf(data.latest)}<//>`}>
+  return html`<${Header}
+      title=${name}
+      parent=${["Schemas", link(["schemas"])]}
+      badges=${data && html`<${Badge} tone="info">${formatOf(data.latest)}<//>`}
+    >
       ${
         useMayChange() &&
         data &&
         html`<${Button} icon="trash" label="Delete the subject" onClick=${askToDelete} />
-        <${Button} icon="edit" onClick=${() => open(html`<${LevelDialog} subject=${name} level=${data.level} onDone=${found.reload} onClose=${close} />`)}>Compatibility<//>
-        <${Button} kind="primary" icon="plus" onClick=${() => open(html`<${RegisterDialog} latest=${data.latest} onDone=${showLatest} onClose=${close} />`)}>New version<//>`
+          <${Button}
+            icon="edit"
+            onClick=${() => open(html`<${LevelDialog} subject=${name} level=${data.level} onDone=${found.reload} onClose=${close} />`)}
+            >Compatibility<//
+          >
+          <${Button}
+            kind="primary"
+            icon="plus"
+            onClick=${() => open(html`<${RegisterDialog} latest=${data.latest} onDone=${showLatest} onClose=${close} />`)}
+            >New version<//
+          >`
       }
     <//>
     ${loaded(
       found,
-      ({ versions, latest, level }) => html`
-      <${Figures} items=${[
-        ["Latest version", latest.version, `schema id ${latest.id}`],
-        ["Versions", count(versions.length)],
-        ["Compatibility", label(level), LEVELS.get(level)],
-      ]} />
-      <${Versions} target=${target} versions=${versions} query=${query} />`,
+      ({ versions, latest, level }) =>
+        html` <${Figures}
+            items=${[
+              ["Latest version", latest.version, `schema id ${latest.id}`],
+              ["Versions", count(versions.length)],
+              ["Compatibility", label(level), LEVELS.get(level)],
+            ]}
+          />
+          <${Versions} target=${target} versions=${versions} query=${query} />`,
     )}
     ${dialog}`;
 }
@@ -81,12 +99,21 @@ function Versions({ target, versions, query }) {
   );
   const options = versions.toReversed().map((one) => [String(one), `Version ${one}`]);
   const tools = html`<div class="actions">
-      <${Select} aria-label="Version" options=${options} value=${String(number)} onChange=${(/** @type {Event} */ event) => replaceQuery({ version: textOf(event), against: null })} />
+      <${Select}
+        aria-label="Version"
+        options=${options}
+        value=${String(number)}
+        onChange=${(/** @type {Event} */ event) => replaceQuery({ version: textOf(event), against: null })}
+      />
       ${
         versions.length > 1 &&
         html`<span class="muted">compared with</span>
-        <${Select} aria-label="Version to compare with" options=${[["none", "None"], ...options]} value=${String(against ?? "none")}
-          onChange=${(/** @type {Event} */ event) => replaceQuery({ against: textOf(event) })} />`
+          <${Select}
+            aria-label="Version to compare with"
+            options=${[["none", "None"], ...options]}
+            value=${String(against ?? "none")}
+            onChange=${(/** @type {Event} */ event) => replaceQuery({ against: textOf(event) })}
+          />`
       }
     </div>
     ${found.data && html`<${CopyButton} text=${found.data[0].schema} label=${`Copy version ${number}`} />`}`;
@@ -96,19 +123,32 @@ function Versions({ target, versions, query }) {
 /** @param {{ left?: Version, right: Version }} props */
 function SideBySide({ left, right }) {
   const rows = useMemo(() => align(indented((left ?? right).schema), indented(right.schema)), [left, right]);
-  const heading = (/** @type {Version} */ { version, id, references = [] }) => html`<th scope="col">
-    Version ${version} <span class="muted">id ${id}</span>
-    ${references.map((one) => html`<div>Refers to <a href=${link(["schemas", one.subject], { version: one.version })}>${one.subject}, version ${one.version}</a></div>`)}
-  </th>`;
+  const heading = (/** @type {Version} */ { version, id, references = [] }) =>
+    html`<th scope="col">
+      Version ${version} <span class="muted">id ${id}</span>
+      ${references.map((one) => html`<div>Refers to <a href=${link(["schemas", one.subject], { version: one.version })}>${one.subject}, version ${one.version}</a></div>`)}
+    </th>`;
   const cell = (/** @type {Line | undefined} */ line, /** @type {"del" | "ins" | false} */ change) => {
     if (!line) return html`<td class="gap" />`;
     const [indent] = /^\s*/.exec(line.text) ?? [""];
     const code = html`${indent}<${Code} text=${line.text.slice(indent.length)} isJson=${right.schemaType !== "PROTOBUF"} />`;
-    return html`<td class=${classes(change)}><div><span class="line-number">${line.number}</span><${change || "span"}>${code}<//></div></td>`;
+    const number = html`<span class="line-number">${line.number}</span>`;
+    return html`<td class=${classes(change)}><div>${number}${h(change || "span", null, code)}</div></td>`;
   };
   return html`<table class="diff" aria-label="Versions">
-    <thead><tr>${left && heading(left)}${heading(right)}</tr></thead>
-    <tbody>${rows.map((row) => html`<tr>${left && cell(row.left, row.isChanged && "del")}${cell(row.right, row.isChanged && "ins")}</tr>`)}</tbody>
+    <thead>
+      <tr>
+        ${left && heading(left)}${heading(right)}
+      </tr>
+    </thead>
+    <tbody>
+      ${rows.map(
+        (row) =>
+          html`<tr>
+            ${left && cell(row.left, row.isChanged && "del")}${cell(row.right, row.isChanged && "ins")}
+          </tr>`,
+      )}
+    </tbody>
   </table>`;
 }
 
@@ -121,6 +161,11 @@ function LevelDialog({ subject, level, onDone, onClose }) {
     onDone();
   };
   return html`<${FormDialog} title="Compatibility" submit="Save" onSubmit=${save} onClose=${onClose}>
-    <${Field} label="Level" options=${[...LEVELS.keys()].map((one) => [one, label(one)])} hint=${LEVELS.get(values.compatibility)} ...${bind("compatibility")} />
+    <${Field}
+      label="Level"
+      options=${[...LEVELS.keys()].map((one) => [one, label(one)])}
+      hint=${LEVELS.get(values.compatibility)}
+      ...${bind("compatibility")}
+    />
   <//>`;
 }

@@ -13,7 +13,16 @@ import { table } from "../../ui/table.js";
 import { toast } from "../../ui/toast.js";
 
 /** @import { Resource } from "../../lib/resource.js" */
-/** @typedef {{ name: string, value: string | null, source: string, default: string | null, is_read_only: boolean, documentation: string | null }} Config */
+
+/**
+ * @typedef {object} Config
+ * @property {string} name
+ * @property {string | null} value
+ * @property {string} source
+ * @property {string | null} default
+ * @property {boolean} is_read_only
+ * @property {string | null} documentation
+ */
 
 /** @param {{ target: string, mayChange: boolean }} props */
 export function Configs({ target, mayChange }) {

@@ -49,8 +49,8 @@ export function TopicsPage({ query }) {
   const empty =
     !filter &&
     html`<${Empty} icon="topics" title="No topics yet" command="chronik-server topic create orders">
-    The topics that you may describe appear here. Create one on this page, or in a terminal:
-  <//>`;
+      The topics that you may describe appear here. Create one on this page, or in a terminal:
+    <//>`;
   return html`<${Header} title="Topics" badges=${topics.data && html`<${Badge}>${count(topics.data.total)}<//>`}>${create}<//>
     <${Card} actions=${filters}>
       ${listTable("Topics", topics, empty, [
@@ -83,7 +83,12 @@ export function TopicsPage({ query }) {
           title: "Search",
           kind: "actions",
           cell: ({ name }) =>
-            html`<${Button} kind="quiet" icon="search" label=${`Search the records of ${name}`} href=${link(["records"], { topic: name })} />`,
+            html`<${Button}
+              kind="quiet"
+              icon="search"
+              label=${`Search the records of ${name}`}
+              href=${link(["records"], { topic: name })}
+            />`,
         },
       ])}
     <//>
@@ -94,9 +99,9 @@ export function TopicsPage({ query }) {
 export function topicBadges(topic) {
   const { is_internal, cleanup_policy, offline_partitions, under_replicated_partitions } = topic;
   return html`${is_internal && html`<${Badge}>internal<//>`}
-    ${cleanup_policy?.includes("compact") && html`<${Badge} tone="info">compacted<//>`}
-    ${offline_partitions > 0 && html`<${Badge} tone="bad">${count(offline_partitions)} offline<//>`}
-    ${under_replicated_partitions > 0 && html`<${Badge} tone="warning">${count(under_replicated_partitions)} under-replicated<//>`}`;
+  ${cleanup_policy?.includes("compact") && html`<${Badge} tone="info">compacted<//>`}
+  ${offline_partitions > 0 && html`<${Badge} tone="bad">${count(offline_partitions)} offline<//>`}
+  ${under_replicated_partitions > 0 && html`<${Badge} tone="warning">${count(under_replicated_partitions)} under-replicated<//>`}`;
 }
 
 /** @param {number | null} perSecond */
@@ -170,6 +175,12 @@ function CreateDialog({ onClose }) {
       <${Field} label="Cleanup" options=${policies} ...${bind("cleanup")} />
       <${Field} label="Retention" options=${retentions} ...${bind("retention")} />
     </div>
-    <${Field} label="Other configs" rows=${3} placeholder="chronik.search.enable=true" hint="One config in each line." ...${bind("configs")} />
+    <${Field}
+      label="Other configs"
+      rows=${3}
+      placeholder="chronik.search.enable=true"
+      hint="One config in each line."
+      ...${bind("configs")}
+    />
   <//>`;
 }

@@ -51,9 +51,11 @@ export function TopicPage({ name, query }) {
     navigate(link(["topics"]));
   };
   const askToDelete = () =>
-    open(html`<${DeleteDialog} title="Delete the topic" name=${name} onSubmit=${remove} onClose=${close}>
-    This deletes <strong>${name}</strong> with all its records. It cannot be undone.
-  <//>`);
+    open(
+      html`<${DeleteDialog} title="Delete the topic" name=${name} onSubmit=${remove} onClose=${close}>
+        This deletes <strong>${name}</strong> with all its records. It cannot be undone.
+      <//>`,
+    );
   const grow = () =>
     open(html`<${GrowDialog} target=${target} partitions=${found.data?.partitions} onDone=${found.reload} onClose=${close} />`);
   const produce = () => open(html`<${ProduceDialog} topic=${name} onDone=${found.reload} onClose=${close} />`);
@@ -65,19 +67,28 @@ export function TopicPage({ name, query }) {
     <//>
     ${loaded(
       found,
-      (topic) => html`
-      <${Figures} items=${[
-        ["Records", count(topic.records), `in ${plural(topic.partitions, "partition")}`],
-        ["Rate", rate(topic.records_per_second), "in the last minute"],
-        ["On disk", bytes(topic.disk_bytes), `with ${plural(topic.replication_factor, "replica")}`],
-        ["In the store", storeBytes(topic.store_bytes)],
-        ["Worst lag", lagRecords(topic.lag_records), Boolean(topic.lag_records) && topic.lag_group && groupLink(topic.lag_group)],
-        ["Last record", lastRecord(topic.last_record_age_ms)],
-      ]} />
-      <${Tabs} current=${tab} tabs=${[["partitions", "Partitions", topic.partitions], ["groups", "Groups"], ["configs", "Configs"]]} />
-      ${tab === "partitions" && html`<${Partitions} key=${topic.partitions} name=${name} />`}
-      ${tab === "groups" && html`<${Groups} name=${name} />`}
-      ${tab === "configs" && html`<${Configs} target=${target} mayChange=${may("AlterConfigs")} />`}`,
+      (topic) =>
+        html` <${Figures}
+            items=${[
+              ["Records", count(topic.records), `in ${plural(topic.partitions, "partition")}`],
+              ["Rate", rate(topic.records_per_second), "in the last minute"],
+              ["On disk", bytes(topic.disk_bytes), `with ${plural(topic.replication_factor, "replica")}`],
+              ["In the store", storeBytes(topic.store_bytes)],
+              ["Worst lag", lagRecords(topic.lag_records), Boolean(topic.lag_records) && topic.lag_group && groupLink(topic.lag_group)],
+              ["Last record", lastRecord(topic.last_record_age_ms)],
+            ]}
+          />
+          <${Tabs}
+            current=${tab}
+            tabs=${[
+              ["partitions", "Partitions", topic.partitions],
+              ["groups", "Groups"],
+              ["configs", "Configs"],
+            ]}
+          />
+          ${tab === "partitions" && html`<${Partitions} key=${topic.partitions} name=${name} />`}
+          ${tab === "groups" && html`<${Groups} name=${name} />`}
+          ${tab === "configs" && html`<${Configs} target=${target} mayChange=${may("AlterConfigs")} />`}`,
     )}
     ${dialog}`;
 }
@@ -116,7 +127,9 @@ function replicas(partition) {
   return partition.replicas.map(({ node, is_in_sync, is_offline }) => {
     const fault = is_offline ? "offline" : is_in_sync ? "" : "out of sync";
     const tone = is_offline ? "bad" : fault ? "warning" : node === partition.leader && "info";
-    return html`<span class=${classes("badge", tone || "neutral")} title=${node === partition.leader ? "Leader" : "Follower"}>${node}${fault && ` ${fault}`}</span>`;
+    return html`<span class=${classes("badge", tone || "neutral")} title=${node === partition.leader ? "Leader" : "Follower"}
+      >${fault ? `node ${node} ${fault}` : node}</span
+    >`;
   });
 }
 
@@ -147,7 +160,13 @@ function GrowDialog({ target, partitions, onDone, onClose }) {
     onDone();
   };
   return html`<${FormDialog} title="Add partitions" submit="Add" onSubmit=${grow} onClose=${onClose}>
-    <${Field} label="Partitions in all" type="number" min=${partitions + 1} required ...${bind("total")}
-      hint="Partitions cannot be removed, and producers then send a key to another partition than before." />
+    <${Field}
+      label="Partitions in all"
+      type="number"
+      min=${partitions + 1}
+      required
+      ...${bind("total")}
+      hint="Partitions cannot be removed, and producers then send a key to another partition than before."
+    />
   <//>`;
 }
