@@ -24,9 +24,13 @@ impl Client {
     }
 
     pub(crate) fn post(&mut self, path: &str, document: &Json) -> Result<Json> {
+        self.send("POST", path, document)
+    }
+
+    pub(crate) fn send(&mut self, method: &str, path: &str, document: &Json) -> Result<Json> {
         let body = document.to_string();
         let head = format!("Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
-        Ok(serde_json::from_slice(&self.exchange(&format!("POST {path} HTTP/1.1\r\n{head}\r\n\r\n{body}"))?)?)
+        Ok(serde_json::from_slice(&self.exchange(&format!("{method} {path} HTTP/1.1\r\n{head}\r\n\r\n{body}"))?)?)
     }
 
     fn exchange(&mut self, request: &str) -> Result<Vec<u8>> {

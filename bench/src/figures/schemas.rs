@@ -1,6 +1,8 @@
 //! The schema registry: lookups, registrations, memory and start with few and with many versions, and the cost of
 //! validation.
 
+use std::path::Path;
+use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -22,8 +24,8 @@ use crate::topic::{Topic, batches};
 pub(crate) const FIGURE: Figure = Figure {
     name: "schemas",
     about: "single nodes with 100 and with 100,000 versions of Avro schemas of about 400 bytes, ten in each subject: \
-            lookups of random ids over four connections, beside a server that sends one fixed response; registrations \
-            one after the other; starts after a clean stop; and batches of 100 KiB to topics with and without \
+            lookups of random ids over four connections, and registrations one after the other, beside Apicurio \
+            Registry with 1,000 versions and a server that sends one fixed response; starts after a clean stop; and batches of 100 KiB to topics with and without \
             chronik.schema.validate. Only the node of the timed registrations syncs its commits",
     run,
 };
@@ -37,46 +39,56 @@ const STARTS: usize = 21;
 const VALIDATION_ROUNDS: usize = 41;
 const BATCH_BYTES: usize = 100 << 10;
 const IN_FLIGHT: usize = 4;
+const APICURIO_PREFIX: &str = "/apis/ccompat/v6";
 
 struct Node {
     broker: Broker,
     http_port: u16,
-    /// The ids are 1 to this number.
+    /// Stands before each path of Confluent's API.
+    prefix: &'static str,
+    /// The ids from 1 to this number are looked up.
     versions: usize,
 }
 
 fn run(lab: &mut Lab) -> Result<Outcome> {
     lab.stop_all();
     let mut outcome = Outcome::default();
-    registrations(lab, &mut outcome)?;
     let many = lab.size(MANY, 3 * FEW);
     let mut nodes = [Node::with(lab, 0)?, Node::with(lab, FEW)?, Node::with(lab, many)?];
     starts(lab, &mut nodes, &mut outcome)?;
-    lookups(lab, &nodes[1], &nodes[2], &mut outcome)?;
-    let resident = nodes.iter().map(|node| {
+    for record_bytes in [1024, 100] {
+        let node = Node::with(lab, 0)?;
+        validation(lab, &node, record_bytes, &mut outcome)?;
+    }
+    let synced = Node::start(lab, "commit")?;
+    let mut columns = vec![(Peer::Ours.name(), registrations(lab, &synced)?)];
+    let apicurio = lab.programs.apicurio.clone().map(|jar| Node::apicurio(lab, &jar)).transpose()?;
+    if let Some(node) = &apicurio {
+        columns.push((node.name(), registrations(lab, node)?));
+    }
+    outcome.row("registration of a new version", "ms", columns);
+    let all: Vec<&Node> = nodes.iter().chain(&apicurio).collect();
+    lookups(lab, &all[1..], &mut outcome)?;
+    let resident = all.iter().map(|node| {
         let mut samples = Samples::default();
         samples.add(node.broker.resident_mib()?);
         Ok((node.name(), samples))
     });
-    outcome.row("resident memory after a start and the lookups", "MiB", resident.collect::<Result<_>>()?);
-    for record_bytes in [1024, 100] {
-        validation(lab, &nodes[1], record_bytes, &mut outcome)?;
-    }
+    outcome.row("resident memory after the lookups", "MiB", resident.collect::<Result<_>>()?);
     Ok(outcome)
 }
 
-fn registrations(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
-    let node = Node::start(lab, "commit")?;
-    let (mut client, mut milliseconds) = (node.client()?, Samples::default());
-    // The first one creates the topic.
-    register(&mut client, 0)?;
-    for index in 1..=lab.size(500, 20) {
+/// Returns the milliseconds of each registration. The first half warms the server up.
+fn registrations(lab: &Lab, node: &Node) -> Result<Samples> {
+    let (mut client, mut milliseconds, count) = (node.client()?, Samples::default(), lab.size(1_000, FEW));
+    for index in 0..count {
         let began = Instant::now();
-        register(&mut client, index)?;
-        milliseconds.add(began.elapsed().as_secs_f64() * 1e3);
+        register(&mut client, node.prefix, index)?;
+        if index >= count / 2 {
+            milliseconds.add(began.elapsed().as_secs_f64() * 1e3);
+        }
     }
-    outcome.row("registration of a new version, synced", "ms", vec![(Peer::Ours.name(), milliseconds)]);
-    Ok(())
+    Ok(milliseconds)
 }
 
 fn starts(lab: &Lab, nodes: &mut [Node; 3], outcome: &mut Outcome) -> Result<()> {
@@ -110,20 +122,20 @@ fn starts(lab: &Lab, nodes: &mut [Node; 3], outcome: &mut Outcome) -> Result<()>
     Ok(())
 }
 
-fn lookups(lab: &Lab, few: &Node, many: &Node, outcome: &mut Outcome) -> Result<()> {
+/// `nodes` begins with those that have few and many versions.
+fn lookups(lab: &Lab, nodes: &[&Node], outcome: &mut Outcome) -> Result<()> {
     let (count, rounds) = (lab.size(5_000, 50), lab.rounds(LOOKUP_ROUNDS));
-    let static_port = http::serve_static(&few.client()?.get("/schemas/ids/5")?, CONNECTIONS * (rounds + 1))?;
-    let servers = [(few.http_port, few.versions), (many.http_port, many.versions), (static_port, FEW)];
-    let mut rates = [(); 3].map(|()| Samples::default());
+    let static_port = http::serve_static(&nodes[0].client()?.get("/schemas/ids/5")?, CONNECTIONS * (rounds + 1))?;
+    let servers = nodes.iter().map(|node| (node.http_port, node.prefix, node.versions));
+    let servers: Vec<_> = servers.chain([(static_port, "", FEW)]).collect();
+    let mut rates = vec![Samples::default(); servers.len()];
     for round in 0..=rounds {
-        for index in (0..3).map(|step| (round + step) % 3) {
-            let (port, versions) = servers[index];
+        for index in (0..servers.len()).map(|step| (round + step) % servers.len()) {
+            let server = servers[index];
             let began = Instant::now();
             std::thread::scope(|scope| {
                 let threads: Vec<_> = (0..CONNECTIONS)
-                    .map(|thread| {
-                        scope.spawn(move || look_up(port, versions, (round * CONNECTIONS + thread) * count, count))
-                    })
+                    .map(|thread| scope.spawn(move || look_up(server, (round * CONNECTIONS + thread) * count, count)))
                     .collect();
                 threads
                     .into_iter()
@@ -139,16 +151,16 @@ fn lookups(lab: &Lab, few: &Node, many: &Node, outcome: &mut Outcome) -> Result<
     outcome.row(
         "lookups by id",
         "1/s",
-        [few.name(), many.name(), "static HTTP server"].into_iter().zip(rates).collect(),
+        nodes.iter().map(|node| node.name()).chain(["static HTTP server"]).zip(rates).collect(),
     );
     Ok(())
 }
 
-fn look_up(port: u16, versions: usize, first: usize, count: usize) -> Result<()> {
+fn look_up((port, prefix, versions): (u16, &str, usize), first: usize, count: usize) -> Result<()> {
     let mut client = Client::connect(port)?;
     // A large prime spreads consecutive numbers over all ids.
     (first..first + count)
-        .try_for_each(|number| client.get(&format!("/schemas/ids/{}", 1 + number * 7919 % versions)).map(drop))
+        .try_for_each(|number| client.get(&format!("{prefix}/schemas/ids/{}", 1 + number * 7919 % versions)).map(drop))
 }
 
 fn validation(lab: &mut Lab, node: &Node, record_bytes: usize, outcome: &mut Outcome) -> Result<()> {
@@ -212,14 +224,14 @@ fn produce(session: &mut Session, request: &ProduceRequest, count: usize) -> Res
 }
 
 /// Registers the version that gets the id `index + 1`. Each version of a subject renames a field that has a default.
-fn register(client: &mut Client, index: usize) -> Result<()> {
+fn register(client: &mut Client, prefix: &str, index: usize) -> Result<()> {
     let subject = index / VERSIONS_IN_SUBJECT;
     let field =
         |number: usize| json!({ "name": format!("field_{number:06}"), "type": ["null", "string"], "default": null });
     let fields: Vec<_> = (0..5).chain([index + 5]).map(field).collect();
     let schema = json!({ "type": "record", "name": format!("Record{subject:05}"), "fields": fields });
-    let answer =
-        client.post(&format!("/subjects/topic-{subject}-value/versions"), &json!({ "schema": schema.to_string() }))?;
+    let answer = client
+        .post(&format!("{prefix}/subjects/topic-{subject}-value/versions"), &json!({ "schema": schema.to_string() }))?;
     ensure!(answer["id"] == index + 1, "version {index} got {answer}");
     Ok(())
 }
@@ -229,7 +241,7 @@ impl Node {
         let node = Node { versions, ..Node::start(lab, "interval")? };
         if versions > 0 {
             let mut client = node.client()?;
-            (0..versions).try_for_each(|index| register(&mut client, index))?;
+            (0..versions).try_for_each(|index| register(&mut client, node.prefix, index))?;
         }
         Ok(node)
     }
@@ -242,7 +254,19 @@ impl Node {
         broker.wait()?;
         // A node that has created a topic has finished its start.
         Topic::create(&broker, Peer::OursUnsynced, "started", 1)?;
-        Ok(Node { broker, http_port, versions: 0 })
+        Ok(Node { broker, http_port, prefix: "", versions: 0 })
+    }
+
+    fn apicurio(lab: &mut Lab, jar: &Path) -> Result<Node> {
+        let (directory, port) = (lab.node_directory()?, free_port()?);
+        let mut java = Command::new("java");
+        java.args(["-Dquarkus.http.host=127.0.0.1", &format!("-Dquarkus.http.port={port}"), "-jar"]).arg(jar);
+        let broker = Broker::start(java, port, directory)?;
+        broker.wait()?;
+        let node = Node { broker, http_port: port, prefix: APICURIO_PREFIX, versions: FEW };
+        // By default it compares no versions.
+        node.client()?.send("PUT", &format!("{APICURIO_PREFIX}/config"), &json!({ "compatibility": "BACKWARD" }))?;
+        Ok(node)
     }
 
     fn client(&self) -> Result<Client> {
@@ -251,6 +275,7 @@ impl Node {
 
     fn name(&self) -> &'static str {
         match self.versions {
+            _ if self.prefix == APICURIO_PREFIX => "Apicurio Registry 2.3, in memory",
             0 => "no schemas",
             FEW => "100 versions",
             _ => "100,000 versions",
