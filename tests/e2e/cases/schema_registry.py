@@ -176,7 +176,7 @@ def the_registry_needs_level_8_and_leaves_an_older_topic_alone(cx):
     assert "an ordinary topic has the name" in eventually(lambda: (found := registry.ask(*change))[0] == 500 and found[1], "a refusal")["message"]
     commands.run(cx, "topic", "delete", TOPIC, "--yes")
     equal(registry(*change)["id"], 1)
-    refused = commands.run(cx, "cluster", "downgrade", "--level", "7", "--yes", code=None)
+    refused = commands.run(cx, "cluster", "downgrade", "--level", "7", code=None)
     assert refused.code != 0 and "schema registry needs level 8" in refused.error, refused
 
 

@@ -1,6 +1,7 @@
 """The topic of the schema registry: no id is given twice and no schema is lost, through failures, compaction and restores."""
 
 import itertools
+import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -102,7 +103,8 @@ def register_through_faults(cx, faults):
     cluster = cx.cluster
     with Writers(cluster.nodes) as writers:
         writers.advance(cluster.nodes)
-        conflicts = sum(http.scrape(node)("chronik_schema_registry_conflicts_total") for node in cluster.nodes)
+        conflicts = (http.scrape(node)("chronik_schema_registry_conflicts_total") for node in itertools.cycle(cluster.nodes))
+        eventually(lambda: next(conflicts), "two nodes have decided on the same state")
         for fault in faults:
             cluster.wait_in_sync(TOPIC)
             leader = cluster.leader(TOPIC)
@@ -111,19 +113,21 @@ def register_through_faults(cx, faults):
                 cluster.come_back()
             elif fault == "pause":
                 leader.pause()
-                # The writers that read from the paused node wait for it, and get its first answers.
                 successor = cluster.others(leader)[0]
                 eventually(lambda of=successor, old=leader: cluster.leader(TOPIC, of=of) is not old, "another leads")
                 schema_id = Registry(successor).register(subject := f"late{len(writers.acknowledged)}", avro(subject, "a"))
+                # The request is there when the old leader wakes up, before it has heard of its successor.
+                old = Registry(leader).connection
+                old.request("GET", f"/subjects/{subject}/versions/1")
                 leader.resume()
-                equal(Registry(leader)("GET", f"/subjects/{subject}/versions/1")["id"], schema_id)
+                answer = json.load(old.getresponse())
+                assert answer.get("id") == schema_id or answer["error_code"] == 50002, answer
             else:
                 leader.kill() if fault == "kill" else leader.stop()
                 writers.advance(cluster.others(leader))
                 leader.start()
             writers.advance(cluster.nodes)
     writers.check()
-    assert conflicts > 0, "the nodes have not registered at the same time"
 
 
 @breadth
@@ -206,13 +210,13 @@ def followers_of_a_configured_leader_serve_the_registry(cx):
 
 
 @case(fresh=True, only_chronik=True, timeout_s=200)
-def the_state_survives_compaction_restart_and_restore_on_one_node(cx):
+def one_node_compacts_and_restores(cx):
     check_state_survives(cx)
 
 
 @breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
-def the_state_survives_compaction_restart_and_restore_on_three_nodes(cx):
+def three_nodes_compact_and_restore(cx):
     check_state_survives(cx)
 
 
@@ -290,6 +294,6 @@ def clients_cannot_write_or_weaken_the_topic(cx):
     for config in ("cleanup.policy=delete", "delete.retention.ms=0", "unclean.leader.election.enable=true"):
         assert_refused("could lose schemas", "set", TOPIC, config)
     assert_refused("could lose schemas", "set", TOPIC, "--unset", "chronik.schema.registry")
-    assert_refused("one partition", "set", TOPIC, "--partitions", "2", "--yes")
+    assert_refused("one partition", "set", TOPIC, "--partitions", "2")
     assert TOPIC not in commands.run(cx, "topic", "list").out, "it is internal"
     assert '"keytype":"SCHEMA"' in commands.run(cx, "consume", TOPIC, "-e", "-f", "%k\n").out
