@@ -229,6 +229,9 @@ def check_state_survives(cx):
         registry("PUT", "/config/soft", {"compatibility": ["NONE", "FULL", "FORWARD"][round_number]})
         registry("DELETE", "/subjects/soft")
     registry.register("soft", avro("Order", "a"))
+    # A node loads these in several reads.
+    for letter in "xyz":
+        registry.register(f"large-{letter}", avro("Large", "a", doc=letter * 700_000))
     registry("DELETE", "/subjects/orders-value/versions/2")
     registry("PUT", "/mode/soft", {"mode": "READONLY"})
     highest = registry.register("hard", avro("Order", *"abcd"))

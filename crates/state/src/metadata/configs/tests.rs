@@ -128,6 +128,8 @@ fn every_effective_config_reaches_the_settings() {
         let mut topic = configs(if needs_tiering { &[("remote.storage.enable", "true")] } else { &[] });
         let base = resolve(&topic);
         let other = match key.rule {
+            // Its first value is the default, which an internal config does not declare.
+            _ if key.name == crate::metadata::schemas::VALIDATE_CONFIG => "key",
             Rule::OneOf(words) | Rule::ListOf(words) => {
                 words.iter().copied().find(|word| Some(*word) != key.default).unwrap()
             }
