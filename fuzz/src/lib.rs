@@ -9,6 +9,7 @@ mod lives;
 pub mod logins;
 mod memory;
 pub mod principals;
+pub mod queries;
 mod random;
 pub mod replay;
 mod seeds;
@@ -42,6 +43,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "logins", limits: logins::LIMITS, run: logins::run, seeds: logins::seeds },
     Target { name: "sasl", limits: sasl::LIMITS, run: sasl::run, seeds: sasl::seeds },
     Target { name: "principals", limits: principals::LIMITS, run: principals::run, seeds: principals::seeds },
+    Target { name: "queries", limits: queries::LIMITS, run: queries::run, seeds: queries::seeds },
 ];
 
 /// The engine's own mutation of `size` bytes in a buffer of `size_max`: the new size is returned.
