@@ -37,8 +37,8 @@ pub(super) struct Tools<'a> {
 pub(super) struct Builder {
     pub(super) partition: Arc<Partition>,
     pub(super) index: Arc<PartitionIndex>,
-    /// When the last run reached the stable end.
-    built: Option<Instant>,
+    /// When the last run reached the stable end, and that end.
+    built: Option<(Instant, Offset)>,
     failed: Option<Instant>,
     /// A stable end, and the position of the write-ahead log that makes its records durable.
     unsynced: Option<(Offset, Lsn)>,
@@ -97,8 +97,7 @@ impl Builder {
             self.whole_bytes.get_or_insert(0);
             return Ok(false);
         };
-        let is_due = gap.end < end
-            || self.built.is_none_or(|built| built.elapsed() >= DUE_AFTER)
+        let is_due = self.built.is_none_or(|(time, built_end)| gap.start < built_end || time.elapsed() >= DUE_AFTER)
             || self.partition.behind(gap.start).bytes >= DUE_BYTES;
         if !is_due {
             return Ok(false);
@@ -108,7 +107,7 @@ impl Builder {
             return Ok(false);
         };
         self.index.store(&offsets, &bytes)?;
-        self.built = (offsets.end == end).then_some(now);
+        self.built = (offsets.end == end).then_some((now, end));
         if offsets.end == end {
             self.index.note_caught_up(now);
             self.whole_bytes.get_or_insert(size_bytes(&runs) + bytes.len() as u64);
