@@ -3,6 +3,8 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -47,6 +49,8 @@ pub(crate) struct Connection {
     pub(crate) site: Arc<Site>,
     pub(crate) peer: Arc<Peer>,
     pub(crate) slot: Arc<Slot>,
+    /// The body of the current request has not been read to its end.
+    pub(crate) has_unread_body: Arc<AtomicBool>,
 }
 
 /// A body on its way to the client. A streamed one ends with the caller's credentials.
@@ -70,12 +74,14 @@ impl Connection {
     pub(crate) async fn answer(self, request: Request<Incoming>) -> io::Result<Response<Outgoing>> {
         self.check_trust()?;
         self.slot.allow(PROBE_WITHIN);
+        self.has_unread_body.store(!request.body().is_end_stream(), Relaxed);
         let mut progress = Progress::default();
         let (mut head, body) = self.route(request, &mut progress).await.into_parts();
         browser::protect(&mut head.headers);
         if progress.is_kept {
             self.slot.allow(if body.is_streamed() { ANSWER_WITHIN } else { IDLE_MAX });
-        } else {
+        }
+        if !progress.is_kept || self.has_unread_body.load(Relaxed) {
             head.headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         let login = progress.login.filter(|_| body.is_streamed());
@@ -103,7 +109,10 @@ impl Connection {
             Found::Route(route, parameters) => {
                 let admission = self.admit(&head, route.effect, !body.is_end_stream(), dialect, progress).await;
                 match admission {
-                    Ok(admission) => self.site.worker.run(Call { route, parameters, head, body, admission }).await,
+                    Ok(admission) => {
+                        let is_unread = Arc::clone(&self.has_unread_body);
+                        self.site.worker.run(Call { route, parameters, head, body, is_unread, admission }).await
+                    }
                     Err(problem) => Err(problem),
                 }
             }

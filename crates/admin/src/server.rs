@@ -4,6 +4,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use chronik_security::tokio_rustls::TlsAcceptor;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::time::sleep;
@@ -25,6 +26,8 @@ use crate::slots::{Slot, Slots};
 
 /// The time for the TLS handshake, and again for the headers of the first request.
 const HEADERS_WITHIN: Duration = Duration::from_secs(5);
+/// The time for a client to finish sending a body that was refused, and to read the refusal.
+const LINGER: Duration = Duration::from_secs(2);
 /// Bytes of a request's headers.
 const HEADERS_BYTES_MAX: usize = 16 << 10;
 /// And how many of them.
@@ -115,12 +118,21 @@ async fn handshake(stream: TcpStream, address: SocketAddr, site: &Site) -> io::R
 async fn serve(stream: TcpStream, address: SocketAddr, site: Arc<Site>, slot: &Arc<Slot>) -> io::Result<()> {
     let (stream, peer) = handshake(stream, address, &site).await?;
     slot.allow(HEADERS_WITHIN);
-    let connection = Connection { site, peer: Arc::new(peer), slot: Arc::clone(slot) };
+    let has_unread_body = Arc::<AtomicBool>::default();
+    let connection =
+        Connection { site, peer: Arc::new(peer), slot: Arc::clone(slot), has_unread_body: Arc::clone(&has_unread_body) };
     // The slot has the deadlines.
     let serving = http1::Builder::new()
         .max_buf_size(HEADERS_BYTES_MAX)
         .max_headers(HEADERS_MAX)
         .header_read_timeout(None)
-        .serve_connection(TokioIo::new(stream), service_fn(move |request| connection.clone().answer(request)));
-    serving.await.map_err(io::Error::other)
+        .serve_connection(TokioIo::new(stream), service_fn(move |request| Box::pin(connection.clone().answer(request))));
+    let mut stream = serving.without_shutdown().await.map_err(io::Error::other)?.io.into_inner();
+    stream.shutdown().await?;
+    if has_unread_body.load(Ordering::Relaxed) {
+        // A socket that is closed with unread bytes resets its connection, and the client would lose the response.
+        slot.allow(LINGER);
+        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
+    }
+    Ok(())
 }

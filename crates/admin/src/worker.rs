@@ -1,6 +1,7 @@
 //! The thread of the API's handlers. It starts with the first request, and a busy handler delays no probe.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -41,6 +42,8 @@ pub(crate) struct Call {
     pub(crate) parameters: Parameters,
     pub(crate) head: Parts,
     pub(crate) body: Incoming,
+    /// Becomes false when the body has been read.
+    pub(crate) is_unread: Arc<AtomicBool>,
     pub(crate) admission: Admission,
 }
 
@@ -113,11 +116,12 @@ fn serve(mut jobs: mpsc::UnboundedReceiver<Job>) {
 }
 
 async fn run(Job { call, body_bytes, mut answer, _turn }: Job) {
-    let Call { route, parameters, head, body, admission } = call;
+    let Call { route, parameters, head, body, is_unread, admission } = call;
     let handling = async {
         let reading = timeout(BODY_WITHIN, read(body, route.effect, &body_bytes));
         let late = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "BODY_TIMEOUT", "the body did not arrive within 30 s");
         let (body, _share) = reading.await.map_err(late)??;
+        is_unread.store(false, Ordering::Relaxed);
         (route.handle)(Request::new(head, parameters, body, admission)).await
     };
     let result = tokio::select! {

@@ -276,6 +276,9 @@ def the_limits_of_the_api_spare_the_probes(cx):
 
     equal([announce(TOPICS, (8 << 20) + 1)[1], announce(SESSION, (16 << 10) + 1)[1]], [413, 413])
     equal(browser.post(TOPICS, b'{"name":"padded"}'.ljust(8 << 20), {"Content-Type": "application/json"}).outcome, 201)
+    refused = browser.post(TOPICS, bytes(4 << 20), {"Content-Type": "text/plain"})
+    equal((refused.status, refused.headers["Connection"]), (415, "close"), "the client reads the refusal of a body that it still sends")
+    equal(browser.get(TOPICS).outcome, 200)
     busy = [announce(TOPICS, 2) for _ in range(256)]
     equal({status for _, status in busy}, {100}, "idle connections make room")
     equal(Browser(node.http_port).get(TOPICS).outcome, (503, "BUSY"))
