@@ -6,7 +6,6 @@ from urllib.request import Request, urlopen
 
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewTopic
-
 from harness import acl_walk, acls, api, api_rights, commands, tiering, transactions
 from harness.acls import Administrator, Secured
 from harness.api import Api, segment
