@@ -22,6 +22,7 @@ mod quorum_cost;
 mod rebalance;
 mod restart;
 mod schemas;
+mod search;
 mod security;
 mod shapes;
 mod sites;
@@ -79,6 +80,7 @@ pub(crate) const APART: &[Figure] = &[
     slow_follower::FIGURE,
     sites::FIGURE,
     quorum_cost::FIGURE,
+    search::FIGURE,
     schemas::FIGURE,
     console::FIGURE,
 ];

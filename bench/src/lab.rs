@@ -36,6 +36,8 @@ pub(crate) struct Lab {
     pub(crate) small: bool,
     /// How long the long run takes.
     pub(crate) minutes: f64,
+    /// The size of the searched records, if it is not the usual one.
+    pub(crate) search_gb: Option<f64>,
     /// Where a figure leaves more than its record, if anything is kept.
     pub(crate) results: Option<PathBuf>,
     pub(crate) selection: Selection,
@@ -56,6 +58,7 @@ impl Lab {
             directory,
             small,
             minutes: 30.0,
+            search_gb: None,
             results: None,
             selection: Selection::default(),
             brokers: BTreeMap::new(),

@@ -61,7 +61,7 @@ struct Arguments {
     /// The floor broker.
     #[arg(long)]
     floor: PathBuf,
-    /// An earlier version of our server, for `baseline` and `small-beside-large`.
+    /// An earlier version of our server, for `baseline`, `small-beside-large` and `search`.
     #[arg(long)]
     baseline: Option<PathBuf>,
     /// The directory of Apache Kafka's jars.
@@ -73,6 +73,9 @@ struct Arguments {
     /// The jar that runs Apicurio Registry, for `schemas`.
     #[arg(long)]
     apicurio: Option<PathBuf>,
+    /// The program of VictoriaLogs, for `search`.
+    #[arg(long)]
+    victoria_logs: Option<PathBuf>,
     /// A place on the disk to be measured; emptied.
     #[arg(long)]
     directory: PathBuf,
@@ -104,6 +107,9 @@ struct Arguments {
     /// How long the long run takes, after its first minute.
     #[arg(long, default_value_t = 30.0)]
     minutes: f64,
+    /// The gigabytes of records that `search` writes, instead of 10.
+    #[arg(long)]
+    search_gb: Option<f64>,
     /// Names the figures and ends.
     #[arg(long)]
     list: bool,
@@ -139,6 +145,7 @@ fn run(arguments: &Arguments) -> Result<()> {
         baseline: arguments.baseline.as_ref().map(resolve).transpose()?,
         kafka_jars: arguments.kafka_jars.clone(),
         librdkafka: arguments.librdkafka.clone(),
+        victoria_logs: arguments.victoria_logs.clone(),
         apicurio: arguments.apicurio.clone(),
     };
     // Brokers are started in directories of their own.
@@ -150,6 +157,7 @@ fn run(arguments: &Arguments) -> Result<()> {
     let started = Instant::now();
     let mut lab = Lab::new(programs, directory, arguments.small)?;
     lab.minutes = arguments.minutes;
+    lab.search_gb = arguments.search_gb;
     lab.selection = Selection { parts: arguments.only.clone(), rounds: arguments.rounds, no_kafka: arguments.no_kafka };
     lab.results = arguments.results.clone();
     for figure in figures {

@@ -40,6 +40,8 @@ pub(crate) struct Programs {
     pub(crate) kafka_jars: Option<PathBuf>,
     /// librdkafka's shared library; without it nothing is produced with it.
     pub(crate) librdkafka: Option<PathBuf>,
+    /// The figure `search` needs it.
+    pub(crate) victoria_logs: Option<PathBuf>,
     /// The jar that runs Apicurio Registry; without it `schemas` leaves that registry out.
     pub(crate) apicurio: Option<PathBuf>,
 }

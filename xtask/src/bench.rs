@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use crate::process::{cache, cargo, root, run as step};
-use crate::{callgrind, prepare};
+use crate::{callgrind, prepare, toolchain};
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     if let Some(("callgrind", rest)) = arguments.split_first().map(|(first, rest)| (first.as_str(), rest)) {
@@ -34,6 +34,10 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     bench.arg("--floor").arg(programs.join("floor"));
     bench.arg("--directory").arg(cache().join("bench"));
     bench.arg("--commit").arg(commit()?);
+    if arguments.iter().any(|argument| argument == "search") {
+        toolchain::require_kcat()?;
+        bench.arg("--victoria-logs").arg(prepare::victoria_logs()?);
+    }
     if !is_quick(arguments) {
         bench.arg("--kafka-jars").arg(prepare::kafka_jars()?);
         bench.arg("--librdkafka").arg(librdkafka()?);

@@ -8,6 +8,7 @@ mod differ;
 mod fuzz;
 mod layout;
 mod lint;
+mod opensearch;
 mod package;
 mod prepare;
 mod process;
@@ -37,6 +38,8 @@ cargo xtask <command>
         --only PART, --rounds N and --no-kafka shorten a run that is not stored.
   bench quick
         The figures that a change to the server moves first, beside the floor broker alone. Two or three minutes.
+  bench search [--search-gb N]
+        Searches 10 GB of logs and orders, or N GB, beside VictoriaLogs and `kcat | grep`. Needs Go, and 20 GB of disk space.
   bench netdisk [OPTION]… DIRECTORY -- COMMAND…
         Runs a command while DIRECTORY is a model of a network disk: 125 MB/s, 3,000 operations per second, 1 ms.
         Needs root. --help names the options.
@@ -59,6 +62,10 @@ cargo xtask <command>
   differ [--seed N] [--requests N] [--only API]… [--all]
         The same random requests to Apache Kafka and to this server: what differs, but for what tests/differ/explained.toml
         explains. The same seed repeats the same requests.
+
+  opensearch [--seed N] [--requests N]
+        The same records and random searches to OpenSearch and to this server's Elasticsearch subset: the responses that differ.
+        Needs micromamba.
 
   stress
         The end-to-end cases `connections` at full size: ten thousand connections, and clients that stall or send partial requests.
@@ -99,6 +106,7 @@ fn main() -> ExitCode {
         Some("conformance") => conformance::run(&arguments[1..]),
         Some("differ") => differ::run(&arguments[1..]),
         Some("fuzz") => fuzz::run(&arguments[1..]),
+        Some("opensearch") => opensearch::run(&arguments[1..]),
         Some("stress") => test::stress(&arguments[1..]),
         Some("stores") => test::stores(&arguments[1..]),
         Some("faults") => test::faults(&arguments[1..]),

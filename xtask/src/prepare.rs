@@ -58,15 +58,20 @@ fn registries() -> Result<Option<PathBuf>> {
     if Command::new("micromamba").arg("--version").output().is_err() {
         return Ok(None);
     }
-    let pins = root().join("tests/registries.txt");
-    let directory = cache().join("registries");
+    Ok(Some(conda_forge("registries", "Consul and etcd")?.join("bin")))
+}
+
+/// Installs the packages of `tests/NAME.txt` with micromamba. Returns their prefix.
+pub(crate) fn conda_forge(name: &str, what: &str) -> Result<PathBuf> {
+    let pins = root().join(format!("tests/{name}.txt"));
+    let directory = cache().join(name);
     when_changed(&directory, std::slice::from_ref(&pins), || {
         let mut micromamba = Command::new("micromamba");
         micromamba.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);
         micromamba.arg("--root-prefix").arg(&directory).arg("--prefix").arg(directory.join("servers"));
-        run("fetching Consul and etcd", micromamba.arg("--file").arg(&pins))
+        run(&format!("fetching {what} with micromamba"), micromamba.arg("--file").arg(&pins))
     })?;
-    Ok(Some(directory.join("servers/bin")))
+    Ok(directory.join("servers"))
 }
 
 /// A virtual environment with the pinned clients. The path of its interpreter.
@@ -154,6 +159,14 @@ pub(crate) fn toxiproxy() -> Result<PathBuf> {
     go.current_dir(root().join("tests/toxiproxy")).args(["build", "-trimpath", "-o"]).arg(&binary);
     run("building Toxiproxy", go.arg("github.com/Shopify/toxiproxy/v2/cmd/server"))?;
     Ok(binary)
+}
+
+/// Builds the log store that `bench search` compares with.
+pub(crate) fn victoria_logs() -> Result<PathBuf> {
+    let directory = cache().join("victoria-logs");
+    let package = "github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2";
+    run("building VictoriaLogs", Command::new("go").env("GOBIN", &directory).args(["install", package]))?;
+    Ok(directory.join("victoria-logs"))
 }
 
 /// The program that makes Debian packages and RPMs.

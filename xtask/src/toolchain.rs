@@ -109,6 +109,12 @@ pub(crate) fn require_browser() -> Result<()> {
     provide(BROWSER)
 }
 
+/// Provides the program that `bench search` compares a scan with.
+pub(crate) fn require_kcat() -> Result<()> {
+    const KCAT: Tool = Tool { program: "kcat", probe: &["-V"], needed_for: "`bench search`", debian_package: "kcat" };
+    provide(&[KCAT])
+}
+
 /// A minimal toolchain has neither rustfmt nor clippy.
 fn rust_components() -> Result<()> {
     if ["fmt", "clippy"].iter().all(|command| succeeds(cargo().args([command, "--version"]))) {

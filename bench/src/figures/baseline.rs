@@ -83,26 +83,34 @@ fn compare<const N: usize>(outcome: &mut Outcome, measured: &Measured<N>, quanti
 }
 
 fn starts(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    compare(outcome, &start_times(lab)?, [("start", "start to first acknowledged record", "ms", Better::Less)]);
+    Ok(())
+}
+
+/// Returns the milliseconds from the start of each program to its first acknowledged record.
+pub(super) fn start_times(lab: &mut Lab) -> Result<Measured<1>> {
     // The first start reads the program into the page cache.
     for peer in PROGRAMS {
         start::one(lab, *peer)?;
     }
-    let measured = turns(lab, PROGRAMS, ROUNDS_SHORT, |lab, peer, _| {
+    turns(lab, PROGRAMS, ROUNDS_SHORT, |lab, peer, _| {
         machine::settle();
         Ok([start::one(lab, peer)?])
-    })?;
-    compare(outcome, &measured, [("start", "start to first acknowledged record", "ms", Better::Less)]);
-    Ok(())
+    })
 }
 
 fn idle_memory(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    compare(outcome, &idle_memories(lab)?, [("idle-memory", "idle: resident memory", "MiB", Better::Less)]);
+    Ok(())
+}
+
+/// Returns the resident MiB of idle nodes of each program.
+pub(super) fn idle_memories(lab: &mut Lab) -> Result<Measured<1>> {
     let brokers = idle::brokers(lab, &PROGRAMS.repeat(lab.rounds(ROUNDS_LONG)))?;
-    let measured = turns(lab, PROGRAMS, ROUNDS_LONG, |_, peer, round| {
+    turns(lab, PROGRAMS, ROUNDS_LONG, |_, peer, round| {
         let (_, broker) = brokers.iter().filter(|(of, _)| *of == peer).nth(round).context("too few brokers")?;
         Ok([broker.resident_mib()?])
-    })?;
-    compare(outcome, &measured, [("idle-memory", "idle: resident memory", "MiB", Better::Less)]);
-    Ok(())
+    })
 }
 
 fn recovery(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {

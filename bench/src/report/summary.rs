@@ -202,19 +202,20 @@ pub(super) fn text(records: &[Record], notes: &BTreeMap<String, String>) -> Stri
     for section in SECTIONS {
         table(&mut out, section, records);
     }
-    disk_limits(&mut out, records);
+    limits(&mut out, "Limits for disks", &DISK_FIGURES, records);
+    limits(&mut out, "Limits for search", &["search"], records);
     misses(&mut out, records, notes);
     out
 }
 
-/// Lists every limit of [`DISK_FIGURES`].
-fn disk_limits(out: &mut String, records: &[Record]) {
-    let records = records.iter().filter(|record| DISK_FIGURES.contains(&record.figure.as_str()));
+/// Lists every limit of these figures.
+fn limits(out: &mut String, heading: &str, figures: &[&str], records: &[Record]) {
+    let records = records.iter().filter(|record| figures.contains(&record.figure.as_str()));
     let claims: Vec<_> = records.flat_map(|record| &record.outcome.claims).collect();
     if claims.is_empty() {
         return;
     }
-    out.push_str("### Limits for disks\n\n| ratio | measured | limit | aim |\n|---|---|---|---|\n");
+    let _ = writeln!(out, "### {heading}\n\n| ratio | measured | limit | aim |\n|---|---|---|---|");
     for claim in claims {
         let (measured, limit) = (number(claim.middle().median), bound(claim, claim.must));
         let _ = writeln!(out, "| {} | {measured} | {limit} | {} |", claim.what, claim.aim);
