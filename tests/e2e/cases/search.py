@@ -6,8 +6,10 @@ import io
 import json
 import random
 
+from harness import wire
 from harness.context import equal
 from harness.registry import breadth, case
+from harness.schema_registry import Registry, framed
 from harness.search_api import INCOMPLETE, START_MS, SearchApi, command, keys, orders, write
 
 # Queries, with the keys of their hits from the oldest to the newest.
@@ -257,3 +259,18 @@ def large_records_are_paged_and_a_batch_above_the_limit_is_missing(cx):
     write(cx, topic, [{"key": "large", "value": b"needle " * 10_000_000}], cx.producer(message_max_bytes=100_000_000, compression_type="zstd"))
     ended = command(cx, topic, "needle", "--count", code=INCOMPLETE)
     assert ended.out == "5\n" and f"{topic}/0, 5 to 5: a batch" in ended.error, ended
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_page_decodes_a_limited_number_of_bytes(cx):
+    topic, api, symbol = cx.topic(), SearchApi(cx.broker), "S" * 200
+    schema = {"type": "array", "items": {"type": "enum", "name": "Long", "symbols": [symbol]}}
+    schema_id = Registry(cx.broker).register(f"{topic}-value", json.dumps(schema))
+    # Each byte stands for one symbol, so each record for about 1 MB of JSON.
+    write(cx, topic, [{"value": framed(schema_id, wire.varint(5000) + bytes(5001))} for _ in range(100)])
+    hits = api.search(limit=100, value_bytes_max=4)["hits"]
+    decoded = [hit["value"]["text"] for hit in hits if "schema" in hit["value"]]
+    assert len(hits) == 100 and 1 <= len(decoded) <= 67 and set(decoded) == {'["SS'}, decoded
+    sources = [hit["_source"]["_value"] for hit in api.call("GET", f"/es/{topic}/_search", size=100)["hits"]["hits"]]
+    assert len(sources) == 100 and 1 <= sources.count([symbol] * 5000) <= 16, [len(source) for source in sources]

@@ -13,7 +13,7 @@ use hyper::header::HeaderValue;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use super::search::{Searcher, blocking, now_ms, prepare_decoding, sample_fields};
+use super::search::{Decoding, Searcher, blocking, now_ms, sample_fields};
 use super::{Answer, Problem, Request, Route, response, route};
 
 pub(super) const ROUTES: &[Route] = &[
@@ -29,6 +29,8 @@ pub(super) const ROUTES: &[Route] = &[
 
 /// The longest `timeout` of a search. Elasticsearch's clients cannot continue an answer that ran out of time.
 const BUDGET_MAX: Duration = Duration::from_secs(30);
+/// The JSON of the values with a schema in one response. It is parsed again, which takes several times its size.
+const DECODED_BYTES_MAX: usize = 16 << 20;
 /// The responses of one `_msearch`, and the topics whose fields one request lists.
 const RESPONSES_BYTES_MAX: usize = 32 << 20;
 const SAMPLED_TOPICS_MAX: usize = 1000;
@@ -152,14 +154,11 @@ impl Call<'_> {
             options.budget = Duration::from_millis(timeout_ms.unsigned_abs()).min(BUDGET_MAX);
         }
         let mut answer = self.searcher.page(&question, cursor, options).await?;
-        let schemas = self.request.gateway().schemas().clone();
-        prepare_decoding(&schemas, &answer.hits).await;
+        let mut decoding = Decoding::prepare(self.request.gateway().schemas(), &answer.hits, DECODED_BYTES_MAX).await;
         let response = blocking(move || {
             // As JSON, a value with a schema keeps its nesting in `_source`.
             for hit in &mut answer.hits {
-                let record = hit.record();
-                let decode = |value| schemas.decode(&hit.place.partition.topic, Part::Value, value, record.headers());
-                if let Some(decoded) = record.value.and_then(decode) {
+                if let Some(decoded) = decoding.decode(&hit.place.partition.topic, Part::Value, &hit.record()) {
                     hit.set_value(decoded.json.into_bytes());
                 }
             }

@@ -2,6 +2,7 @@
 //! does not exist.
 
 mod csv;
+mod decoding;
 mod export;
 mod follow;
 mod neighbours;
@@ -11,8 +12,9 @@ mod record;
 mod searcher;
 mod topic;
 
+pub(super) use self::decoding::Decoding;
 use self::parameters::Parameters;
-pub(super) use self::record::{blocking, prepare_decoding};
+pub(super) use self::record::blocking;
 pub(super) use self::searcher::{Searcher, now_ms};
 pub(super) use self::topic::sample_fields;
 use super::{Answer, Problem, Request, Route, route};

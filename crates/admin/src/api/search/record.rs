@@ -3,14 +3,17 @@
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use chronik_query::{Decoder, Highlight, Hit, Location, Missing, OPEN_END, Query, Record};
-use chronik_schema_store::{Part, SchemaId, SchemaStore};
+use chronik_query::{Decoder, Highlight, Hit, Location, Missing, OPEN_END, Query};
+use chronik_schema_store::{Decoded, Part, SchemaId, SchemaStore};
 use hyper::StatusCode;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
+use super::decoding::Decoding;
 use crate::api::{Problem, Request};
 
+/// The JSON of the keys and values with a schema on one page.
+const DECODED_BYTES_MAX: usize = 64 << 20;
 /// The bytes of binary data that are also shown as text.
 const PREVIEW_BYTES_MAX: usize = 4096;
 /// The length of the text of a highlight, and its part before the first span if it is cut.
@@ -47,16 +50,20 @@ impl RecordWriter {
         hits: Vec<Hit>,
         finish: impl FnOnce(&mut dyn Iterator<Item = Value>) -> T + Send + 'static,
     ) -> Result<T, Problem> {
-        prepare_decoding(&self.schemas, &hits).await;
+        let mut decoding = Decoding::prepare(&self.schemas, &hits, DECODED_BYTES_MAX).await;
         let writer = self.clone();
-        blocking(move || finish(&mut hits.iter().map(|hit| writer.document(hit)))).await
+        blocking(move || finish(&mut hits.iter().map(|hit| writer.document(hit, &mut decoding)))).await
     }
 
-    fn document(&self, hit: &Hit) -> Value {
+    fn document(&self, hit: &Hit, decoding: &mut Decoding) -> Value {
         let (place, record) = (&hit.place, hit.record());
-        let part =
-            |part, bytes: Option<&[u8]>| bytes.map(|bytes| self.part(&place.partition.topic, part, bytes, &record));
-        let header = |(name, value): (&[u8], Option<&[u8]>)| json!({"name": String::from_utf8_lossy(name), "value": value.map(|bytes| self.plain(bytes))});
+        let [key, value] = [Part::Key, Part::Value].map(|part| decoding.decode(&place.partition.topic, part, &record));
+        // A value that is shown as stored gets no highlights from its schema.
+        let decoder = self.decoder.as_deref().filter(|_| value.is_some()).map(|decoder| decoder as _);
+        let header = |(name, value): (&[u8], Option<&[u8]>)| {
+            let value = value.map(|bytes| self.plain(bytes));
+            json!({"name": String::from_utf8_lossy(name), "value": value})
+        };
         let mut document = json!({
             "topic": *place.partition.topic,
             "partition": place.partition.partition,
@@ -65,22 +72,22 @@ impl RecordWriter {
             "timestamp_ms": number(place.timestamp),
         });
         // `json!` would copy them.
-        document["key"] = part(Part::Key, record.key).into();
-        document["value"] = part(Part::Value, record.value).into();
+        document["key"] = record.key.map(|bytes| self.part(bytes, key)).into();
+        document["value"] = record.value.map(|bytes| self.part(bytes, value)).into();
         document["headers"] = record.headers().take(HEADERS_MAX).map(header).collect();
         match record.headers().skip(HEADERS_MAX).count() {
             0 => {}
             more => document["headers_left_out"] = more.into(),
         }
         if let Some(query) = &self.query {
-            let highlights = query.highlights(&record, self.decoder.as_deref().map(|decoder| decoder as _));
+            let highlights = query.highlights(&record, decoder);
             document["highlights"] = highlights.iter().map(highlight).collect();
         }
         document
     }
 
-    fn part(&self, topic: &str, part: Part, bytes: &[u8], record: &Record<'_>) -> Value {
-        let Some(decoded) = self.schemas.decode(topic, part, bytes, record.headers()) else { return self.plain(bytes) };
+    fn part(&self, bytes: &[u8], decoded: Option<Decoded>) -> Value {
+        let Some(decoded) = decoded else { return self.plain(bytes) };
         let mut data = self.text("json", &decoded.json, bytes.len());
         data["schema"] = match decoded.id {
             SchemaId::Id(id) => json!({"id": id, "type": decoded.format.name()}),
@@ -119,18 +126,6 @@ impl RecordWriter {
         if bytes.len() > self.bytes_max {
             data["is_truncated"] = true.into();
         }
-    }
-}
-
-/// Loads the schemas if a hit may name one.
-pub(in crate::api) async fn prepare_decoding(schemas: &SchemaStore, hits: &[Hit]) {
-    let may_have_schema = |hit: &Hit| {
-        let record = hit.record();
-        [record.key, record.value].into_iter().flatten().any(|bytes| matches!(bytes.first(), Some(0 | 1)))
-            || record.headers().any(|(name, _)| name.ends_with(b"_schema_id"))
-    };
-    if hits.iter().any(may_have_schema) {
-        schemas.prepare_decoding().await;
     }
 }
 
