@@ -2,7 +2,7 @@
 
 import time
 
-from harness import acls, http, wire
+from harness import acls, commands, http, released, wire
 from harness.acls import ALL, CREATE, DELETE, DESCRIBE, GROUP, TOPIC, WRITE, Administrator, Right, User
 from harness.browser import SESSION, Browser, basic
 from harness.context import equal, eventually
@@ -101,3 +101,26 @@ def the_api_writes_through_a_failover(cx):
     equal(written, [{"partition": partition, "offset": 1}])
     equal(http.get(own, "/livez").status, 200)
     equal(own.stop(), 0, "an open connection of the API does not hold the node")
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def an_older_node_serves_no_request_of_an_http_caller(cx):
+    """It would serve the request with the rights of a node."""
+    cluster = cx.new_cluster()
+    for node in cluster.nodes[1:]:
+        node.binary = released.program(released.V0_7)
+    cluster.start()
+    topic, browser = cx.topic(3), Browser(cluster[1].http_port)
+    led = leaders(cx, topic)
+    equal(produce(browser, topic, led.index(cluster[1])).status, 200)
+    equal(browser.post(TOPICS, {"name": "forwarded"}).status, 201)
+    equal(produce(browser, topic, led.index(cluster[2])).status, 503)
+    equal(commands.run(cx, "consume", topic, "--exit").out, "a\n")
+    # Unlike Produce, an older node serves this API to other nodes.
+    admin, groups = Administrator(cluster.nodes), [f"group-{number}" for number in range(8)]
+    found = admin.do("FindCoordinator", {"CoordinatorKeys": groups})["Coordinators"]
+    group = next(entry["Key"] for entry in found if entry["NodeId"] != 1)
+    admin.do("OffsetCommit", {"GroupId": group, "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": topic, "Partitions": [{}]}]}, 8)
+    equal(browser.send("DELETE", f"/api/v1/groups/{group}").status, 503)
+    admin.do("DeleteGroups", {"GroupsNames": [group]})
