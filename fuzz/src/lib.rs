@@ -15,6 +15,7 @@ pub mod replay;
 mod seeds;
 pub mod requests;
 pub mod sasl;
+pub mod schemas;
 pub mod segments;
 mod storage;
 pub mod wal;
@@ -43,6 +44,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "logins", limits: logins::LIMITS, run: logins::run, seeds: logins::seeds },
     Target { name: "sasl", limits: sasl::LIMITS, run: sasl::run, seeds: sasl::seeds },
     Target { name: "principals", limits: principals::LIMITS, run: principals::run, seeds: principals::seeds },
+    Target { name: "schemas", limits: schemas::LIMITS, run: schemas::run, seeds: schemas::seeds },
     Target { name: "queries", limits: queries::LIMITS, run: queries::run, seeds: queries::seeds },
 ];
 

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::process::{self, cache, cargo, root};
 
-const TARGETS: &[&str] = &["requests", "batches", "wal", "segments", "config", "logins", "sasl", "principals", "queries"];
+const TARGETS: &[&str] = &["requests", "batches", "wal", "segments", "config", "logins", "sasl", "schemas", "principals", "queries"];
 /// Longest input of each target, in bytes: a data directory is larger than a batch.
 const INPUT_BYTES_MAX: &[(&str, usize)] =
     &[("requests", 16 << 10), ("batches", 16 << 10), ("wal", 96 << 10), ("segments", 96 << 10), ("config", 4096)];
