@@ -64,6 +64,7 @@ impl Registry {
             (404, Some(40401..=40403)) => {
                 (Code::NoTopic, Exit::NotFound, "list them: chronik-server schema list --versions")
             }
+            (404, Some(40404 | 40406)) => (Code::NoTopic, Exit::NotFound, "to remove its schemas too: --permanent"),
             (404, None | Some(404)) => {
                 (Code::Broken, Exit::Failed, "check that a schema registry is served at this address")
             }
@@ -73,7 +74,7 @@ impl Registry {
             _ => (failure.problem.code, failure.exit, ""),
         };
         (failure.problem.code, failure.exit) = (problem_code, exit);
-        if failure.problem.fix.is_empty() {
+        if !fix.is_empty() {
             failure.problem.fix = fix.to_owned();
         }
         Ok(Err(Refusal { status, code, failure }))

@@ -45,7 +45,7 @@ pub(super) fn of_producer(error: &ProduceError, files: &[PathBuf], bytes_max: Op
             failure.problem.what = what;
             failure
         }
-        ProduceError::Refused { code, first_place, .. } => {
+        ProduceError::Refused { code, first_place, message, .. } => {
             let code = ErrorCode::from_code(*code);
             let problem = Problem::error(Code::Refused, what);
             let problem = match code {
@@ -57,6 +57,11 @@ pub(super) fn of_producer(error: &ProduceError, files: &[PathBuf], bytes_max: Op
                             Place(*first_place).text(files)
                         ))
                         .fix("raise max.message.bytes of the topic, or compress: --compression zstd")
+                }
+                Some(ErrorCode::InvalidRecord)
+                    if message.as_ref().is_some_and(|text| text.contains("chronik.schema.")) =>
+                {
+                    problem.fix("write JSON, and encode it by the topic's schema: --encode, or --encode-key")
                 }
                 Some(ErrorCode::InvalidRecord) => problem
                     .why("a compacted topic takes only records with a key; a topic may also refuse old or future times")

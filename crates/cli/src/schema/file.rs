@@ -15,7 +15,6 @@ use crate::print::harmless;
 
 /// The largest schema in UTF-16, with a carriage return for every character.
 const FILE_BYTES_MAX: usize = 4 * SCHEMA_BYTES_MAX;
-const NAME_THE_TYPE: &str = "name it: --type avro, --type protobuf or --type json";
 
 pub(super) struct SchemaFile {
     /// For messages.
@@ -38,9 +37,7 @@ impl SchemaFile {
             Some(extension) if extension == "proto" => Some(Format::Protobuf),
             _ => None,
         };
-        let format = format.or(by_extension).map_or_else(|| format_of(&text), Ok).map_err(|why| {
-            failure(Problem::error(Code::Data, format!("the type of {name} is unknown")).why(why).fix(NAME_THE_TYPE))
-        })?;
+        let format = format.or(by_extension).map_or_else(|| format_of(&name, &text), Ok)?;
         Ok(SchemaFile { name, text, format })
     }
 }
@@ -87,11 +84,14 @@ fn from_utf_16(bytes: &[u8]) -> Option<String> {
 }
 
 /// Avro and JSON Schema are both JSON, and some texts are valid in both. These are not guessed.
-fn format_of(text: &str) -> Result<Format, String> {
+fn format_of(name: &str, text: &str) -> Result<Format, Failure> {
+    let refuse = |what: &str, fix: &str| Err(failure(Problem::error(Code::Data, format!("{name} {what}")).fix(fix)));
     let document: Json = match serde_json::from_str(text) {
         Ok(document) => document,
         Err(_) if is_protobuf(text) => return Ok(Format::Protobuf),
-        Err(error) => return Err(format!("it is neither a .proto file nor JSON: {error}")),
+        Err(error) => {
+            return refuse(&format!("is neither Protobuf nor JSON: {error}"), "correct the file, or give --type");
+        }
     };
     let has = |key: &str| document.get(key).is_some();
     let json_keywords = ["$schema", "$id", "$ref", "properties", "allOf", "anyOf", "oneOf"];
@@ -103,9 +103,9 @@ fn format_of(text: &str) -> Result<Format, String> {
         Some("object" | "integer" | "number") => Ok(Format::Json),
         _ if json_keywords.into_iter().any(has) => Ok(Format::Json),
         None if document["schema"].is_string() => {
-            Err("it looks like a request or an answer of a registry; extract the schema: jq -r .schema".to_owned())
+            refuse("looks like a request or an answer of a registry", "extract the schema: jq -r .schema")
         }
-        _ => Err("it could be Avro or JSON Schema".to_owned()),
+        _ => refuse("could be Avro or JSON Schema", "give --type avro or --type json"),
     }
 }
 
