@@ -74,6 +74,11 @@ pub trait Decoder {
     /// Identifies the rules of decoding, and is not 0. A run is used only with the version that built it.
     fn version(&self) -> u32;
 
+    /// Returns a decoder for the records that a topic has at present, if an id can mean another schema in another topic.
+    fn for_topic(&self, _topic_id: [u8; 16]) -> Option<Box<dyn Decoder + '_>> {
+        None
+    }
+
     /// Whether the value has the framing of a schema. Other values are searched as JSON or text. The scan asks this for
     /// every record.
     fn claims(&self, record: &Record<'_>) -> bool;

@@ -34,7 +34,7 @@ mod settings;
 mod state;
 mod subject;
 
-pub use api::{Access, ROUTES, Route, Target, is_registry_path};
+pub use api::{Access, ROUTES, Route, Target};
 pub use error::{ApiError, Code};
 pub use message::{Outcome, Request, Response};
 pub use options::Options;

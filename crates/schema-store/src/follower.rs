@@ -5,7 +5,7 @@
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use chronik_controller::metadata::Metadata;
@@ -32,15 +32,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The same on a follower, whose replica announces new records unless it is behind.
 const FOLLOWER_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Numbers the states of all copies in the process.
-static GENERATIONS: AtomicU64 = AtomicU64::new(1);
-
 /// The last round that has ended.
 #[derive(Clone)]
 pub(crate) struct Round {
     /// The highest ticket that was taken before it began.
     pub(crate) ticket: u64,
-    pub(crate) ended: Option<Instant>,
+    pub(crate) has_ended: bool,
     pub(crate) result: Result<(), StoreError>,
 }
 
@@ -50,8 +47,6 @@ pub(crate) struct Follower {
     pub(crate) copy: RwLock<Option<LocalCopy>>,
     pub(crate) accepted: Accepted,
     pub(crate) rounds: watch::Sender<Round>,
-    /// Changes with the copy.
-    pub(crate) generation: AtomicU64,
     /// For the metrics, which do not wait for the copy.
     pub(crate) versions: AtomicU64,
     pub(crate) end_offset: AtomicI64,
@@ -59,6 +54,8 @@ pub(crate) struct Follower {
     shutdown: Arc<Shutdown>,
     metadata: Arc<Metadata>,
     partitions: Arc<PartitionRegistry>,
+    /// Changes with the copy.
+    generation: AtomicU64,
     tickets: AtomicU64,
     asked: Notify,
     is_started: AtomicBool,
@@ -77,7 +74,7 @@ impl Follower {
             link,
             copy: RwLock::default(),
             accepted: Accepted::default(),
-            rounds: watch::Sender::new(Round { ticket: 0, ended: None, result }),
+            rounds: watch::Sender::new(Round { ticket: 0, has_ended: false, result }),
             generation: AtomicU64::default(),
             versions: AtomicU64::default(),
             end_offset: AtomicI64::default(),
@@ -88,6 +85,10 @@ impl Follower {
             asked: Notify::new(),
             is_started: AtomicBool::default(),
         }
+    }
+
+    pub(crate) fn last_ticket(&self) -> u64 {
+        self.tickets.load(Ordering::SeqCst)
     }
 
     /// Asks for a round, and starts the thread if it does not run.
@@ -148,7 +149,7 @@ impl Follower {
             );
             let has_failed = matches!(result, Err(StoreError::Unavailable(_)));
             let is_usable = !matches!(result, Err(StoreError::Unusable(_)));
-            self.rounds.send_replace(Round { ticket, ended: Some(Instant::now()), result });
+            self.rounds.send_replace(Round { ticket, has_ended: true, result });
             tokio::select! {
                 () = self.until_asked(ticket) => {}
                 () = self.until_topic_differs(&found) => {}
@@ -228,7 +229,7 @@ impl Follower {
         let registry = copy.as_ref().map(|copy| &copy.registry);
         self.versions.store(registry.map_or(0, |registry| registry.version_count() as u64), Ordering::Relaxed);
         self.end_offset.store(registry.map_or(0, |registry| registry.end_offset()), Ordering::Relaxed);
-        self.generation.store(GENERATIONS.fetch_add(1, Ordering::Relaxed), Ordering::Release);
+        self.generation.fetch_add(1, Ordering::Release);
         result
     }
 

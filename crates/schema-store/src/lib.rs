@@ -17,10 +17,13 @@
 //! - `link`
 //! - `follower`
 //! - `store`
-//! - `records`, `requests`
+//! - `requests`
+//! - `records`
+//! - `decoder`
 
 mod accepted;
 mod copy;
+mod decoder;
 mod error;
 mod follower;
 mod leader;
@@ -34,6 +37,7 @@ mod turns;
 
 pub use chronik_schema::{Format, RecordError, SchemaId};
 pub use chronik_schema_registry::ApiError;
+pub use decoder::TopicDecoder;
 pub use messages::is_log_frame;
 pub use records::{Decoded, EncodeError, Part};
 pub use requests::{Effect, OwnedRequest, Served, SharedRights};

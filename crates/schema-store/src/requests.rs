@@ -115,6 +115,11 @@ impl SchemaStore {
                     let message = "This node refuses all changes over HTTP, because http.read_only is set.";
                     return Ok(request.borrowed().refuse(&Code::Forbidden.because(message)));
                 }
+                Some(_) if self.0.handles.config.follows() => {
+                    let message =
+                        "This node is a read-only follower. Send changes to the schema registry of its leader.";
+                    return Ok(request.borrowed().refuse(&Code::Forbidden.because(message)));
+                }
                 Some((Outcome::Append { records, response, .. }, position)) => {
                     if turn.is_none() {
                         let waited = timeout_at(deadline, self.0.writer.lock()).await;

@@ -30,7 +30,7 @@ use crate::error::StoreError;
 use crate::follower::Follower;
 use crate::leader::LogServer;
 use crate::link::{Job, Link};
-use crate::messages;
+use crate::messages::{self, Action, LogRequest};
 
 /// The pause before another attempt to reach the leader.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -120,7 +120,13 @@ impl SchemaStore {
 
     /// Answers a frame of another node, for which [`is_log_frame`](crate::is_log_frame) holds.
     pub async fn serve_node(self, frame: Bytes) -> Option<Bytes> {
-        let response = self.0.follower.link.ask_own_node(messages::decode(&frame)?).await.ok()?;
+        let request: LogRequest = messages::decode(&frame)?;
+        // A configured leader is asked only by its read-only followers.
+        let is_read = [Action::Read, Action::ConfirmAbsence].map(i32::from).contains(&request.action);
+        if !is_read && self.0.handles.config.one_leader.is_some() {
+            return None;
+        }
+        let response = self.0.follower.link.ask_own_node(request).await.ok()?;
         Some(messages::encode(&response))
     }
 
@@ -147,13 +153,13 @@ impl SchemaStore {
         let round = follower.rounds.borrow();
         let requests = counters.requests.each_ref().map(count);
         Statistics {
-            is_used: round.ended.is_some() || requests != [0; 3],
+            is_used: round.has_ended || requests != [0; 3],
             requests,
             changes: count(&counters.changes),
             conflicts: count(&counters.conflicts),
             versions: count(&follower.versions),
             end_offset: follower.end_offset.load(Ordering::Relaxed),
-            is_stale: round.ended.is_some() && round.result.is_err(),
+            is_stale: round.has_ended && round.result.is_err(),
         }
     }
 

@@ -190,6 +190,7 @@ impl Scan {
                 reader: &reader,
                 is_late: &is_late,
                 density: Cell::new(0),
+                decoder: self.index.decoder().and_then(|decoder| decoder.for_topic(partition.id.topic.0)),
             });
             Ok(source)
         };

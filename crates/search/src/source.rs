@@ -20,6 +20,8 @@ pub(crate) struct PartitionSource<'a> {
     /// Returns whether the time of the search is over.
     pub(crate) is_late: &'a dyn Fn() -> bool,
     pub(crate) density: Cell<u64>,
+    /// Created after `offsets` were fixed.
+    pub(crate) decoder: Option<Box<dyn Decoder + 'a>>,
 }
 
 impl Source for PartitionSource<'_> {
@@ -50,7 +52,7 @@ impl Source for PartitionSource<'_> {
     }
 
     fn decoder(&self) -> Option<&dyn Decoder> {
-        self.index.decoder()
+        self.decoder.as_deref().or(self.index.decoder())
     }
 }
 

@@ -9,6 +9,7 @@ from harness import acls, commands, http
 from harness.acls import ALTER_CONFIGS, DELETE, READ, WRITE, Right, Secured
 from harness.broker import free_port
 from harness.context import equal, eventually
+from harness.messages import errors
 from harness.registry import breadth, case
 from harness.schema_registry import MEDIA_TYPE, TOPIC, Registry, avro, nodes_of
 from harness.security import password_of
@@ -196,7 +197,14 @@ def check_rights(cx):
     user, logs = secured.user("app"), [node.log_path for node in secured.nodes]
     admin = Registry(secured.nodes[-1], ("admin", password_of("admin")))
     app = Registry(secured.nodes[0], ("app", password_of("app")))
+    # Rights on all topics neither create the registry's topic nor delete it.
+    on_topics = Right(acls.ALL, acls.TOPIC, "*")
+    secured.admin.give(user, on_topics)
+    creation = acls.new_topic(TOPIC)
+    creation["Topics"][0]["Configs"] = [{"Name": "chronik.schema.registry", "Value": "true"}]
+    equal(errors(user.ask("CreateTopics", creation)), {acls.DENIED[acls.TOPIC]})
     own, foreign = admin.register("orders-value", FIRST), admin.register("wages-value", avro("Wage", "amount"))
+    equal(errors(user.ask("DeleteTopics", {"TopicNames": [TOPIC]}, 5)), {acls.DENIED[acls.TOPIC]})
     for login in (None, ("app", "wrong")):
         equal(Registry(secured.nodes[0], login).answer("GET", f"/schemas/ids/{own}")[0], 401)
 
@@ -240,3 +248,5 @@ def check_rights(cx):
     assert trail(*logs, event="change", principal="User:app", result="failure", action="DeleteSubject")
     assert trail(*logs, event="denial", principal="User:app", action="Write", resource="orders")
     assert trail(*logs, event="denial", principal="User:app", action="Read", resource="wages")
+    secured.admin.give(user, on_topics, Right(ALTER_CONFIGS))
+    user.do("DeleteTopics", {"TopicNames": [TOPIC]}, 5)

@@ -59,3 +59,16 @@ def check_fields(cx):
     for node in nodes:
         Registry(node)("GET", "/subjects")
     equal(found("item:tea note:unknown"), ["later"])
+
+    # An id is that of the context in which the topic's subject has it.
+    staged = cx.topic()
+    equal(registry.register(f":.staging:{staged}-value", avro("Other", "drink")), schema_id)
+    for node in nodes:
+        Registry(node)("GET", "/subjects")
+    write(cx, staged, records[:1])
+    for is_indexed in (False, True):
+        if is_indexed:
+            set_index(cx, staged)
+            until_indexed(nodes[-1], staged)
+        (hit,) = api.hits(topics=[staged], query="drink:tea")
+        equal((hit["value"]["text"], hit["highlights"][0]["name"]), ('{"drink":"tea"}', "drink"))

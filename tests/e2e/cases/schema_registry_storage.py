@@ -13,10 +13,12 @@ from harness.registry import breadth, case
 from harness.schema_registry import TOPIC, Registry, avro, batch, framed, nodes_of, produce
 from harness.store import Directory
 
+from cases.backup import UNFINISHED, configs
 from cases.compaction import compact, stored_records
 from cases.one_leader import three
 
 INVALID_TOPIC, INVALID_RECORD = 17, 87
+FIXED = ("chronik.schema.registry", "chronik.sync", "cleanup.policy", "delete.retention.ms", "unclean.leader.election.enable")
 
 
 class Writers:
@@ -198,15 +200,20 @@ def a_copy_with_records_that_the_log_has_lost_is_loaded_again(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
-def followers_of_a_configured_leader_serve_the_registry(cx):
+def followers_of_a_configured_leader_only_read(cx):
     *nodes, _ = three(cx)
     commands.until_it_says(cx, "", "cluster", "upgrade", code=commands.DONE)
-    eventually(lambda: Registry(nodes[1]).ask("PUT", "/config", {"compatibility": "FULL"})[0] == 200, "level 8")
-    with Writers(nodes) as writers:
-        writers.advance(nodes)
-    writers.check()
+    leader, follower, idle = map(Registry, nodes)
+    for number in range(1, 20):
+        equal(leader.register(f"s{number}", avro(f"S{number}", "a")), number)
+        equal(follower("GET", f"/subjects/s{number}/versions/1")["id"], number)
+    equal(follower.register("s1", avro("S1", "a")), 1)
+    for change in [("DELETE", "/subjects/s1"), ("POST", "/subjects/new/versions", {"schema": '"int"'})]:
+        status, refusal = follower.answer(*change)
+        assert status == 403 and "read-only follower" in refusal["message"], refusal
+    equal(len(leader("GET", "/subjects")), 19)
     nodes[0].kill()
-    equal(Registry(nodes[1])("GET", "/schemas/ids/1")["id"], 1)
+    equal([registry("GET", "/schemas/ids/1")["id"] for registry in (follower, idle)], [1, 1])
 
 
 @case(fresh=True, only_chronik=True, timeout_s=200)
@@ -300,3 +307,27 @@ def clients_cannot_write_or_weaken_the_topic(cx):
     assert_refused("one partition", "set", TOPIC, "--partitions", "2")
     assert TOPIC not in commands.run(cx, "topic", "list").out, "it is internal"
     assert '"keytype":"SCHEMA"' in commands.run(cx, "consume", TOPIC, "-e", "-f", "%k\n").out
+
+
+@case(fresh=True, only_chronik=True)
+def an_invalid_record_stops_all_changes(cx):
+    """The records come through the requests of a restore, the only way into the topic from outside."""
+    registry = Registry(cx.broker)
+    registry.register("a", '"int"')
+    fixed = {name: value for name, value in configs(cx, "topic", TOPIC).items() if name in FIXED}
+    commands.run(cx, "topic", "delete", TOPIC, "--yes")
+    cx.topic(name=TOPIC, configs={**fixed, UNFINISHED: "test"})
+    version = {"subject": "b", "version": 1, "id": 9, "schema": '"long"'}
+    key = json.dumps({"keytype": "SCHEMA", "subject": "b", "version": 1, "magic": 1}).encode()
+    records = [(b'{"keytype":"OF_A_LATER_VERSION"}', b"?", []), (key, json.dumps(version).encode(), []), (key, b"{", [])]
+    equal(produce(cx.broker, TOPIC, b"chronik restore 1" + batch(records))[0], 0)
+    assert "is being restored" in registry.ask("GET", "/schemas/ids/1")[1]["message"]
+    commands.run(cx, "topic", "set", TOPIC, "--unset", UNFINISHED)
+
+    status, refusal = registry.ask("POST", "/subjects/c/versions", {"schema": '"int"'})
+    assert (status, refusal["error_code"]) == (500, 50001) and "offset 2 of __schemas" in refusal["message"], refusal
+    equal(registry("GET", "/schemas/ids/9")["schema"], '"long"')
+    equal(http.scrape(cx.broker)("chronik_schema_registry_stale"), 1)
+    equal(cx.broker.log_path.read_text().count("accepts no changes"), 1)
+    commands.run(cx, "topic", "delete", TOPIC, "--yes")
+    equal(registry.register("c", '"int"'), 1)

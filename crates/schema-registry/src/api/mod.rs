@@ -22,18 +22,6 @@ use call::Call;
 pub(crate) use call::Reply;
 pub use routes::{Access, ROUTES, Route};
 
-/// Returns whether a path belongs to the registry on a port that serves other things too. The API answers those that
-/// it does not serve with a 404 in JSON, which serializers expect.
-pub fn is_registry_path(path: &str) -> bool {
-    let mut segments = path.split('/').filter(|segment| !segment.is_empty());
-    match segments.next().unwrap_or_default() {
-        "subjects" | "schemas" | "config" | "mode" | "compatibility" | "contexts" => true,
-        "associations" | "associations:batch" | "exporters" | "dek-registry" => true,
-        "v1" => segments.next() == Some("metadata"),
-        _ => false,
-    }
-}
-
 /// The route of a request, and the subject in its path; the context if the path has no subject.
 pub struct Target {
     pub route: &'static Route,

@@ -1,4 +1,4 @@
-use chronik_schema_registry::{Outcome, ROUTES, Request, Response, Rights, is_registry_path};
+use chronik_schema_registry::{Outcome, ROUTES, Request, Response, Rights};
 use fastrand::Rng;
 use serde_json::{Value, json};
 
@@ -13,8 +13,6 @@ fn answer(request: Request) -> Response {
 #[test]
 fn an_unknown_path_or_method_is_refused_in_json() {
     let mut node = Node::new();
-    assert!(is_registry_path("/associations/resources/-/t") && is_registry_path("/v1/metadata/id"));
-    assert!(!is_registry_path("/api/v1/topics") && !is_registry_path("/") && !is_registry_path("/configs"));
     assert_eq!(node.refused("GET /associations/resources/-/t", NO_BODY), 404);
     assert_eq!(node.refused("PUT /subjects", NO_BODY), 405);
     assert_eq!(node.refused("GET /subjects/%ff/versions", NO_BODY), 400);

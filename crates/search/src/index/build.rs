@@ -167,7 +167,9 @@ fn build(
     tools: &Tools<'_>,
 ) -> Option<(Range<Offset>, Vec<u8>)> {
     let (id, epochs, began) = (partition.id, partition.epochs(), Instant::now());
-    let mut builder = RunBuilder::new(id.topic.0, id.partition, gap.start, tools.decoder, RunOptions::default());
+    let own = tools.decoder.and_then(|decoder| decoder.for_topic(id.topic.0));
+    let decoder = own.as_deref().or(tools.decoder);
+    let mut builder = RunBuilder::new(id.topic.0, id.partition, gap.start, decoder, RunOptions::default());
     let (mut added_end, mut is_cut_short) = (gap.start, false);
     let mut add = |item: Item<'_>| {
         let (Item::Batch(Batch { offsets, .. }) | Item::Unreadable(offsets, _)) = &item;

@@ -27,7 +27,6 @@ const EXACT_MAX: u64 = 1 << 53;
 #[derive(Clone)]
 pub(super) struct RecordWriter {
     schemas: SchemaStore,
-    decoder: Option<Arc<dyn Decoder + Send + Sync>>,
     /// Without one, records have no `highlights`.
     query: Option<Arc<Query>>,
     bytes_max: usize,
@@ -38,7 +37,6 @@ impl RecordWriter {
         let gateway = request.gateway();
         RecordWriter {
             schemas: gateway.schemas().clone(),
-            decoder: gateway.search().decoder(),
             query: query.cloned().map(Arc::new),
             bytes_max: bytes_max.unwrap_or(usize::MAX),
         }
@@ -59,7 +57,7 @@ impl RecordWriter {
         let (place, record) = (&hit.place, hit.record());
         let [key, value] = [Part::Key, Part::Value].map(|part| decoding.decode(&place.partition.topic, part, &record));
         // A value that is shown as stored gets no highlights from its schema.
-        let decoder = self.decoder.as_deref().filter(|_| value.is_some()).map(|decoder| decoder as _);
+        let decoder = value.is_some().then(|| self.schemas.decoder(Arc::clone(&place.partition.topic)));
         let header = |(name, value): (&[u8], Option<&[u8]>)| {
             let value = value.map(|bytes| self.plain(bytes));
             json!({"name": String::from_utf8_lossy(name), "value": value})
@@ -80,7 +78,7 @@ impl RecordWriter {
             more => document["headers_left_out"] = more.into(),
         }
         if let Some(query) = &self.query {
-            let highlights = query.highlights(&record, decoder);
+            let highlights = query.highlights(&record, decoder.as_ref().map(|decoder| decoder as &dyn Decoder));
             document["highlights"] = highlights.iter().map(highlight).collect();
         }
         document

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use chronik_runtime::ids::random_id;
 use chronik_runtime::turn::{PARTITIONS_PER_CHANGE_MAX, Turns};
 use chronik_state::ids::TopicId;
+use chronik_state::metadata::schemas::REGISTRY_CONFIG;
 use chronik_state::metadata::{CreatableTopic, CreateTopics, CreatedTopic, PartitionAssignment, TopicCreation};
 use chronik_wire::messages::create_topics_request::CreatableTopic as Asked;
 use chronik_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
@@ -31,8 +32,7 @@ serves!(CreateTopics, TopicApis, InHandler);
 
 async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     let mut body: CreateTopicsRequest = request.decode_large().await?;
-    let denied: Vec<_> =
-        body.topics.extract_if(.., |topic| request.access().check_create_topic(&topic.name).is_err()).collect();
+    let denied: Vec<_> = body.topics.extract_if(.., |topic| !may_create(&request, topic)).collect();
     let command = CreateTopics { topics: body.topics.iter().map(wanted).collect(), validate_only: body.validate_only };
     let mut mutations = request.mutation_quota();
     let mut turns = Turns::default();
@@ -53,6 +53,13 @@ async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     request
         .reply_large(message!(CreateTopicsResponse { topics, throttle_time_ms: mutations.throttle_time_ms() }), configs)
         .await
+}
+
+/// The records of a restore choose the ids and the settings of the whole schema registry.
+fn may_create(request: &Request<'_, TopicApis>, topic: &Asked) -> bool {
+    let stores_schemas = topic.configs.iter().any(|config| config.name.as_str() == REGISTRY_CONFIG);
+    request.access().check_create_topic(&topic.name).is_ok()
+        && (!stores_schemas || request.check(Operation::AlterConfigs, Resource::Cluster).is_ok())
 }
 
 /// One result for each topic. An error of the metadata ends the request: the rest fails for the same reason.

@@ -80,7 +80,15 @@ impl Asked {
         let check = |operation| access.check_unless_on_cluster(Operation::Delete, operation, Resource::Topic(&name));
         let error = check(Operation::Delete)
             .err()
-            .or_else(|| self.name.as_ref().and_then(|_| check(Operation::Describe).err()))?;
+            .or_else(|| self.name.as_ref().and_then(|_| check(Operation::Describe).err()))
+            .or_else(|| {
+                // Without its topic, the schema registry gives all ids again.
+                image.topic(&name).filter(|topic| topic.stores_schemas())?;
+                access
+                    .check(Operation::AlterConfigs, Resource::Cluster)
+                    .err()
+                    .map(|_| ErrorCode::TopicAuthorizationFailed)
+            })?;
         if !access.sees_topic(&name) {
             return Some(refused(error));
         }
