@@ -172,7 +172,8 @@ fn covers(bound: IpAddr, local: IpAddr) -> bool {
     bound == local || (bound.is_unspecified() && (bound.is_ipv6() || local.is_ipv4()))
 }
 
-/// The API reaches the partitions of all nodes, so a login that another node demands counts too.
+/// A node that demands a login does not serve the anonymous callers of other nodes. Where the metadata shows such a node, this
+/// one offers the login. It shows neither the protocol of a first listener nor the demand for certificates.
 fn any_node_has_sasl(gateway: &Gateway) -> bool {
     let with_sasl = [Protocol::SaslPlaintext, Protocol::SaslSsl].map(|protocol| protocol as i16);
     let image = gateway.image();

@@ -19,16 +19,25 @@ pub(crate) fn check_origin(method: &Method, headers: &HeaderMap, is_link_target:
         _ if is_safe && is_link_target => true,
         // `none` is an address that the user has typed. Even the duration of a search would tell a foreign page its result.
         (Some(site), _) => site == "same-origin" || (is_safe && site == "none"),
-        (None, Some(origin)) => {
-            let authority = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-            authority.zip(text(headers, HOST.as_str())).is_some_and(|((_, own), host)| own.eq_ignore_ascii_case(host))
-        }
-        (None, None) => true,
+        (None, Some(_)) => names_own_host(headers, "origin"),
+        // Over plain HTTP a browser sends neither header with a GET. A page can remove `Referer`, but cannot forge it.
+        (None, None) => !is_safe || !looks_like_browser(headers) || names_own_host(headers, "referer"),
     };
     is_own.then_some(()).ok_or_else(|| {
         Problem::new(StatusCode::FORBIDDEN, "FOREIGN_ORIGIN", "a page of another origin has sent this request")
             .fix("use the console of this node, or a client that is not a browser")
     })
+}
+
+fn names_own_host(headers: &HeaderMap, name: &str) -> bool {
+    let authority = text(headers, name).and_then(|url| url.split_once("://")?.1.split('/').next());
+    authority.zip(text(headers, HOST.as_str())).is_some_and(|(own, host)| own.eq_ignore_ascii_case(host))
+}
+
+/// A foreign page can change neither fact. PowerShell and others call themselves Mozilla too, but ask for no language.
+fn looks_like_browser(headers: &HeaderMap) -> bool {
+    text(headers, "user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"))
+        && headers.contains_key("accept-language")
 }
 
 /// Tells whether a browser has sent a request that may change something.

@@ -210,6 +210,11 @@ def foreign_pages_cannot_use_the_api(cx):
         equal(browser.send("DELETE", SESSION, None, headers).outcome, FOREIGN, headers)
     for headers in foreign:
         equal([browser.get(path, headers).outcome for path in (TOPICS, "/console/")], [FOREIGN, 200], headers)
+    # A browser's GET over plain HTTP to another host than localhost.
+    plain = {"User-Agent": "Mozilla/5.0 (X11; Linux x86_64)", "Accept-Language": "en"}
+    referrers = [{}, {"Referer": f"http://foreign.example/{own}/"}, {"Referer": f"{own}/console/"}]
+    equal([browser.get(TOPICS, {**plain, **referrer}).outcome for referrer in referrers], [FOREIGN, FOREIGN, 200])
+    equal([browser.get("/console/", plain).outcome, browser.get(TOPICS, {"User-Agent": "Mozilla/5.0 PowerShell/7.5"}).outcome], [200, 200])
     for kind in ("text/plain", "application/x-www-form-urlencoded", "text/plain; application/json"):
         equal(browser.post(TOPICS, {"name": "foreign"}, {"Content-Type": kind}).status, 415, kind)
     equal(browser.post("/subjects/s/versions", {"schema": '"int"'}, {"Content-Type": "text/plain", "Origin": own}).status, 415)

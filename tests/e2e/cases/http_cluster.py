@@ -89,6 +89,26 @@ def a_login_on_one_node_closes_the_api_of_all(cx):
 
 @breadth
 @case(nodes=3, only_chronik=True)
+def a_node_with_a_login_serves_no_anonymous_caller_of_another(cx):
+    """The metadata does not show that a listener requires certificates, so the other nodes demand no login."""
+    cluster = cx.new_cluster()
+    closed = cluster[2]
+    Security(cx).attach(closed)
+    del closed.listeners[1:]
+    cluster.start()
+    topic, browser = cx.topic(3), Browser(cluster[1].http_port)
+    led, producer = leaders(cx, topic), cx.producer()
+    for partition in range(3):
+        producer.produce(topic, b"hidden", partition=partition)
+    equal(producer.flush(30), 0)
+    found = browser.post("/api/v1/search", {"topics": [topic], "query": "hidden"}).json
+    equal(sorted(hit["partition"] for hit in found["hits"]), [index for index, node in enumerate(led) if node is not closed], found)
+    equal([missing["partition"] for missing in found["missing"]], [led.index(closed)], found)
+    equal([produce(browser, topic, led.index(node)).status for node in (cluster[3], closed)], [200, 503])
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
 def the_api_writes_through_a_failover(cx):
     start_secured(cx)
     topic = cx.topic(3)

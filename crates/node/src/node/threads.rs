@@ -22,6 +22,7 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
 use super::Node;
 use crate::control_socket::ControlSocket;
+use crate::wiring::callers::LoginCheck;
 use crate::wiring::control::{Replicas, Searches, ShareState, Snapshots};
 use crate::wiring::replica_requests::ReplicaRequests;
 use crate::wiring::schemas::NodeRequests;
@@ -196,6 +197,8 @@ impl Node {
         let handlers = move || {
             let requests = node.start_dispatcher(node.reactors.control);
             let thread = requests.thread().clone();
+            let config = &node.runtime.config;
+            let relayed = Rc::new(RelayedRequests(Arc::clone(&node.kafka.socket_server)));
             ControlHandlers {
                 reactor: Rc::clone(thread.appender().reactor()),
                 replicas: Box::new(Replicas {
@@ -207,8 +210,8 @@ impl Node {
                     coordinator: Arc::clone(&node.coordinator.share_coordinator),
                     thread,
                 }),
-                search: Box::new(Searches(Arc::clone(&node.search))),
-                local_connections: Rc::new(RelayedRequests(Arc::clone(&node.kafka.socket_server))),
+                search: Box::new(LoginCheck::new(config, Searches(Arc::clone(&node.search)))),
+                local_connections: Rc::new(LoginCheck::new(config, relayed)),
                 snapshots: Box::new(Snapshots(Arc::clone(&node.replica.tier))),
                 requests: Rc::new(NodeRequests { schemas: node.observed.schemas.clone(), kafka: requests }),
             }

@@ -1,5 +1,6 @@
 //! Implements the traits through which a lower layer calls a higher one.
 
+pub(crate) mod callers;
 pub(crate) mod control;
 pub(crate) mod publisher;
 pub(crate) mod replica_requests;
