@@ -149,6 +149,7 @@ def check_produce(cx, client):
 
 def check_schema(cx, client):
     schema = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}
+    schema["fields"].append({"name": "note", "type": "string", "default": "n" * 500_000})
     url, body = f"http://127.0.0.1:{client.node.http_port}/subjects/typed-value/versions", {"schema": json.dumps(schema)}
     with urlopen(Request(url, json.dumps(body).encode(), {"Content-Type": "application/json"}), timeout=60) as response:
         schema_id = json.load(response)["id"]
@@ -157,10 +158,14 @@ def check_schema(cx, client):
     def produce(status, **value):
         return client.post("/topics/typed/records", {"records": [{"value": {"subject": "typed-value", **value}}]}, status)
 
-    produce(200, json={"id": 3})
+    produce(200, json={"id": 3, "note": ""})
     assert "id" in produce(400, json={"id": "three"})["detail"]
     produce(404, json={"id": 3}, version=2)
-    equal(transactions.read(cx, "typed"), [b"\0" + schema_id.to_bytes(4) + b"\x06"])
+    # The default makes each short header long.
+    headers = [{"name": "h", "value": {"subject": "typed-value", "json": {"id": 3}}}] * 9
+    equal(client.post("/topics/typed/records", {"records": [{"headers": headers}] * 1000}, 413)["record"], 1)
+    client.post("/topics/typed/records", {"records": [{"headers": [{"name": "h"}] * 10_001}]}, 413)
+    equal(transactions.read(cx, "typed"), [b"\0" + schema_id.to_bytes(4) + b"\x06\0"])
 
 
 def check_lists(client):
@@ -250,6 +255,7 @@ def check_reset(client, admin):
     place = {"topic": "orders", "partition": 0}
     for wrong in [{}, {"to": "soon"}, {"to": "end", "shift_by": 1}, {"offsets": [place]}, {"offsets": [{**place, "offset": 1}] * 2}]:
         reset(400, **wrong)
+    reset(400, to="end", topics=[{"topic": "orders"}] * 2)
     reset(404, to="end", topics=[{"topic": "absent"}])
     reset(404, offsets=[{**place, "partition": 9, "offset": 0}])
     client.post("/groups/absent:reset", {"to": "end"}, 404)

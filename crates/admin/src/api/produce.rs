@@ -9,6 +9,7 @@ use chronik_client::records::{BatchBuilder, Compression, Header, Record, partiti
 use chronik_client::{Cluster, Topic};
 use chronik_command::position::{self, now_ms};
 use chronik_state::access::acl::{Operation, Resource};
+use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -20,6 +21,10 @@ use super::{Answer, Problem, Request, Route, response, route};
 pub(super) const ROUTES: &[Route] = &[route!(POST "/api/v1/topics/{topic}/records", Changes, produce)];
 
 const RECORDS_MAX: usize = 1000;
+/// Of all records of a request.
+const HEADERS_MAX: usize = 10_000;
+/// Keys, values and header values after their encoding. The defaults of a schema can make a short JSON long.
+const BYTES_MAX: usize = 8 << 20;
 const FORMS: &str = r#"send null, a string, {"base64": …}, {"json": …} or {"json": …, "subject": …}"#;
 
 #[derive(Deserialize)]
@@ -66,12 +71,18 @@ async fn produce(request: Request) -> Result<Answer, Problem> {
         let problem = Problem::bad_request(format!("the request has {} records", records.len()));
         return Err(problem.fix(format!("send 1 to {RECORDS_MAX} records")));
     }
+    if records.iter().map(|record| record.headers.len()).sum::<usize>() > HEADERS_MAX {
+        return Err(too_large(format!("the records have more than {HEADERS_MAX} headers")));
+    }
+    // The broker checks it too, but only after the work of encoding.
+    request.check(Operation::Write, Resource::Topic(request.param("topic")))?;
     let cluster = request.kafka().await?;
     let topic = cluster.topic(request.param("topic")).await?;
     let (mut batches, mut places) = (BTreeMap::<i32, (BatchBuilder, i64)>::new(), Vec::new());
     let (now_ms, any) = (now_ms(), any_partition(&topic)?);
+    let mut encoder = Encoder { request: &request, bytes_left: BYTES_MAX };
     for (number, given) in records.iter().enumerate() {
-        let added = add(&request, &topic, given, (now_ms, any), &mut batches).await;
+        let added = add(&mut encoder, &topic, given, (now_ms, any), &mut batches).await;
         places.push(added.map_err(|problem| problem.with("record", number))?);
     }
     let (first_offsets, sent) = send(&cluster, &topic.name, batches).await?;
@@ -88,16 +99,16 @@ async fn produce(request: Request) -> Result<Answer, Problem> {
 
 /// Adds a record to the batch of its partition. Returns the partition, and the position in that batch.
 async fn add(
-    request: &Request,
+    encoder: &mut Encoder<'_>,
     topic: &Topic,
     given: &Given,
     (now_ms, any_partition): (i64, i32),
     batches: &mut BTreeMap<i32, (BatchBuilder, i64)>,
 ) -> Result<(i32, i64), Problem> {
-    let (key, value) = (bytes(request, given.key.as_deref()).await?, bytes(request, given.value.as_deref()).await?);
+    let (key, value) = (encoder.encode(given.key.as_deref()).await?, encoder.encode(given.value.as_deref()).await?);
     let mut header_values = Vec::new();
     for header in &given.headers {
-        header_values.push(bytes(request, header.value.as_deref()).await?);
+        header_values.push(encoder.encode(header.value.as_deref()).await?);
     }
     let timestamp_ms = given.time.as_deref().map_or(Ok(now_ms), position::time).map_err(Problem::bad_request)?;
     let by_key = || Some(topic.partitions[partition_of_key(key.as_deref()?, topic.partitions.len())].index);
@@ -120,12 +131,32 @@ fn any_partition(topic: &Topic) -> Result<i32, Problem> {
     found.map(|partition| partition.index).ok_or_else(|| Problem::unavailable("the topic has no partitions yet"))
 }
 
-async fn bytes(request: &Request, data: Option<&RawValue>) -> Result<Option<Vec<u8>>, Problem> {
-    let Some(text) = data.map(RawValue::get) else { return Ok(None) };
+/// Turns the keys and values of one request into bytes.
+struct Encoder<'a> {
+    request: &'a Request,
+    bytes_left: usize,
+}
+
+impl Encoder<'_> {
+    async fn encode(&mut self, data: Option<&RawValue>) -> Result<Option<Vec<u8>>, Problem> {
+        let Some(data) = data else { return Ok(None) };
+        let bytes = bytes(self.request, data.get()).await?;
+        let left = self.bytes_left.checked_sub(bytes.len());
+        self.bytes_left =
+            left.ok_or_else(|| too_large(format!("the encoded records exceed {} MiB", BYTES_MAX >> 20)))?;
+        Ok(Some(bytes))
+    }
+}
+
+fn too_large(detail: String) -> Problem {
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "RECORD_LIST_TOO_LARGE", detail).fix("send fewer or smaller records")
+}
+
+async fn bytes(request: &Request, text: &str) -> Result<Vec<u8>, Problem> {
     let invalid =
         |why: &dyn std::fmt::Display| Problem::bad_request(format!("a key or value is invalid: {why}")).fix(FORMS);
     if !text.starts_with('{') {
-        return Ok(Some(serde_json::from_str::<String>(text).map_err(|error| invalid(&error))?.into_bytes()));
+        return Ok(serde_json::from_str::<String>(text).map_err(|error| invalid(&error))?.into_bytes());
     }
     let bytes = match serde_json::from_str(text).map_err(|error| invalid(&error))? {
         Encoded { base64: Some(text), json: None, subject: None, version: None, message: None } => {
@@ -144,7 +175,7 @@ async fn bytes(request: &Request, data: Option<&RawValue>) -> Result<Option<Vec<
         }
         _ => return Err(invalid(&"its keys do not fit together")),
     };
-    Ok(Some(bytes))
+    Ok(bytes)
 }
 
 fn not_encoded(subject: &str, status: u16, error: &dyn std::fmt::Display) -> Problem {

@@ -91,6 +91,9 @@ pub(super) async fn reset(request: Request) -> Result<Answer, Problem> {
 
 impl Reset {
     fn target(&self) -> Result<Target, Problem> {
+        if BTreeSet::from_iter(self.topics.iter().map(|scope| &scope.topic)).len() < self.topics.len() {
+            return Err(Problem::bad_request("`topics` names a topic twice").fix("name each topic once"));
+        }
         match (&self.to, self.shift_by, &self.offsets) {
             (Some(to), None, None) => Ok(Target::To(to.parse::<Position>().map_err(Problem::bad_request)?)),
             (None, Some(Long(count)), None) => Ok(Target::ShiftBy(count)),
