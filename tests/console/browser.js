@@ -27,6 +27,14 @@ export function launch() {
   return chromium.launch({ executablePath, args: [names, "--no-proxy-server", "--disable-gpu", "--disable-quic"] });
 }
 
+/**
+ * Playwright ignores the white space around a text for a string, but not for a pattern.
+ * @param {string | RegExp} text
+ */
+function trimming(text) {
+  return typeof text === "string" ? text : new RegExp(text.source.replace(/^\^/, "^\\s*").replace(/\$$/, "\\s*$&"));
+}
+
 export class Console {
   /** @type {string[]} */
   faults = [];
@@ -79,7 +87,7 @@ export class Console {
 
   /** @param {...(string | RegExp)} texts */
   async sees(...texts) {
-    for (const text of texts) await this.page.getByText(text).filter({ visible: true }).first().waitFor();
+    for (const text of texts) await this.page.getByText(trimming(text)).filter({ visible: true }).first().waitFor();
   }
 
   /**
@@ -89,7 +97,7 @@ export class Console {
    */
   async row(table, ...texts) {
     const all = this.page.getByRole("table", { name: table, exact: true }).locator("tbody tr");
-    const row = texts.reduce((rows, hasText) => rows.filter({ hasText }), all).first();
+    const row = texts.reduce((rows, text) => rows.filter({ hasText: trimming(text) }), all).first();
     await row.waitFor();
     return row;
   }

@@ -31,6 +31,9 @@ export async function changeTopic(ui) {
   await ui.dialog.getByRole("checkbox").check();
   await ui.submit({}, "Save");
   await ui.row("Configs", /^retention\.ms/, /default|broker/);
+  await ui.press("Set a config");
+  await ui.submit({ Name: "chronik.search.enable", Value: "true" }, "Save");
+  await ui.row("Configs", "chronik.search.enable", "true");
 
   await ui.press("Delete the topic");
   assert.ok(await ui.dialog.getByRole("button", { name: "Delete" }).isDisabled());
@@ -49,7 +52,7 @@ export async function resetGroup(ui) {
     ui.page
       .locator(".figures dd")
       .first()
-      .filter({ hasText: new RegExp(`^${text}records`) })
+      .filter({ hasText: new RegExp(`^\\s*${text}\\s*records`) })
       .waitFor();
   await ui.visit("groups/analytics");
   await lag("2,400");

@@ -32,7 +32,7 @@ const OTHER_VIEWS = {
   members: ["groups/billing?tab=members", "billing-1", "0–5"],
   subjects: ["schemas", "Protobuf", "Avro"],
   "protobuf-subject": ["schemas/refunds-value", "message"],
-  nodes: ["cluster?tab=nodes", "Free disk"],
+  nodes: ["cluster?tab=nodes", "Out of sync"],
   moves: ["cluster?tab=moves", "No partition is moving"],
   transactions: ["cluster?tab=transactions", "checkout-1"],
   acls: ["access?tab=acls", /ACLs are switched off|User:alice/],

@@ -67,7 +67,7 @@ def start_cluster_with_sites(cx):
     cluster, sites = cx.new_cluster(), ["frankfurt", "paris", "warsaw"]
     Security(cx).attach(*cluster.nodes, acl={"enabled": True})
     for node, site in zip(cluster.nodes, sites):
-        node.tables["cluster.datacenters"] = {"local": site, "remotes": [other for other in sites if other != site]}
+        node.tables["cluster.datacenters"] = {"local": site, "remotes": [other for other in sites if other != site], "replication_mode": "sync"}
     return cluster.start()
 
 

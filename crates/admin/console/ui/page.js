@@ -1,6 +1,6 @@
 // The parts that every page is made of.
 
-import { useEffect } from "preact/hooks";
+import { useEffect, useRef } from "preact/hooks";
 import { count } from "../lib/format.js";
 import { classes, html } from "../lib/html.js";
 import { linkWith } from "../lib/route.js";
@@ -88,7 +88,12 @@ export function Command({ text }) {
 
 /** @param {{ tone: Exclude<Tone, "neutral">, title: Children, actions?: Children, children?: Children }} props */
 export function Notice({ tone, title, actions, children }) {
-  return html`<div class=${`notice ${tone}`} role=${tone === "bad" ? "alert" : "status"}>
+  const element = useRef(/** @type {HTMLElement | null} */ (null));
+  useEffect(() => {
+    // The result of a long form can be out of sight.
+    if (element.current?.closest("dialog form")) element.current.scrollIntoView({ block: "nearest" });
+  }, []);
+  return html`<div ref=${element} class=${`notice ${tone}`} role=${tone === "bad" ? "alert" : "status"}>
     <${Icon} name=${tone} />
     <div class="notice-text"><strong>${title}</strong>${children}</div>
     ${actions && html`<div class="actions">${actions}</div>`}

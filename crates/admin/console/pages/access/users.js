@@ -27,7 +27,7 @@ export function Users() {
   const askToDelete = (/** @type {User} */ { name }) => {
     const remove = async () => {
       await call("DELETE", path`/api/v1/users/${name}`);
-      toast(`Deleted the user ${name}`);
+      toast(html`Deleted the user <strong>${name}</strong>`);
       users.reload();
     };
     open(
@@ -75,7 +75,7 @@ function PasswordDialog({ user, onDone, onClose }) {
   const save = async () => {
     const body = { password: values.password, mechanisms: user?.credentials.map((one) => one.mechanism) };
     await call("PUT", path`/api/v1/users/${values.name}`, { body });
-    toast(`Set the password of ${values.name}`);
+    toast(html`Set the password of <strong>${values.name}</strong>`);
     onDone();
   };
   return html`<${FormDialog}

@@ -38,7 +38,7 @@ const ROLES = ["leader", "follower", "out-of-sync", "offline"];
 export function ClusterMap({ nodes, sites }) {
   const [filter, setFilter] = useState("");
   /** @type {Resource<Page<Partition>>} */
-  const found = usePolled("/api/v1/partitions", { q: filter, limit: PARTITIONS_MAX });
+  const found = usePolled("/api/v1/partitions", { q: filter, internal: true, limit: PARTITIONS_MAX });
   const withoutSite = nodes.map((node) => node.id).filter((id) => !sites.some((site) => site.nodes.includes(id)));
   const allSites = [...sites, { name: "", nodes: withoutSite, round_trips_us: {} }].filter((site) => site.nodes.length);
   const tools = html`<${Filter} label="Filter by topic" value=${filter} onChange=${setFilter} />

@@ -130,7 +130,7 @@ function Verdict({ status: { verdict, problems, upgrade, not_reached } }) {
                 <${Badge} tone=${toneOf(severity)}>${label(severity)}<//>
                 <div>
                   <strong>${sentence(title)}</strong>
-                  ${examples.length > 0 && html`<p class="muted">${examples.join(", ")}</p>`}
+                  ${examples.some((example) => !title.includes(example)) && html`<p class="muted">${examples.join(", ")}</p>`}
                   <p><${Prose} text=${sentence(fix)} /></p>
                 </div>
               </li>`,

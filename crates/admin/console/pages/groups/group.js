@@ -46,6 +46,7 @@ import { ResetDialog, reset } from "./reset.js";
  * @property {Offset | null} lag_records
  */
 
+const YOUNG_POINTS = 6;
 const DAYS = [1, 2, 5, 10, 30, 100, 1000, 10_000].map((days) => days * 86_400);
 const STEPS_SECONDS = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, ...DAYS];
 
@@ -80,7 +81,7 @@ export function GroupPage({ name, query }) {
   const remove = async () => {
     await call("DELETE", target);
     lastResets.delete(name);
-    toast(`Deleted the group ${name}`);
+    toast(html`Deleted the group <strong>${name}</strong>`);
     navigate(link(["groups"]));
   };
   const askToDelete = () =>
@@ -123,7 +124,7 @@ export function GroupPage({ name, query }) {
         html` <${Figures}
             items=${[
               ["Lag", lagRecords(lag_records), "records"],
-              ["Behind by", lagTime(lag_ms), "age of the oldest waiting record"],
+              ["Behind by", lagTime(lag_ms), "wait of the oldest unread record"],
               ["Members", count(members), assignor && `assignor ${assignor}`],
               ["Partitions", count(partitions), topics.length > 0 && html`of ${topicLinks(topics)}`],
               ["Coordinator", `Node ${coordinator}`],
@@ -167,7 +168,7 @@ function History({ target }) {
     history,
     () =>
       html`<div class="columns">
-        <${Card} title="Lag in records">
+        <${Card} title="Lag in records" note=${records.length < YOUNG_POINTS && "The history begins with your first visit."}>
           <${Chart}
             label="The lag in records over time"
             points=${records}

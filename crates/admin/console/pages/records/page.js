@@ -126,6 +126,7 @@ function Results({ question, found, answer, query, showsTopic, current, onSearch
       <section class="card"><${NoHits} question=${question} answer=${answer} onSearch=${onSearch} /></section>`;
 
   const total = [answer, summary].find((one) => one?.is_count_exact && one.complete);
+  const spansTime = Boolean(cursor) || hits.some((hit) => hit.timestamp_ms !== hits[0].timestamp_ms);
   const zoom = (/** @type {number} */ fromMs, /** @type {number} */ toMs) => onSearch({ from: timeText(fromMs), to: timeText(toMs) });
   return html`${notices}
     <section class="card" aria-label="Summary" aria-busy=${counted.isLoading}>
@@ -149,9 +150,7 @@ function Results({ question, found, answer, query, showsTopic, current, onSearch
           />
         </div>
       </div>
-      <div class="histogram">
-        ${summary?.histogram?.bars.length ? html`<${TimeHistogram} histogram=${summary.histogram} onSelect=${zoom} />` : null}
-      </div>
+      ${spansTime && html`<div class="histogram">${summary?.histogram?.bars.length ? html`<${TimeHistogram} histogram=${summary.histogram} onSelect=${zoom} />` : null}</div>`}
       <${ProblemNotice} problem=${counted.problem} onRetry=${counted.more} />
       ${
         summary &&

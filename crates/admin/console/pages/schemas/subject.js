@@ -41,7 +41,7 @@ export function SubjectPage({ name, query }) {
   };
   const remove = async () => {
     await call("DELETE", target);
-    toast(`Deleted the subject ${name}`);
+    toast(html`Deleted the subject <strong>${name}</strong>`);
     navigate(link(["schemas"]));
   };
   const askToDelete = () =>

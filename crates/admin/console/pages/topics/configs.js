@@ -24,6 +24,9 @@ import { toast } from "../../ui/toast.js";
  * @property {string | null} documentation
  */
 
+/** The node lists these only when they are set. */
+const UNLISTED = ["chronik.leader.datacenter", "chronik.schema.validate", "chronik.search.enable"];
+
 /** @param {{ target: string, mayChange: boolean }} props */
 export function Configs({ target, mayChange }) {
   /** @type {Resource<{ items: Config[] }>} */
@@ -31,10 +34,13 @@ export function Configs({ target, mayChange }) {
   const [filter, setFilter] = useState("");
   const [onlyOwn, setOnlyOwn] = useState(false);
   const { dialog, open, close } = useDialog();
-  const edit = (/** @type {Config} */ config) =>
+  const edit = (/** @type {Config | undefined} */ config) =>
     open(html`<${EditDialog} target=${target} config=${config} onDone=${configs.reload} onClose=${close} />`);
   const filters = html`<${Filter} label="Filter configs" value=${filter} onChange=${setFilter} />
-    <${Checkbox} checked=${onlyOwn} onChange=${setOnlyOwn}>Only those set on the topic<//>`;
+    <div class="actions">
+      <${Checkbox} checked=${onlyOwn} onChange=${setOnlyOwn}>Only those set on the topic<//>
+      ${mayChange && html`<${Button} icon="plus" onClick=${() => edit(undefined)}>Set a config<//>`}
+    </div>`;
   return html`<${Card} actions=${filters}>
       ${loaded(configs, ({ items }) => {
         const rows = items
@@ -80,7 +86,9 @@ function isOwn(config) {
  * @param {string | null} value
  */
 function shown(name, value) {
-  return value ? html`${value} <span class="muted">${inUnits(name, value)}</span>` : html`<span class="muted">${UNKNOWN}</span>`;
+  if (!value) return html`<span class="muted">${UNKNOWN}</span>`;
+  const units = inUnits(name, value);
+  return units ? html`${value} <span class="muted">(${units})</span>` : value;
 }
 
 /**
@@ -94,19 +102,20 @@ function inUnits(name, value) {
   return format && Number(value) >= 1000 ? format(Number(value)) : "";
 }
 
-/** @param {{ target: string, config: Config, onDone: () => void, onClose: () => void }} props */
+/** @param {{ target: string, config?: Config, onDone: () => void, onClose: () => void }} props */
 function EditDialog({ target, config, onDone, onClose }) {
-  const { name } = config;
-  const { values, bind } = useForm({ value: config.value ?? "" });
+  const { values, bind } = useForm({ name: config?.name ?? "", value: config?.value ?? "" });
+  const name = values.name.trim();
   const [usesDefault, setUsesDefault] = useState(false);
   const save = async () => {
     await call("PATCH", target, { body: { configs: { [name]: usesDefault ? null : values.value.trim() } } });
-    toast(`Changed ${name}`);
+    toast(html`Changed <strong>${name}</strong>`);
     onDone();
   };
-  return html`<${FormDialog} title=${name} submit="Save" onSubmit=${save} onClose=${onClose}>
-    ${config.documentation && html`<p class="muted"><${Prose} text=${config.documentation} /></p>`}
+  return html`<${FormDialog} title=${config?.name ?? "Set a config"} submit="Save" onSubmit=${save} onClose=${onClose}>
+    ${!config && html`<${Field} label="Name" class="mono" required suggestions=${UNLISTED} ...${bind("name")} />`}
+    ${config?.documentation && html`<p class="muted"><${Prose} text=${config.documentation} /></p>`}
     <${Field} label="Value" class="mono" disabled=${usesDefault} hint=${inUnits(name, values.value)} ...${bind("value")} />
-    ${isOwn(config) && html`<${Checkbox} checked=${usesDefault} onChange=${setUsesDefault}><span>Return to the default: ${shown(name, config.default)}</span><//>`}
+    ${config && isOwn(config) && html`<${Checkbox} checked=${usesDefault} onChange=${setUsesDefault}><span>Return to the default: ${shown(name, config.default)}</span><//>`}
   <//>`;
 }

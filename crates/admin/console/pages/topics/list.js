@@ -148,7 +148,7 @@ function CreateDialog({ onClose }) {
       configs,
     };
     await call("POST", "/api/v1/topics", { body });
-    toast(`Created the topic ${name}`);
+    toast(html`Created the topic <strong>${name}</strong>`);
     navigate(link(["topics", name]));
   };
   const policies = [

@@ -47,7 +47,7 @@ export function TopicPage({ name, query }) {
   const tab = query.get("tab") ?? "partitions";
   const remove = async () => {
     await call("DELETE", target);
-    toast(`Deleted the topic ${name}`);
+    toast(html`Deleted the topic <strong>${name}</strong>`);
     navigate(link(["topics"]));
   };
   const askToDelete = () =>
