@@ -12,10 +12,10 @@ const MAIN_VIEWS = {
   records: ["records?topic=orders&q=declined", /^[\d,]+ records$/, "Complete"],
   topics: ["topics", "payments", "compacted"],
   topic: ["topics/orders", "End offset", "in 6 partitions"],
-  groups: ["groups", "billing", "Streams"],
+  groups: ["groups", "billing", "fraud-check", "label-printers", "customer-totals"],
   group: ["groups/analytics", "Lag in records", "Committed"],
   subject: ["schemas/shipments-value", "Version 2", "carrier"],
-  cluster: ["cluster", "Healthy", "metadata leader"],
+  cluster: ["cluster", "The cluster serves its clients", "metadata leader"],
   users: ["access", "alice"],
 };
 
@@ -106,7 +106,7 @@ export async function moveUnderWay(ui) {
 
 /** @param {Console} ui */
 export async function lostNode(ui) {
-  await ui.visit("cluster", "Degraded", "2 of 3");
+  await ui.visit("cluster", "Some requests of clients fail", "2 of 3");
   await ui.page.locator(".node.is-down .out-of-sync").first().waitFor();
   await ui.check("cluster-degraded");
   await ui.visit("topics", "under-replicated");

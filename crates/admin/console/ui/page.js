@@ -105,7 +105,8 @@ export function ProblemNotice({ problem, onRetry }) {
   if (!problem) return null;
   const retry = onRetry && html`<${Button} onClick=${onRetry}>Retry<//>`;
   return html`<${Notice} tone="bad" title=${sentence(problem.title)} actions=${retry}>
-    ${problem.detail && html`<p>${problem.detail}</p>`} ${problem.fix && html`<p><${Prose} text=${sentence(problem.fix)} /></p>`}
+    ${problem.detail && html`<p><${Prose} text=${sentence(problem.detail)} /></p>`}
+    ${problem.fix && html`<p><${Prose} text=${sentence(problem.fix)} /></p>`}
   <//>`;
 }
 

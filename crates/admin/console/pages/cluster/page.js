@@ -113,6 +113,8 @@ function Verdict({ status: { verdict, problems, upgrade, not_reached } }) {
     good: "The cluster serves its clients, and needs no repair.",
     warning: "The cluster serves its clients, but needs attention.",
   }[tone];
+  const notes = problems.filter((problem) => problem.severity === "NOTE");
+  const foldsNotes = notes.length > 2;
   return html`<section class=${`card verdict ${tone}`}>
       <div class="verdict-head">
         <${Icon} name=${tone} />
@@ -121,21 +123,13 @@ function Verdict({ status: { verdict, problems, upgrade, not_reached } }) {
           <p>${meaning ?? "Some requests of clients fail."}</p>
         </div>
       </div>
+      ${problemList(foldsNotes ? problems.filter((problem) => problem.severity !== "NOTE") : problems)}
       ${
-        problems.length > 0 &&
-        html`<ul class="problems">
-          ${problems.map(
-            ({ severity, title, fix, examples }) =>
-              html`<li>
-                <${Badge} tone=${toneOf(severity)}>${label(severity)}<//>
-                <div>
-                  <strong>${sentence(title)}</strong>
-                  ${examples.some((example) => !title.includes(example)) && html`<p class="muted">${examples.join(", ")}</p>`}
-                  <p><${Prose} text=${sentence(fix)} /></p>
-                </div>
-              </li>`,
-          )}
-        </ul>`
+        foldsNotes &&
+        html`<details>
+          <summary>${plural(notes.length, "note")}</summary>
+          ${problemList(notes)}
+        </details>`
       }
     </section>
     ${
@@ -147,12 +141,33 @@ function Verdict({ status: { verdict, problems, upgrade, not_reached } }) {
     ${not_reached.map(({ address, why }) => html`<${Notice} tone="warning" title=${`${address} did not answer`}><p>${sentence(why)}</p><//>`)}`;
 }
 
+/** @param {Status["problems"]} problems */
+function problemList(problems) {
+  const items = problems.map(
+    ({ severity, title, fix, examples }) =>
+      html`<li>
+        <${Badge} tone=${toneOf(severity)}>${label(severity)}<//>
+        <div>
+          <strong>${sentence(title)}</strong>
+          ${examples.some((example) => !title.includes(example)) && html`<p class="muted">${examples.join(", ")}</p>`}
+          <p><${Prose} text=${sentence(fix)} /></p>
+        </div>
+      </li>`,
+  );
+  return (
+    items.length > 0 &&
+    html`<ul class="problems">
+      ${items}
+    </ul>`
+  );
+}
+
 /** @param {Node[]} nodes */
 function nodeTable(nodes) {
   const disk = (/** @type {Node} */ { disk_total_bytes: total, disk_free_bytes: free }) => {
     if (!total || free === null) return UNKNOWN;
     const used = 1 - free / total;
-    return html`${bytes(free)} <${Meter} fraction=${used} tone=${used > 0.9 ? "warning" : "info"} />`;
+    return html`${bytes(free)} free <${Meter} fraction=${used} tone=${used > 0.9 ? "warning" : "info"} />`;
   };
   return table("Nodes", nodes, [
     { title: "Node", cell: (node) => html`<strong>${node.id}</strong>` },
@@ -168,7 +183,7 @@ function nodeTable(nodes) {
     { title: "Replicas", kind: "number", cell: (node) => count(node.replicas) },
     { title: "Out of sync", kind: "number", cell: (node) => alarming(node.out_of_sync) },
     { title: "Logs", kind: "number", isMinor: true, cell: (node) => bytes(node.log_bytes) },
-    { title: "Free disk", kind: "number", isMinor: true, cell: disk },
+    { title: "Disk", kind: "number", isMinor: true, cell: disk },
   ]);
 }
 

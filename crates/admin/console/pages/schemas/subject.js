@@ -135,21 +135,23 @@ function SideBySide({ left, right }) {
     const number = html`<span class="line-number">${line.number}</span>`;
     return html`<td class=${classes(change)}><div>${number}${h(change || "span", null, code)}</div></td>`;
   };
-  return html`<table class="diff" aria-label="Versions">
-    <thead>
-      <tr>
-        ${left && heading(left)}${heading(right)}
-      </tr>
-    </thead>
-    <tbody>
-      ${rows.map(
-        (row) =>
-          html`<tr>
-            ${left && cell(row.left, row.isChanged && "del")}${cell(row.right, row.isChanged && "ins")}
-          </tr>`,
-      )}
-    </tbody>
-  </table>`;
+  return html`<div class="table-scroll" tabindex="0" role="group" aria-label="Versions">
+    <table class="diff" aria-label="Versions">
+      <thead>
+        <tr>
+          ${left && heading(left)}${heading(right)}
+        </tr>
+      </thead>
+      <tbody>
+        ${rows.map(
+          (row) =>
+            html`<tr>
+              ${left && cell(row.left, row.isChanged && "del")}${cell(row.right, row.isChanged && "ins")}
+            </tr>`,
+        )}
+      </tbody>
+    </table>
+  </div>`;
 }
 
 /** @param {{ subject: string, level: string, onDone: () => void, onClose: () => void }} props */
