@@ -74,10 +74,20 @@
               <classifier>test</classifier><destFileName>eos.jar</destFileName>
               <outputDirectory>${outputDirectory}/drivers</outputDirectory>
             </artifactItem>
-            <!-- Confluent's Avro converter for Connect. Maven Central has it only in this jar. -->
+            <!-- Confluent's Avro converter for Connect. Maven Central has it only in this jar, which needs Guava. -->
             <artifactItem>
               <groupId>org.apache.pulsar</groupId><artifactId>kafka-connect-avro-converter-shaded</artifactId><version>2.10.2</version>
               <destFileName>avro-converter.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
+            <artifactItem>
+              <groupId>com.google.guava</groupId><artifactId>guava</artifactId><version>33.4.8-jre</version>
+              <destFileName>guava.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
+            <artifactItem>
+              <groupId>com.google.guava</groupId><artifactId>failureaccess</artifactId><version>1.0.3</version>
+              <destFileName>failureaccess.jar</destFileName>
               <outputDirectory>${outputDirectory}/drivers</outputDirectory>
             </artifactItem>
           </artifactItems>

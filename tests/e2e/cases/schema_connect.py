@@ -10,6 +10,7 @@ from harness.schemas import Shell
 
 # Maven Central has Confluent's converter only inside a jar of Apache Pulsar, under this name.
 CONVERTER = "org.apache.pulsar.kafka.shade.io.confluent.connect.avro.AvroConverter"
+JARS = ("avro-converter", "guava", "failureaccess")
 
 
 @breadth
@@ -46,13 +47,18 @@ def file_to_topic_to_file(cx):
     for name, config in connectors.items():
         (cx.directory / f"{name}.json").write_text(json.dumps({"name": name, "config": config}))
     files = [cx.directory / f"{name}.json" for name in connectors]
-    connect = Application(cx, "connect", "org.apache.kafka.connect.cli.ConnectStandalone", worker, *files, drivers=["avro-converter"])
-    connect.until(lambda: "jam" in sink.read_text(), "the sink has both lines")
+    connect = Application(cx, "connect", "org.apache.kafka.connect.cli.ConnectStandalone", worker, *files, drivers=JARS)
+
+    def wait_for(item):
+        connect.until(lambda: item in sink.read_text() or "ERROR" in connect.output, f"the sink has {item}")
+        assert item in sink.read_text(), connect.output[:5000]
+
+    wait_for("jam")
     equal(shell.values(topic), [{"item": "tea"}, {"item": "jam"}])
 
     schema = json.loads(shell.run("schema", "get", f"{topic}-value").out)
     schema["fields"].append({"name": "count", "type": "int", "default": 1})
     equal(shell.register(f"{topic}-value", schema)["version"], 2)
     shell.run("produce", topic, "--encode", "-v", '{"item":"oil","count":3}')
-    connect.until(lambda: "oil" in sink.read_text(), "the sink has the record of the second version")
+    wait_for("oil")
     equal(sink.read_text().splitlines(), ["Struct{item=tea}", "Struct{item=jam}", "Struct{item=oil,count=3}"])
