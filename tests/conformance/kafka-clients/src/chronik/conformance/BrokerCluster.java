@@ -20,6 +20,7 @@ import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.test.ClusterInstance;
 import org.apache.kafka.common.test.api.ClusterConfig;
 import org.apache.kafka.common.test.api.Type;
+import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.server.authorizer.Authorizer;
 import org.apache.kafka.server.fault.FaultHandlerException;
 import org.apache.kafka.test.TestUtils;
@@ -32,6 +33,8 @@ public final class BrokerCluster implements ClusterInstance {
     private static final long WAIT_MS = 30_000;
     /** No request tells how far a broker has applied its metadata log; on one node it follows within milliseconds. */
     private static final long METADATA_LAG_MS = 200;
+    /** Tests expect a client to notice a stopped broker, and to end its reconnect backoff, before the broker is back. */
+    private static final long DOWNTIME_MS = 1_500;
 
     private final ClusterConfig config;
     private final boolean combined;
@@ -102,6 +105,7 @@ public final class BrokerCluster implements ClusterInstance {
     @Override
     public void startBroker(int brokerId) {
         requireKnown(brokerId);
+        Utils.sleep(DOWNTIME_MS);
         start();
     }
 
