@@ -7,7 +7,7 @@ import json
 import random
 
 from harness import wire
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.registry import breadth, case
 from harness.schema_registry import Registry, framed
 from harness.search_api import INCOMPLETE, START_MS, SearchApi, command, keys, orders, write
@@ -76,8 +76,16 @@ def the_route_and_the_command_speak_one_language(cx):
     write(cx, topic, [{"key": "g", "value": "later", "timestamp": START_MS + 9000}])
     acknowledged = [{"topic": topic, "partition": 0, "offset": 2}]
     equal([keys(api.hits(query="later", **ends)) for ends in ({"as_of": as_of}, {"at_least": acknowledged})], [[], ["g"]])
-    problem = api.search(504, at_least=[{**acknowledged[0], "offset": 3}], budget={"time_ms": 200})
-    assert problem["code"] in ("NOT_STABLE", "UNAVAILABLE"), problem
+    # On a busy machine, a page may run out of time before it has waited.
+    unwritten = {"at_least": [{**acknowledged[0], "offset": 3}], "budget": {"time_ms": 200}}
+
+    def waited():
+        reply = api.send("POST", "/api/v1/search", unwritten)
+        document = json.loads(reply.text)
+        assert reply.status == 504 or not document["complete"], reply
+        return reply.status == 504 and document["code"] == "NOT_STABLE"
+
+    eventually(waited, "an offset that no producer has written gives status 504")
 
 
 @case(fresh=True, only_chronik=True)
@@ -274,3 +282,22 @@ def a_page_decodes_a_limited_number_of_bytes(cx):
     assert len(hits) == 100 and 1 <= len(decoded) <= 67 and set(decoded) == {'["SS'}, decoded
     sources = [hit["_source"]["_value"] for hit in api.call("GET", f"/es/{topic}/_search", size=100)["hits"]["hits"]]
     assert len(sources) == 100 and 1 <= sources.count([symbol] * 5000) <= 16, [len(source) for source in sources]
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def the_tail_loses_and_repeats_no_hit_when_a_leader_is_killed(cx):
+    topic, producer = cx.topic(6), cx.producer(enable_idempotence=True)
+    lost = cx.cluster.metadata_leader()
+    asked = next(node for node in cx.cluster.nodes if node is not lost)
+    api, wanted = SearchApi(asked), []
+    api.hits(topics=[topic])
+    tail = api.follow(topics=[topic], rate_max=0)
+    for number in range(12):
+        if number == 4:
+            lost.kill()
+        records = [{"key": f"{number}-{partition}", "value": "x", "partition": partition} for partition in range(6)]
+        write(cx, topic, records, producer)
+        wanted += [record["key"] for record in records]
+    events = tail.until(lambda events: {data["key"]["text"] for name, data in events if name == "hit"} == set(wanted))
+    equal(sorted(keys(data for name, data in events if name == "hit")), sorted(wanted))

@@ -35,6 +35,8 @@ def hits_summaries_and_offsets_are_printed(cx):
     equal(command(cx, topic, "status:paid", "--count").out, "3\n")
     bars = [line.split() for line in command(cx, topic, "status:paid", "--histogram=2s").out.splitlines()[1:]]
     equal(bars, [[f"2026-12-20T10:00:0{second}.000Z", "2s", "1", "#" * 50] for second in (0, 2, 4)])
+    bars = [line.split()[1:3] for line in command(cx, topic, "region:eu", "--histogram=1s").out.splitlines()[1:]]
+    equal(bars, [["1s", "1"], ["4s", "0"], ["1s", "1"]])
     [facet] = json.loads(command(cx, topic, "--facet", "region", "-o", "json").out)["facets"]
     equal([(value["value"], value["count"]) for value in facet["values"]], [("eu", 2), ("apac", 1), ("us", 1)])
     assert "did you mean `status`?" in command(cx, topic, "stauts:paid").error

@@ -58,6 +58,7 @@ pub(super) async fn run(
     }
     let hits = counted(output.printed as usize, "hit");
     Ok(match pages.has_more() || found > output.printed {
+        true if output.is_closed() => "the reader of the output has ended the search".to_owned(),
         true if output.left > 0 => pages.stop_early(format!("the {order} {hits}")),
         true => format!("the {order} {hits}; --num or --all prints more"),
         false => hits,

@@ -19,8 +19,6 @@ const VALUES_MAX: usize = 20;
 /// Those that each page returns, so that their sum finds the most frequent ones.
 const PAGE_VALUES: usize = 1000;
 const BAR_COLUMNS: u64 = 50;
-/// A histogram that would be longer leaves out its empty bars.
-const BARS_WITH_EMPTY_MAX: i64 = 500;
 
 #[derive(Default)]
 struct Summary {
@@ -124,21 +122,21 @@ impl Summary {
         parts.join("\n")
     }
 
+    /// Empty bars in a row become one longer bar.
     fn histogram(&self) -> Option<String> {
-        let (&first, &last) = (self.bars.keys().next()?, self.bars.keys().next_back()?);
-        let steps = last.saturating_sub(first) / self.interval_ms;
-        let starts: Vec<i64> = match steps < BARS_WITH_EMPTY_MAX {
-            true => (0..=steps).map(|step| first + step * self.interval_ms).collect(),
-            false => self.bars.keys().copied().collect(),
-        };
-        let (highest, length) = (*self.bars.values().max()?, duration_text(self.interval_ms as u64));
-        let row = |start_ms: i64| {
-            let count = self.bars.get(&start_ms).copied().unwrap_or_default();
+        let highest = *self.bars.values().max()?;
+        let row = |start_ms: i64, length_ms: u64, count: u64| {
             let bar = "#".repeat((count * BAR_COLUMNS).div_ceil(highest.max(1)) as usize);
-            vec![rfc3339(start_ms), length.clone(), count.to_string(), bar]
+            vec![rfc3339(start_ms), duration_text(length_ms), count.to_string(), bar]
         };
+        let (mut rows, mut end_ms) = (Vec::new(), i64::MAX);
+        for (&start_ms, &count) in &self.bars {
+            rows.extend((end_ms < start_ms).then(|| row(end_ms, start_ms.abs_diff(end_ms), 0)));
+            rows.push(row(start_ms, self.interval_ms as u64, count));
+            end_ms = start_ms.saturating_add(self.interval_ms);
+        }
         let columns = [Column::left("FROM"), Column::left("FOR"), Column::right("HITS"), Column::left("")];
-        Some(print::aligned(&columns, &starts.into_iter().map(row).collect::<Vec<_>>()))
+        Some(print::aligned(&columns, &rows))
     }
 }
 
