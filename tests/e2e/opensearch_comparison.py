@@ -18,15 +18,15 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 
-from harness.broker import free_port  # noqa: E402
-from harness.context import Context, eventually  # noqa: E402
-from harness.process import Process  # noqa: E402
-from harness.search_api import START_MS, write  # noqa: E402
-from opensearchpy import OpenSearch, TransportError  # noqa: E402
+from harness.broker import free_port
+from harness.context import Context, eventually
+from harness.process import Process
+from harness.search_api import START_MS, write
+from opensearchpy import OpenSearch, TransportError
 
 INDEX, RECORDS, PARTITIONS = "orders", 400, 3
 DAY_MS = 86_400_000
-WORDS = "card declined timeout gift wrap Müller door call delivery second attempt REFUND refunded 404 retry 北京".split()
+WORDS = ["card", "declined", "timeout", "gift", "wrap", "Müller", "door", "call", "delivery", "second", "attempt", "REFUND", "refunded", "404", "retry", "北京"]
 STATUSES = ["Paid", "paid", "Shipped", "In Transit", "cancelled"]
 SKUS = [f"SKU-{number}" for number in range(12)]
 # The types that Chronik reports for these fields. Dynamic mapping would choose by the first value.
@@ -39,7 +39,9 @@ class OpenSearchServer(Process):
 
     def __init__(self, directory):
         prefix, self.port = Path(os.environ["E2E_OPENSEARCH"]), free_port()
-        home = next(prefix.rglob("bin/opensearch-env")).resolve().parent.parent
+        home = prefix / "libexec/opensearch"
+        # The package lacks this empty directory, and the user of the server may not create it.
+        (home / "plugins").mkdir(exist_ok=True)
         shutil.copytree(home / "config", directory / "config")
         settings = {
             "discovery.type": "single-node",
@@ -252,16 +254,19 @@ def compare(cx, server, options):
     generator, opensearch = Generator(options.seed), server.client()
     load(cx, generator, opensearch)
     chronik = OpenSearch(f"http://127.0.0.1:{cx.broker.http_port}/es", timeout=120)
-    differences, selective = [], 0
+    known = {"query": {"term": {"status": "Paid"}}, "size": 0}
+    assert difference(response(chronik, known), response(opensearch, known)), "a documented difference goes unnoticed"
+    differences, selective, refused = [], 0, 0
     for _ in range(options.requests):
         body = generator.body()
         ours, theirs = response(chronik, body), response(opensearch, body)
         selective += 0 < (theirs.get("total") or {"value": 0})["value"] < RECORDS
+        refused += "status" in theirs
         if found := difference(ours, theirs):
             differences.append(f"{json.dumps(body, ensure_ascii=False)}\n    {found}")
     print(*sorted(differences, key=len)[: options.show], sep="\n")
     print(f"OpenSearch {opensearch.info()['version']['number']}, {RECORDS} records, seed {options.seed}:", end=" ")
-    print(f"{len(differences)} of {options.requests} responses differ; {selective} requests found some records, but not all")
+    print(f"{len(differences)} of {options.requests} responses differ; {selective} requests found some records but not all, and {refused} were refused")
     return not differences and selective > 0
 
 
