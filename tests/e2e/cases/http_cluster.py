@@ -40,10 +40,9 @@ def rights_quotas_and_the_audit_trail_follow_a_caller_to_other_nodes(cx):
         other.cookies = browser.cookies
         equal(other.principal(), "User:alice", "every node with the cluster secret accepts the session")
 
-    remote, leader = next((index, node) for index, node in enumerate(leaders(cx, topic)) if node is not own)
+    remote = next(index for index, node in enumerate(leaders(cx, topic)) if node is not own)
     admin.give(ALICE, Right(DESCRIBE, TOPIC, topic), Right(WRITE, TOPIC, topic, host="127.0.0.6"))
     equal([produce(browser, topic, partition).status for partition in range(3)], [403] * 3)
-    assert trail(leader.log_path, event="denial", principal="User:alice", address=SOURCE, action="Write", resource=topic)
     admin.give(ALICE, Right(WRITE, TOPIC, topic, host=SOURCE), Right(CREATE, TOPIC, "new"), Right(ALL, GROUP, "*"))
     equal([produce(browser, topic, partition).json for partition in range(3)], [{"records": [{"partition": index, "offset": 0}]} for index in range(3)])
 
@@ -53,11 +52,14 @@ def rights_quotas_and_the_audit_trail_follow_a_caller_to_other_nodes(cx):
 
     # Enough groups that some have their coordinator on another node.
     groups = [f"group-{number}" for number in range(8)]
-    admin.do("FindCoordinator", {"CoordinatorKeys": groups})
+    found = admin.do("FindCoordinator", {"CoordinatorKeys": groups})["Coordinators"]
+    denied, coordinator = next((entry["Key"], cx.cluster[entry["NodeId"]]) for entry in found if entry["NodeId"] != own.node_id)
+    groups.sort(key=lambda group: group != denied)
     for group in groups:
         admin.do("OffsetCommit", {"GroupId": group, "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": topic, "Partitions": [{}]}]}, 8)
     admin.give(ALICE, *(Right(DELETE, GROUP, group) for group in groups[1:]), Right(DESCRIBE, GROUP, "*"), Right(WRITE, TOPIC, topic))
     equal([browser.send("DELETE", f"/api/v1/groups/{group}").status for group in groups], [403] + [204] * 7)
+    assert trail(coordinator.log_path, event="denial", principal="User:alice", address=SOURCE, action="Delete", resource=denied)
     deleted = [trail(log, event="change", action="DeleteGroup", result="success", principal="User:alice", address=SOURCE) for log in logs]
     assert sum(map(len, deleted)) == 7 and sum(map(bool, deleted)) > 1, deleted
 
@@ -103,7 +105,7 @@ def a_node_with_a_login_serves_no_anonymous_caller_of_another(cx):
     equal(producer.flush(30), 0)
     found = browser.post("/api/v1/search", {"topics": [topic], "query": "hidden"}).json
     equal(sorted(hit["partition"] for hit in found["hits"]), [index for index, node in enumerate(led) if node is not closed], found)
-    equal([missing["partition"] for missing in found["missing"]], [led.index(closed)], found)
+    equal([missing["partition"] for missing in found["coverage"]["missing"]], [led.index(closed)], found)
     equal([produce(browser, topic, led.index(node)).status for node in (cluster[3], closed)], [200, 503])
 
 
