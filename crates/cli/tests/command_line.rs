@@ -302,7 +302,8 @@ fn every_help_ends_with_the_exit_codes() {
         (&["cluster", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 130]),
         (&["cluster", "status", "--help"], &[0, 1, 2, 3, 4, 5, 10, 130]),
         (&["topic", "create", "--help"], &[0, 1, 2, 3, 4, 5, 8, 9, 10, 130]),
-        (&["topic", "set", "--help"], &[0, 1, 2, 3, 4, 5, 6, 8, 10, 130]),
+        (&["topic", "set", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 130]),
+        (&["search", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 10, 11, 130]),
         (&["help", "version"], &[0, 2]),
         (&["completions", "-h"], &[0, 2]),
     ] {
@@ -311,7 +312,8 @@ fn every_help_ends_with_the_exit_codes() {
         let (_, codes) = run.stdout.split_once("\nExit codes:\n").expect("there is a table");
         let codes: Vec<u8> = codes.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect();
         assert_eq!(codes, expected, "{arguments:?}\n{}", run.stdout);
-        assert!(!run.stdout.contains("--wait") && !run.stdout.contains("--kafka-port"), "neither old nor absent options");
+        assert_eq!(run.stdout.contains("--wait"), arguments.starts_with(&["topic", "set"]), "no absent option");
+        assert!(!run.stdout.contains("--kafka-port"), "no old option");
     }
 }
 
