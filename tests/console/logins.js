@@ -72,7 +72,8 @@ export async function expiry(ui) {
 export async function foreignPage(ui) {
   const page = await ui.page.context().newPage();
   const foreign = ui.origin.replace(HOST, FOREIGN_HOST);
-  assert.equal((await page.goto(`${foreign}/api/v1/topics`))?.status(), 421);
+  // After DNS rebinding, the page and the node have one origin, which `Referer` names.
+  assert.equal((await page.goto(`${foreign}/api/v1/topics`, { referer: `${foreign}/` }))?.status(), 421);
 
   // The probes answer under any name, which gives the browser a document with the foreign origin.
   await page.goto(`${foreign}/livez`);
