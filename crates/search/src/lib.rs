@@ -8,7 +8,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `error`, `pool`, `question`, `reader`
+//! - `error`, `pool`, `reader`
+//! - `question`
 //! - `index`, `messages`
 //! - `source`, `stable`
 //! - `local`
