@@ -2,10 +2,12 @@
 
 import base64
 import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from harness import commands
 from harness.broker import Chronik, free_port
-from harness.commands import FAILED, NOT_FOUND, PARTLY, REFUSED, UNREACHABLE
+from harness.commands import DENIED, FAILED, NOT_FOUND, PARTLY, REFUSED, UNREACHABLE
 from harness.context import equal
 from harness.registry import case
 from harness.schemas import INCOMPLETE, ITEM, Shell, record
@@ -213,3 +215,41 @@ def a_schema_file_is_read_however_it_was_saved(cx):
     ):
         said = register("d", "d.json", data, code=FAILED).error
         assert cause in said and "d.json" in said, said
+
+
+@case(fresh=True, only_chronik=True)
+def an_older_registry_with_a_login_is_imported(cx):
+    """It has no paging, contexts or modes, leaves out Avro's type, and prints schemas in its own way."""
+    edition = 'edition = "2023"; message M {}'
+    answers = {
+        "/subjects": ["a", "b"],
+        "/subjects/a/versions": [3],
+        "/subjects/a/versions/3": {"id": 41, "schema": json.dumps(FIRST, indent=2)},
+        "/subjects/b/versions": [1],
+        "/subjects/b/versions/1": {"id": 42, "schemaType": "PROTOBUF", "schema": edition},
+        "/config": {"compatibilityLevel": "FULL"},
+    }
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            answer = answers.get(self.path.partition("?")[0])
+            is_logged_in = self.headers["Authorization"] == "Basic " + base64.b64encode(b"me:p@ss:/word").decode()
+            self.send_response(401 if not is_logged_in else 200 if answer else 404)
+            self.end_headers()
+            self.wfile.write(json.dumps(answer if is_logged_in else None).encode())
+
+        def log_message(self, *_):
+            pass
+
+    server = ThreadingHTTPServer(("127.0.0.1", free_port()), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    shell, url, password = Shell(cx), f"http://me@127.0.0.1:{server.server_port}", cx.directory / "password"
+    assert "--password-file" in shell.run("schema", "import", url, code=DENIED).error
+    password.write_bytes(b"p@ss:/word\r\n")
+    for result in ("copied", "unchanged"):
+        rows = {row["subject"]: row for row in shell.document("schema", "import", url, "--password-file", password, code=PARTLY)}
+        equal(rows["a"]["result"], result)
+        assert "edition" in rows["b"]["error"], rows
+    equal([(row["subject"], row["version"], row["id"]) for row in shell.document("schema", "list")], [("a", 3, 41)])
+    equal(shell.call("GET", "/config")["compatibilityLevel"], "FULL")
+    equal(shell.register("b", MONEY)["id"], 42, "the subject that failed takes new schemas")
