@@ -1,7 +1,7 @@
 //! Reads and writes the integers and byte strings that Avro and Protobuf share.
 
 use crate::error::RecordError;
-use crate::limits::DECODED_BYTES_MAX;
+use crate::limits::{DECODED_BYTES_BASE, DECODED_BYTES_MAX, DECODED_BYTES_PER_BYTE};
 
 /// The bytes of a record that are not read yet.
 pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
@@ -51,10 +51,15 @@ pub(crate) fn write_varint(mut value: u64, out: &mut Vec<u8>) {
     out.push(value as u8);
 }
 
+/// Returns the length that the JSON of this payload may have.
+pub(crate) fn decoded_length_max(payload: &[u8]) -> usize {
+    payload.len().saturating_mul(DECODED_BYTES_PER_BYTE).saturating_add(DECODED_BYTES_BASE).min(DECODED_BYTES_MAX)
+}
+
 /// Fails if a decoder has written too much JSON for one record.
-pub(crate) fn check_decoded_length(bytes: usize) -> Result<(), RecordError> {
-    if bytes > DECODED_BYTES_MAX {
-        return Err(RecordError::new(format!("the record has more than {DECODED_BYTES_MAX} bytes as JSON")));
+pub(crate) fn check_decoded_length(bytes: usize, bytes_max: usize) -> Result<(), RecordError> {
+    if bytes > bytes_max {
+        return Err(RecordError::new(format!("the record has more than {bytes_max} bytes as JSON")));
     }
     Ok(())
 }

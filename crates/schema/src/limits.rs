@@ -15,6 +15,11 @@ pub const STEPS_MAX: u64 = 2_000_000;
 /// The length of a record's JSON. An Avro array of nulls can have any length in a few bytes.
 pub const DECODED_BYTES_MAX: usize = 64 << 20;
 
+/// A record's JSON is also limited to this length plus [`DECODED_BYTES_PER_BYTE`] for each byte of its payload, so that
+/// the work of a scan depends on the bytes that it reads.
+pub(crate) const DECODED_BYTES_BASE: usize = 1 << 20;
+pub(crate) const DECODED_BYTES_PER_BYTE: usize = 256;
+
 /// The length of a full name, a property name or a URI. Each is copied or compared many times.
 pub(crate) const NAME_BYTES_MAX: usize = 1024;
 

@@ -4,7 +4,7 @@
 
 use super::logical::Logical;
 use super::model::{Avro, Kind, Node, NodeId};
-use crate::binary::{Input, check_decoded_length};
+use crate::binary::{Input, check_decoded_length, decoded_length_max};
 use crate::error::RecordError;
 use crate::framing::Guid;
 use crate::json::{separate, write_display, write_float, write_key, write_string};
@@ -17,7 +17,13 @@ impl Avro {
         if matches!(root.kind, Kind::Bytes) {
             return write_bytes(root, payload, out);
         }
-        let mut decoder = Decoder { nodes: &self.nodes, input: Input(payload), start: out.len(), out };
+        let mut decoder = Decoder {
+            nodes: &self.nodes,
+            input: Input(payload),
+            start: out.len(),
+            bytes_max: decoded_length_max(payload),
+            out,
+        };
         decoder.value(self.root, 0)?;
         match decoder.input.0.len() {
             0 => Ok(()),
@@ -30,6 +36,7 @@ struct Decoder<'a> {
     nodes: &'a [Node],
     input: Input<'a>,
     start: usize,
+    bytes_max: usize,
     out: &'a mut String,
 }
 
@@ -38,7 +45,7 @@ impl<'a> Decoder<'a> {
         if depth > RECURSION_MAX {
             return Err(RecordError::too_deep());
         }
-        check_decoded_length(self.out.len() - self.start)?;
+        check_decoded_length(self.out.len() - self.start, self.bytes_max)?;
         let node = &self.nodes[id];
         match &node.kind {
             Kind::Array(item) => self.blocks(*item, false, depth),
@@ -104,7 +111,7 @@ impl<'a> Decoder<'a> {
                 self.input.zigzag()?;
             }
             // Each item adds a byte of JSON or more.
-            check_decoded_length(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX))?;
+            check_decoded_length(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX), self.bytes_max)?;
             for _ in 0..count.unsigned_abs() {
                 if is_map {
                     let key = String::from_utf8_lossy(self.bytes()?);

@@ -13,19 +13,20 @@ use super::layout::{
     DELIMITED, FIXED32, FIXED64, Field, Form, GROUP_END, GROUP_START, Layout, Message, MessageId, Shape, VARINT,
     is_null_value,
 };
-use crate::binary::{Input, check_decoded_length, from_zigzag};
+use crate::binary::{Input, check_decoded_length, decoded_length_max, from_zigzag};
 use crate::calendar::{NANOS_PER_SECOND, Notation, write_fraction};
 use crate::error::RecordError;
 use crate::json::{separate, write_display, write_float, write_key, write_string};
 use crate::limits::RECURSION_MAX;
 
 pub(super) fn decode(layout: &Layout, id: MessageId, payload: &[u8], out: &mut String) -> Result<(), RecordError> {
-    Decoder { layout, start: out.len(), out }.message(id, payload, 0)
+    Decoder { layout, start: out.len(), bytes_max: decoded_length_max(payload), out }.message(id, payload, 0)
 }
 
 struct Decoder<'a> {
     layout: &'a Layout,
     start: usize,
+    bytes_max: usize,
     out: &'a mut String,
 }
 
@@ -77,7 +78,7 @@ impl Decoder<'_> {
     }
 
     fn field(&mut self, field: &Field, entries: &[Entry], depth: usize) -> Result<(), RecordError> {
-        check_decoded_length(self.out.len() - self.start)?;
+        check_decoded_length(self.out.len() - self.start, self.bytes_max)?;
         match (field.shape, field.message) {
             (Shape::Map, Some(entry)) => self.map(&self.layout.messages[entry], entries, depth),
             (Shape::List { .. }, _) => self.list(field, entries, depth),
@@ -129,7 +130,7 @@ impl Decoder<'_> {
             Some(message) => self.message(message, entry.bytes, depth + 1)?,
             None => write_scalar(&field.kind, entry, self.out),
         }
-        check_decoded_length(self.out.len() - self.start)
+        check_decoded_length(self.out.len() - self.start, self.bytes_max)
     }
 }
 

@@ -112,3 +112,16 @@ fn a_short_record_cannot_become_huge_or_deep() {
     });
     assert!(decode(&groups, &[&[0], &deep[..]].concat()).unwrap_err().ends_with("the record is nested too deeply"));
 }
+
+#[test]
+fn the_json_of_a_record_is_limited_by_its_payload() {
+    let nulls = parse(Avro, &quotes("{'type':'array','items':'null'}"));
+    // One block of 2^17 items, and one of 2^19.
+    assert_eq!(decode(&nulls, &[0x80, 0x80, 0x10, 0]).unwrap().len(), (5 << 17) + 1);
+    assert!(decode(&nulls, &[0x80, 0x80, 0x40, 0]).unwrap_err().contains("more than 1049600 bytes"));
+    let name = "n".repeat(1000);
+    let text = format!("syntax = 'proto3'; message M {{ repeated E e = 1; }} message E {{ int32 {name} = 1; }}");
+    let messages = |count| decode(&parse(Protobuf, &text), &[&[0], [10, 0].repeat(count).as_slice()].concat());
+    assert!(messages(2000).unwrap().len() > 2_000_000);
+    assert!(messages(3000).unwrap_err().contains("bytes as JSON"));
+}
