@@ -8,8 +8,7 @@ SECTIONS
     *(
       .text._RINCNCNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6settle0s_00sECs*_13chronik_kafka* .text.unlikely._RINCNCNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6settle0s_00sECs*_13chronik_kafka*
       .text._RINvMCs*_* .text.unlikely._RINvMCs*_*
-      .text._RINvMNtCs*_11chronik_log7optionsNtB?_14StorageOptions3newRNtNtCs*_3std4path7PathBufECs*_12chronik_no* .text.unlikely._RINvMNtCs*_11chronik_log7optionsNtB?_14StorageOptions3newRNtNtCs*_3std4path7PathBufECs*_12chronik_no*
-      .text._RINvMNtCs*_11toml_parser6sourceNtB?_6S* .text.unlikely._RINvMNtCs*_11toml_parser6sourceNtB?_6S*
+      .text._RINvMNtCs*_11* .text.unlikely._RINvMNtCs*_11*
       .text._RINvMNtCs*_12chronik_node7observeNtB?_8Observe* .text.unlikely._RINvMNtCs*_12chronik_node7observeNtB?_8Observe*
       .text._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated12*
       .text._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated13*
@@ -20,8 +19,9 @@ SECTIONS
       .text._RINvMNtCs*_4core5sliceSINtNtCs*_5alloc4sync3ArcINtNtB?_3v* .text.unlikely._RINvMNtCs*_4core5sliceSINtNtCs*_5alloc4sync3ArcINtNtB?_3v*
       .text._RINvMNtCs*_4core5sliceSNtNtNtCs*_11toml_parser6parser5event5Event3getjE* .text.unlikely._RINvMNtCs*_4core5sliceSNtNtNtCs*_11toml_parser6parser5event5Event3getjE*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_1* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_1*
-      .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringE3zipB?_ECs*_14chronik_conf* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringE3zipB?_ECs*_14chronik_conf*
+      .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringE3zipB?_ECs*_14chronik_config* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringE3zipB?_ECs*_14chronik_config*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtNtNtCs*_15kafka_wire_core6decode7decoder5array12BoundedCountE3mapINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9gene* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtNtNtCs*_15kafka_wire_core6decode7decoder5array12BoundedCountE3mapINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9gene*
+      .text._RINvMNtCs*_4core6optionINtB?_6OptionQNtNtCs*_15chronik_runtime6config1* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionQNtNtCs*_15chronik_runtime6config1*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value5Val* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value5Val*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_15chronik_runtime6config13C* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_15chronik_runtime6config13C*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtNtCs*_11toml_parser6parser5event5EventE3map* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtNtCs*_11toml_parser6parser5event5EventE3map*
@@ -62,11 +62,11 @@ SECTIONS
       .text._RINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api6* .text.unlikely._RINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api6*
       .text._RINvMs0_NtNtCs*_12clap_builder* .text.unlikely._RINvMs0_NtNtCs*_12clap_builder*
       .text._RINvMs0_NtNtCs*_8arc_swap4debt4listNtB?_4Node8traverseuNCNCINvMs0_B?_NtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNt* .text.unlikely._RINvMs0_NtNtCs*_8arc_swap4debt4listNtB?_4Node8traverseuNCNCINvMs0_B?_NtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNt*
-      .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_3std4path7PathBufECs*_11c* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_3std4path7PathBufECs*_11c*
+      .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_3std4path7PathBufECs*_15c* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_3std4path7PathBufECs*_15c*
       .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_5alloc6string6StringECs*_* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_5alloc6string6StringECs*_*
-      .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onebECs*_11chronik_cli* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onebECs*_11chronik_cli*
-      .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onelECs*_11chronik_cli* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onelECs*_11chronik_cli*
-      .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onetECs*_11chronik_cli* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onetECs*_11chronik_cli*
+      .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onebECs*_15chronik_command* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onebECs*_15chronik_command*
+      .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onelECs*_15chronik_command* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onelECs*_15chronik_command*
+      .text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onetECs*_15chronik_command* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onetECs*_15chronik_command*
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S*
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtB?_6string6String* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtB?_6string6String*
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??*
@@ -87,12 +87,12 @@ SECTIONS
       .text._RINvMs1_NtNtCs*_13chronik_state8metadata6t* .text.unlikely._RINvMs1_NtNtCs*_13chronik_state8metadata6t*
       .text._RINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group*
       .text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9*
-      .text._RINvMs1_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches16try_remove_arg_t* .text.unlikely._RINvMs1_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches16try_remove_arg_t*
+      .text._RINvMs1_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches16try_remove_arg_tNtNtCs*_* .text.unlikely._RINvMs1_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches16try_remove_arg_tNtNtCs*_*
       .text._RINvMs1_NtNtNtCs*_5tokio7runtime9scheduler14* .text.unlikely._RINvMs1_NtNtNtCs*_5tokio7runtime9scheduler14*
       .text._RINvMs1v_NtNtCs*_4core4sync6atom* .text.unlikely._RINvMs1v_NtNtCs*_4core4sync6atom*
       .text._RINvMs1w_Cs*_4slogNtB?_11OwnedKV* .text.unlikely._RINvMs1w_Cs*_4slogNtB?_11OwnedKV*
       .text._RINvMs2_NtCs*_12tracing_core10dispatcherN* .text.unlikely._RINvMs2_NtCs*_12tracing_core10dispatcherN*
-      .text._RINvMs2_NtCs*_3std2fsNtB?_4File4openReECs*_11chronik_cli* .text.unlikely._RINvMs2_NtCs*_3std2fsNtB?_4File4openReECs*_11chronik_cli*
+      .text._RINvMs2_NtCs*_3std2fsNtB?_4File4openReECs*_15chronik_command* .text.unlikely._RINvMs2_NtCs*_3std2fsNtB?_4File4openReECs*_15chronik_command*
       .text._RINvMs2_NtCs*_4core3fmtNtB?_9Arguments3newKj* .text.unlikely._RINvMs2_NtCs*_4core3fmtNtB?_9Arguments3newKj*
       .text._RINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6rwlock6RwLockINtNtCs*_5a* .text.unlikely._RINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6rwlock6RwLockINtNtCs*_5a*
       .text._RINvMs2_NtNtCs*_1* .text.unlikely._RINvMs2_NtNtCs*_1*
@@ -126,7 +126,7 @@ SECTIONS
       .text._RINvMs_NtCs*_15chronik_runtime8settingsNtB?_6Reader9described* .text.unlikely._RINvMs_NtCs*_15chronik_runtime8settingsNtB?_6Reader9described*
       .text._RINvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE5sliceINtNtCs*_4core6opti* .text.unlikely._RINvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE5sliceINtNtCs*_4core6opti*
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coordinator7runtime5shard5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coordinator7runtime5shard5ShardNtNtCs*_13chronik_state5group*
-      .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE8dedup_byNCNvMs4_B?_B?_5d* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE8dedup_byNCNvMs4_B?_B?_5d*
+      .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE8dedup_byNCNvMs4_B?_B?_5dedup0ECs*_13clap_complete* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE8dedup_byNCNvMs4_B?_B?_5dedup0ECs*_13clap_complete*
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9Fi* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9Fi*
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_3std4path7PathBufE8dedup_* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_3std4path7PathBufE8dedup_*
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder3arg3A* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder3arg3A*
@@ -172,13 +172,22 @@ SECTIONS
       .text._RINvMsd_NtNtCs*_18tracing_subscriber6filt* .text.unlikely._RINvMsd_NtNtCs*_18tracing_subscriber6filt*
       .text._RINvMse_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvMse_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8settings6*
       .text._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingINtNtCs*_13serde_spanned7spanned7S*
-      .text._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingR* .text.unlikely._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingR*
+      .text._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingRNtNtCs*_14chronik_config8sett* .text.unlikely._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingRNtNtCs*_14chronik_config8sett*
       .text._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingTReB??_ENtNtCs*_14chronik_co*
       .text._RINvMsi_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvMsi_NtCs*_21chronik_metadata_raft5c*
       .text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTNtNtCs*_13chronik_state3ids5LogIdI* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTNtNtCs*_13chronik_state3ids5LogIdI*
       .text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTy* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTy*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNt* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNt*
-      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNt* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNt*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E27bulk_build_from_sorted_* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E27bulk_build_from_sorted_*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E3get* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E3get*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringI* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringI*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringsE* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringsE*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state13fetch_session14FetchPartitionmE3getB??_EB??_* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state13fetch_session14FetchPartitionmE3getB??_EB??_*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtB?_7set_val9SetValZSTE6removeB??_ECs*_15chronik* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtB?_7set_val9SetValZSTE6removeB??_ECs*_15chronik*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtCs*_14chronik_config8sett* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtCs*_14chronik_config8sett*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtNtCs*_13chronik_state8metadata6topics8TopicKeyNtNtB?_7se* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtNtCs*_13chronik_state8metadata6topics8TopicKeyNtNtB?_7se*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRe* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRe*
@@ -195,13 +204,13 @@ SECTIONS
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB?_NtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB?_NtNt*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5array4iter8IntoIterNtNtCs*_11chronik_cli4exi* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5array4iter8IntoIterNtNtCs*_11chronik_cli4exi*
+      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5array4iter8IntoIterNtNtCs*_15chronik_command* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5array4iter8IntoIterNtNtCs*_15chronik_command*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryE14extend_trustedIN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryE14extend_trustedIN*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_11chronik_cli4exit4ExitE16extend_desugaredINtNtNtN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_11chronik_cli4exit4ExitE16extend_desugaredINtNtNtN*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE14extend_trustedINtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE14extend_trustedINtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtNtNtB?_11collections5btree3* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtNtNtB?_11collections5btree3*
+      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_15chronik_command4exit4ExitE16extend_desugaredINtNtNtN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_15chronik_command4exit4ExitE16extend_desugaredINtNtNtN*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9FileErrorE14extend_t* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9FileErrorE14extend_t*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17chronik_consensus5entry5*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointE14extend_truste* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointE14extend_truste*
@@ -225,28 +234,28 @@ SECTIONS
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTjINtNtCs*_4core6result6ResultRelElEE16extend_desugared* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTjINtNtCs*_4core6result6ResultRelElEE16extend_desugared*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTlNtNtNtCs*_13chronik_state9partition6leader8Standin* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTlNtNtNtCs*_13chronik_state9partition6leader8Standin*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VechE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterhENCNvNtB?_3str13replace_ascii0EECs*_13chronik_state* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VechE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterhENCNvNtB?_3str13replace_ascii0EECs*_13chronik_state*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters*
+      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB??_5chain* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB??_5chain*
+      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEEEC* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEEEC*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs*
       .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree*
       .text._RINvMsl_NtCs*_3std2fsNtB?_11OpenOptions4openRNtNtB?_4path4PathECs*_6chrono* .text.unlikely._RINvMsl_NtCs*_3std2fsNtB?_11OpenOptions4openRNtNtB?_4path4PathECs*_6chrono*
       .text._RINvMsm_NtCs*_4core5arrayARINtNtCs*_5alloc3vec3VecyEj4_7t* .text.unlikely._RINvMsm_NtCs*_4core5arrayARINtNtCs*_5alloc3vec3VecyEj4_7t*
       .text._RINvMsm_NtCs*_4core5arrayARej2_7try_mapINtNtNtB?_3ops9try_trait17NeverShortCircuitRNtNtCs*_14chronik_config* .text.unlikely._RINvMsm_NtCs*_4core5arrayARej2_7try_mapINtNtNtB?_3ops9try_trait17NeverShortCircuitRNtNtCs*_14chronik_config*
       .text._RINvMso_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RINvMso_NtCs*_5alloc4syncINtB?_3Arc*
-      .text._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
+      .text._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_config8settings5EntryNtB??_8InternalE30correct_childrens_parent_linksINtNtNtCs*_4core3ops5range14RangeInclusivejEEB??_* .text.unlikely._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_config8settings5EntryNtB??_8InternalE30correct_childrens_parent_linksINtNtNtCs*_4core3ops5range14RangeInclusivejEEB??_*
       .text._RINvMsr_NtCs*_3std4pathNtB?_7PathBuf4pushRNtB?_4PathECs*_11ch* .text.unlikely._RINvMsr_NtCs*_3std4pathNtB?_7PathBuf4pushRNtB?_4PathECs*_11ch*
       .text._RINvMst_NtNtCs*_12clap_builder7* .text.unlikely._RINvMst_NtNtCs*_12clap_builder7*
       .text._RINvMsx_NtNtCs*_12clap_builder7builder12v* .text.unlikely._RINvMsx_NtNtCs*_12clap_builder7builder12v*
       .text._RINvNtCs*_10kafka_wire7message21ensur* .text.unlikely._RINvNtCs*_10kafka_wire7message21ensur*
       .text._RINvNtCs*_10serde_json3ser18format_escaped_strNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvNtCs*_10serde_json3ser18format_escaped_strNtNtNtCs*_18tracing_subsc*
       .text._RINvNtCs*_10serde_json3ser27format_escaped_str_contentsNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvNtCs*_10serde_json3ser27format_escaped_str_contentsNtNtNtCs*_18tracing_subsc*
-      .text._RINvNtCs*_11chronik_cli9arguments4takeNtNtCs*_* .text.unlikely._RINvNtCs*_11chronik_cli9arguments4takeNtNtCs*_*
       .text._RINvNtCs*_12chronik_node3run3runNCNvNtCs*_11c* .text.unlikely._RINvNtCs*_12chronik_node3run3runNCNvNtCs*_11c*
       .text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated12*
       .text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_top* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_top*
       .text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated13offset_commit22offset_com* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated13offset_commit22offset_com*
       .text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
       .text._RINvNtCs*_14chronik_config4node6numberxjEB?_* .text.unlikely._RINvNtCs*_14chronik_config4node6numberxjEB?_*
-      .text._RINvNtCs*_15chronik_runtime* .text.unlikely._RINvNtCs*_15chronik_runtime*
+      .text._RINvNtCs*_15chronik_* .text.unlikely._RINvNtCs*_15chronik_*
       .text._RINvNtCs*_18tracing_subscriber5layer18subscriber_is_none* .text.unlikely._RINvNtCs*_18tracing_subscriber5layer18subscriber_is_none*
       .text._RINvNtCs*_21chronik_metadata_raft5codec6narrow* .text.unlikely._RINvNtCs*_21chronik_metadata_raft5codec6narrow*
       .text._RINvNtCs*_21chronik_metadata_raft7journal11each_recordNCNvMB?_NtB?_7Journal4read0EB* .text.unlikely._RINvNtCs*_21chronik_metadata_raft7journal11each_recordNCNvMB?_NtB?_7Journal4read0EB*
@@ -255,7 +264,7 @@ SECTIONS
       .text._RINvNtCs*_3std2io19default_read_to_endRNtNtB?_2fs4FileEB?_* .text.unlikely._RINvNtCs*_3std2io19default_read_to_endRNtNtB?_2fs4FileEB?_*
       .text._RINvNtCs*_3std2rt10lang_startNtNtB?_7proces* .text.unlikely._RINvNtCs*_3std2rt10lang_startNtNtB?_7proces*
       .text._RINvNtCs*_3std3env6var_osReECs*_12clap_builder* .text.unlikely._RINvNtCs*_3std3env6var_osReECs*_12clap_builder*
-      .text._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_11chronik_cli* .text.unlikely._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_11chronik_cli*
+      .text._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_15chronik_comma* .text.unlikely._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_15chronik_comma*
       .text._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s* .text.unlikely._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s*
       .text._RINvNtCs*_4core3ptr13drop_in_placeAINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeAINtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node*
@@ -325,7 +334,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcN*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTyuEEECs*_9quick_xml* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTyuEEECs*_9quick_xml*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_14chronik_config10look_ali* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_14chronik_config10look_ali*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_5tonic*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollNtNtNtCs*_5tokio4task4coop16Restore* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollNtNtNtCs*_5tokio4task4coop16Restore*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_5array4iter8IntoIter* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_5array4iter8IntoIter*
@@ -344,18 +353,17 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverbEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverbEECs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiveruEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiveruEECs*_1*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4task4coop4CoopNCINvNtNtB?_4sync5watch12changed_impluE0EECs*_18chronik_contro* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4task4coop4CoopNCINvNtNtB?_4sync5watch12changed_impluE0EECs*_18chronik_contro*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4task4coop4CoopNCINvNtNtB?_4sync5watch12changed_implINtNtB?_6option6OptionyEE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4task4coop4CoopNCINvNtNtB?_4sync5watch12changed_implINtNtB?_6option6OptionyEE*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutINtNtNtB?_4sync7oneshot8ReceiverbEEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutINtNtNtB?_4sync7oneshot8ReceiverbEEECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutNtNtNtB?_4sync6notify8NotifiedEECs*_15chronik_replica* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutNtNtNtB?_4sync6notify8NotifiedEECs*_15chronik_replica*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_5tonic*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util9cacheline11CachePaddedNtNtNtNtB?_4sync4task12atomic_waker11AtomicWakerEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util9cacheline11CachePaddedNtNtNtNtB?_4sync4task12atomic_waker11AtomicWakerEECs*_5tonic*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator5shar* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator5shar*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtB?_5chain5ChainINtNtNtCs*_5alloc3vec9into_iter8IntoIterTINtNtB?_6result6ResultRel* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtB?_5chain5ChainINtNtNtCs*_5alloc3vec9into_iter8IntoIterTINtNtB?_6result6ResultRel*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipIB?_INtNtNtCs*_5alloc3vec9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipIB?_INtNtNtCs*_5alloc3vec9*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters5chain5ChainINtNtB?_3map3MapINtNtNtB?_3str4iter15SplitTerminato* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters5chain5ChainINtNtB?_3map3MapINtNtNtB?_3str4iter15SplitTerminato*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6opti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6opti*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7Flat* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7Flat*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
@@ -389,7 +397,8 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterppENtNtNtB?_3ops4drop4Drop4drop9DropGuardTNtNtNtCs*_3std3ffi6os_str8OsStringB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterppENtNtNtB?_3ops4drop4Drop4drop9DropGuardTNtNtNtCs*_3std3ffi6os_str8OsStringB*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4r*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_13chronik_kafka7reque* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_13chronik_kafka7reque*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtNtCs*_5tokio7runtime7builderNtB?_7Builder11thread_nameReE0ECs*_15chronik_runtime* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtNtCs*_5tokio7runtime7builderNtB?_7Builder11thread_nameReE0ECs*_15chronik_runtime*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api6groups9GroupApisE11reply_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api6groups9GroupApisE11reply_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE4loadNCNCNvMB?_INtB?_18CoordinatorRuntimeB??_E4read00E0ECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE4loadNCNCNvMB?_INtB?_18CoordinatorRuntimeB??_E4read00E0ECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNtB?_6result6ResultNtNtNtCs*_13chronik_state8metadata12producer_ids15ProducerIdBlockNtB??_13MetadataErrorENCNCINvB?_6submitB??_NCNCNvMNtB?_12producer_idsB??_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNtB?_6result6ResultNtNtNtCs*_13chronik_state8metadata12producer_ids15ProducerIdBlockNtB??_13MetadataErrorENCNCINvB?_6submitB??_NCNCNvMNtB?_12producer_idsB??_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNtCs*_5alloc3vec3VecINtNtB?_6result6Result* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNtCs*_5alloc3vec3VecINtNtB?_6result6Result*
@@ -429,7 +438,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtB?_4cell* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtB?_4cell*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12c*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerECs*_*
@@ -465,7 +474,8 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated11leave_group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated11leave_group*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics2* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics2*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicECs*_13chronik_kafka*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response20CreatableTopicResultECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response20CreatableTopicResultECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13delete_topics2* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13delete_topics2*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request19OffsetCommitRequestECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request19OffsetCommitRequestECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated16find_coordinator25find_coordinator_response23FindCoordinatorResponseECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated16find_coordinator25find_coordinator_response23FindCoordinatorResponseECs*_13chronik_kafka*
@@ -473,9 +483,10 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_11chronik_log9partition6shared10references5QueueEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_11chronik_log9partition6shared10references5QueueEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7match* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7match*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_kafka3api7produce7stalled17StalledPartitionsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_kafka3api7produce7stalled17StalledPartitionsEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state6access3acl5index4AclsE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state6access3acl5index4AclsE*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state8metadata7configs7dynamic15DynamicSettings* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state8metadata7configs7dynamic15DynamicSettings*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition9producers4late14LateBeginningsECs** .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition9producers4late14LateBeginningsECs**
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_3*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_4toml2de6parser7devalue7DeValueEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_4toml2de6parser7devalue7DeValueEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio*
@@ -520,12 +531,12 @@ SECTIONS
       .text._RINvNtNtCs*_4core3str11validations* .text.unlikely._RINvNtNtCs*_4core3str11validations*
       .text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp*
       .text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chronik_node* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chronik_node*
-      .text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_21chronik_metadata_ra* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_21chronik_metadata_ra*
+      .text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_21chronik_metadata_raft5c*
       .text._RINvNtNtCs*_4core4sync6atomic* .text.unlikely._RINvNtNtCs*_4core4sync6atomic*
       .text._RINvNtNtCs*_4core5slice5index5rangeINtNtNtB?_3ops5range5RangejEECs*_17chronik_consensus* .text.unlikely._RINvNtNtCs*_4core5slice5index5rangeINtNtNtB?_3ops5range5RangejEECs*_17chronik_consensus*
       .text._RINvNtNtCs*_4core5slice5index5rangeNtNtNtB?_3ops5range9Range* .text.unlikely._RINvNtNtCs*_4core5slice5index5rangeNtNtNtB?_3ops5range9Range*
       .text._RINvNtNtCs*_4core6future7poll_fn7poll_fnuNvNtCs*_5tokio5trace10tr* .text.unlikely._RINvNtNtCs*_4core6future7poll_fn7poll_fnuNvNtCs*_5tokio5trace10tr*
-      .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_ra* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_ra*
+      .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_raft5c*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_1* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_1*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting*
@@ -545,7 +556,7 @@ SECTIONS
       .text._RINvNtNtCs*_5tokio4task5spawn11spawn_innerNCNvNtCs*_13chronik_admin6server6accept0EB?_* .text.unlikely._RINvNtNtCs*_5tokio4task5spawn11spawn_innerNCNvNtCs*_13chronik_admin6server6accept0EB?_*
       .text._RINvNtNtCs*_5tokio4util4wake1* .text.unlikely._RINvNtNtCs*_5tokio4util4wake1*
       .text._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intoNtNtCs*_* .text.unlikely._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intoNtNtCs*_*
-      .text._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intobECs*_11chronik_cli* .text.unlikely._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intobECs*_11chronik_cli*
+      .text._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intobECs*_15chronik_command* .text.unlikely._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intobECs*_15chronik_command*
       .text._RINvNtNtNtCs*_3std2io5error14repr_bitpacked* .text.unlikely._RINvNtNtNtCs*_3std2io5error14repr_bitpacked*
       .text._RINvNtNtNtCs*_4core3num7dec2flt6lemire13comp* .text.unlikely._RINvNtNtNtCs*_4core3num7dec2flt6lemire13comp*
       .text._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt* .text.unlikely._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt*
@@ -557,7 +568,6 @@ SECTIONS
       .text._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5ImmutINtNtCs*_13serde_spanned7spann* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5ImmutINtNtCs*_13serde_spanned7spann*
       .text._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node7NodeRefNtNtB??_6marker5OwnedTReB??_ENtNtCs*_14chronik_* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node7NodeRefNtNtB??_6marker5OwnedTReB??_ENtNtCs*_14chronik_*
       .text._RINvNtNtNtCs*_5alloc11collections5btree4node12slice_insertINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree4node12slice_insertINtNtCs*_13serde_spanned7spanned7S*
-      .text._RINvNtNtNtCs*_5alloc11collections5btree4node13move_to_slice* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree4node13move_to_slice*
       .text._RINvNtNtNtCs*_5tokio4sync4mpsc4chan17channel_from_listNtNt* .text.unlikely._RINvNtNtNtCs*_5tokio4sync4mpsc4chan17channel_from_listNtNt*
       .text._RINvNtNtNtCs*_5tokio4sync4mpsc4chan7channelNtNt* .text.unlikely._RINvNtNtNtCs*_5tokio4sync4mpsc4chan7channelNtNt*
       .text._RINvNtNtNtCs*_5tokio4sync4mpsc4list18channel_from_indexNtNtCs*_10raft_proto7eraf* .text.unlikely._RINvNtNtNtCs*_5tokio4sync4mpsc4list18channel_from_indexNtNtCs*_10raft_proto7eraf*
@@ -578,7 +588,8 @@ SECTIONS
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtCs*_14chronik_config8settings6*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB??_ENtNtCs*_14chronik_co*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailR* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailR*
-      .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6String* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6String*
+      .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6StringB??_ENCINvMNtB??_5sliceSB??_7so* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6StringB??_ENCINvMNtB??_5sliceSB??_7so*
+      .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6StringINtNt* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6StringINtNt*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTTReB??_ENtNtCs*_14chronik_co*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort4_stableTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort4_stableTTReB??_ENtNtCs*_14chronik_co*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort8_stableNtNtCs*_12chronik_wire12api_version* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort8_stableNtNtCs*_12chronik_wire12api_version*
@@ -612,7 +623,7 @@ SECTIONS
       .text._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp* .text.unlikely._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp*
       .text._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chroni* .text.unlikely._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chroni*
       .text._RINvXNtNtCs*_5alloc3vec14spec_from_elemNtNtCs*_13chronik_state4disk9* .text.unlikely._RINvXNtNtCs*_5alloc3vec14spec_from_elemNtNtCs*_13chronik_state4disk9*
-      .text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10raft_proto7eraftpb5Entry* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10raft_proto7eraftpb5Entry*
+      .text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10raft_proto7eraftpb5EntryN* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10raft_proto7eraftpb5EntryN*
       .text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13chronik_state8metadata6r* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13chronik_state8metadata6r*
       .text._RINvXs0_Cs*_13tracing_serdeNtB?_14Ser* .text.unlikely._RINvXs0_Cs*_13tracing_serdeNtB?_14Ser*
       .text._RINvXs0_NtCs*_17chronik_consensus5s* .text.unlikely._RINvXs0_NtCs*_17chronik_consensus5s*
@@ -638,6 +649,7 @@ SECTIONS
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtNtCs*_12clap_builder4util5g* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtNtCs*_12clap_builder4util5g*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5EntryENvYNtNtCs*_17chronik_consens* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5EntryENvYNtNtCs*_17chronik_consens*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_12clap_builder7mkeymap3KeyEN* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_12clap_builder7mkeymap3KeyEN*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerENCNvB??_5given0ENtNtNtB?_6tra* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerENCNvB??_5given0ENtNtNtB?_6tra*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_16chronik_security4* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_16chronik_security4*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_21chronik_metadata_raft5codec8EndpointENvYB??_NtNtCs*_* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_21chronik_metadata_raft5codec8EndpointENvYB??_NtNtCs*_*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10Socket* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10Socket*
@@ -660,7 +672,10 @@ SECTIONS
       .text._RINvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc*
       .text._RINvXs1g_NtCs*_21chronik_metadat* .text.unlikely._RINvXs1g_NtCs*_21chronik_metadat*
       .text._RINvXs1n_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXs1n_NtCs*_21chronik_metadata_ra*
-      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6String* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6String*
+      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters*
+      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtB?_3vec3VechEEINtNtNtNtCs*_4core4ite* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtB?_3vec3VechEEINtNtNtNtCs*_4core4ite*
+      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringmEINtNtNtNtCs*_4core4iter* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringmEINtNtNtNtCs*_4core4iter*
+      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringsEINtNtNtNtCs*_4core4iter* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringsEINtNtNtNtCs*_4core4iter*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrmEINtNtNtN* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrmEINtNtNtN*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReRShEINtNtNtNtCs*_4core4ite* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReRShEINtNtNtNtCs*_4core4ite*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTReB??_ENtNtCs*_14chronik_co*
@@ -676,10 +691,13 @@ SECTIONS
       .text._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5* .text.unlikely._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5*
       .text._RINvXs3_NtNtNtCs*_4core4iter6traits7collectT* .text.unlikely._RINvXs3_NtNtNtCs*_4core4iter6traits7collectT*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterINtNtNtCs*_3std6thread11join_han* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterINtNtNtCs*_3std6thread11join_han*
-      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_*
+      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_10raft_proto7eraftpb7Messag* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_10raft_proto7eraftpb7Messag*
+      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_14chronik_config8settings10AssignmentENtN* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_14chronik_config8settings10AssignmentENtN*
+      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17chronik_consensus5entry5*
+      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5c*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENtNtNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENtNtNtNt*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_13chronik_state8metadata6record6RecordENtNtNtNtCs*_4core* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_13chronik_state8metadata6record6RecordENtNtNtNtCs*_4core*
-      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8s* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8s*
+      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8security* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8security*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTReNtNtB?_6string6StringEENtNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTReNtNtB?_6string6StringEENtNtNt*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTjNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTjNtNt*
       .text._RINvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc*
@@ -695,10 +713,13 @@ SECTIONS
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtCs*_5alloc3vec9into_iter8* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtCs*_5alloc3vec9into_iter8*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtNtCs*_* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtNtCs*_*
-      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNt* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNt*
+      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5Entry* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5Entry*
+      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder4util2id2IdEENtNtNtB?_6tr* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder4util2id2IdEENtNtNtB?_6tr*
+      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6StringINtNtB?_6option6OptionB??* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6StringINtNtB?_6option6OptionB??*
+      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtNtCs*_5alloc11collections5btree3map4KeysNtNtB??_6string6StringNtNt* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtNtCs*_5alloc11collections5btree3map4KeysNtNtB??_6string6StringNtNt*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6sche* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6sche*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterTReNtNtNtB?_3net11socket_a* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterTReNtNtNtB?_3net11socket_a*
-      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3all5checkhNCNvNtCs*_14chronik_config5value7is_* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3all5checkhNCNvNtCs*_14chronik_config5value7is_*
+      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3all5checkhNCNvNtCs*_14chronik_config5value7is_host0E0INtNtNtB* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3all5checkhNCNvNtCs*_14chronik_config5value7is_host0E0INtNtNtB*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4foldjNCINvNtB?_3map8map_foldljjNCINvNvXs1_NtB?_6filterINtB??_6FilterppEB??_5count8to_usizelNCNvMs1_NtNtCs*_13chronik_state* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4foldjNCINvNtB?_3map8map_foldljjNCINvNvXs1_NtB?_6filterINtB??_6FilterppEB??_5count8to_usizelNCNvMs1_NtNtCs*_13chronik_state*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4folduNCINvNvB??_9partition6extendlINtNtCs* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4folduNCINvNvB??_9partition6extendlINtNtCs*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checkTjRhEQNCNvNtNtCs*_11toml_parse* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checkTjRhEQNCNvNtNtCs*_11toml_parse*
@@ -711,12 +732,11 @@ SECTIONS
       .text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_13chronik_state5gro*
       .text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorlE9from_iterINtNtNtB??_8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEE* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorlE9from_iterINtNtNtB??_8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEE*
       .text._RINvXsi_NtCs*_5alloc3vecINtB?_3VecNtNt* .text.unlikely._RINvXsi_NtCs*_5alloc3vecINtB?_3VecNtNt*
-      .text._RINvXsn_NtCs*_21chronik_metadat* .text.unlikely._RINvXsn_NtCs*_21chronik_metadat*
-      .text._RINvXst_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXst_NtCs*_21chronik_metadata_ra*
-      .text._RINvXsz_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXsz_NtCs*_21chronik_metadata_raft5c*
+      .text._RINvXsn_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXsn_NtCs*_21chronik_metadata_raft5c*
+      .text._RINvXst_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXst_NtCs*_21chronik_metadata_raft5c*
+      .text._RINvXsz_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXsz_NtCs*_21chronik_metadata_ra*
       .text._RINvYINtNtCs*_10serde_json3ser8CompoundNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptorNtB?_16CompactFormatterENtNtCs*_10serde_core3ser12SerializeMap15serialize_entrye* .text.unlikely._RINvYINtNtCs*_10serde_json3ser8CompoundNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptorNtB?_16CompactFormatterENtNtCs*_10serde_core3ser12SerializeMap15serialize_entrye*
-      .text._RINvYINtNtCs*_4core4hash18BuildHasherDefaultNtCs*_6fxhash8FxHasherENtB?_11BuildHasher8hash_oneRyECs*_4raft* .text.unlikely._RINvYINtNtCs*_4core4hash18BuildHasherDefaultNtCs*_6fxhash8FxHasherENtB?_11BuildHasher8hash_oneRyECs*_4raft*
-      .text._RINvYINtNtCs*_4core6option8IntoIterNtNtCs*_12chronik_wire3ap* .text.unlikely._RINvYINtNtCs*_4core6option8IntoIterNtNtCs*_12chronik_wire3ap*
+      .text._RINvYINtNtCs*_4core* .text.unlikely._RINvYINtNtCs*_4core*
       .text._RINvYINtNtNtCs*_4core3ops5range14RangeInclusive* .text.unlikely._RINvYINtNtNtCs*_4core3ops5range14RangeInclusive*
       .text._RINvYINtNtNtCs*_4core3ops5range5RangejENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9try_rfolduNCINvNvB?_5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0INtNtB?_12control_flow11ControlFlowjEECs*_6chrono* .text.unlikely._RINvYINtNtNtCs*_4core3ops5range5RangejENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9try_rfolduNCINvNvB?_5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0INtNtB?_12control_flow11ControlFlowjEECs*_6chrono*
       .text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12object_store* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12object_store*
@@ -757,6 +777,7 @@ SECTIONS
       .text._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator8find_map5checkcNtNtCs*_14chronik_config* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator8find_map5checkcNtNtCs*_14chronik_config*
       .text._RNCINvNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumeratepENtNtNtB?_6traits8iterator8Iterator8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB??_4find5checkB??_QNCNvNtNtCs*_11toml_parse* .text.unlikely._RNCINvNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumeratepENtNtNtB?_6traits8iterator8Iterator8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB??_4find5checkB??_QNCNvNtNtCs*_11toml_parse*
       .text._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtB?_3map3MapIB??_INtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEEIB??_B??_ENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENCB??_s_0ENCNCNvMs_NtNtCs*_19chronik_coord* .text.unlikely._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtB?_3map3MapIB??_INtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEEIB??_B??_ENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENCB??_s_0ENCNCNvMs_NtNtCs*_19chronik_coord*
+      .text._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config8settings10AssignmentEuINtNtNtB?_3* .text.unlikely._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config8settings10AssignmentEuINtNtNtB?_3*
       .text._RNCINvXs6_NtCs*_6winnow6streamRSh* .text.unlikely._RNCINvXs6_NtCs*_6winnow6streamRSh*
       .text._RNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n* .text.unlikely._RNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n*
       .text._RNCNCINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringE00Cs*_12object_store* .text.unlikely._RNCNCINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringE00Cs*_12object_store*
@@ -794,7 +815,7 @@ SECTIONS
       .text._RNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt* .text.unlikely._RNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt*
       .text._RNCNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12R* .text.unlikely._RNCNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12R*
       .text._RNCNvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE7changed0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE7changed0Cs*_13chronik_kafka*
-      .text._RNCNvMs5_NtNtCs*_5tokio6signal4unixNtB?_6Signal4* .text.unlikely._RNCNvMs5_NtNtCs*_5tokio6signal4unixNtB?_6Signal4*
+      .text._RNCNvMs5_NtNtCs*_5tokio6signal4unixNtB?_6Signal4recv0Cs*_11chronik_cli* .text.unlikely._RNCNvMs5_NtNtCs*_5tokio6signal4unixNtB?_6Signal4recv0Cs*_11chronik_cli*
       .text._RNCNvMs5_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNCNvMs5_NtNtNtCs*_10kafka_wire9generated*
       .text._RNCNvMs6_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNCNvMs6_NtNtNtCs*_10kafka_wire9generated*
       .text._RNCNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5MutexNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftE4lock0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5MutexNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftE4lock0Cs*_13chronik_kafka*
@@ -813,13 +834,13 @@ SECTIONS
       .text._RNCNvMsd_NtNtNtCs*_10kafka_wire9* .text.unlikely._RNCNvMsd_NtNtNtCs*_10kafka_wire9*
       .text._RNCNvMsk_NtNtNtCs*_* .text.unlikely._RNCNvMsk_NtNtNtCs*_*
       .text._RNCNvMsr_NtNtNtCs*_10kafka_wire9* .text.unlikely._RNCNvMsr_NtNtNtCs*_10kafka_wire9*
-      .text._RNCNvNtCs*_11chronik_cli5print6sources_0B?_* .text.unlikely._RNCNvNtCs*_11chronik_cli5print6sources_0B?_*
       .text._RNCNvNtCs*_11toml_parser5lexer* .text.unlikely._RNCNvNtCs*_11toml_parser5lexer*
       .text._RNCNvNtCs*_12chronik_node3run8run_node* .text.unlikely._RNCNvNtCs*_12chronik_node3run8run_node*
       .text._RNCNvNtCs*_13chronik_admin6server3run0B?_* .text.unlikely._RNCNvNtCs*_13chronik_admin6server3run0B?_*
       .text._RNCNvNtCs*_13chronik_admin6server6accept0B?_* .text.unlikely._RNCNvNtCs*_13chronik_admin6server6accept0B?_*
       .text._RNCNvNtCs*_13chronik_kafka8dispatch* .text.unlikely._RNCNvNtCs*_13chronik_kafka8dispatch*
       .text._RNCNvNtCs*_14chronik_config* .text.unlikely._RNCNvNtCs*_14chronik_config*
+      .text._RNCNvNtCs*_15chronik_command5print6sources_0B?_* .text.unlikely._RNCNvNtCs*_15chronik_command5print6sources_0B?_*
       .text._RNCNvNtCs*_15chronik_replica6repair3run0B?_* .text.unlikely._RNCNvNtCs*_15chronik_replica6repair3run0B?_*
       .text._RNCNvNtCs*_18chronik_controller10disk_watch5watch0B?_* .text.unlikely._RNCNvNtCs*_18chronik_controller10disk_watch5watch0B?_*
       .text._RNCNvNtCs*_5* .text.unlikely._RNCNvNtCs*_5*
@@ -886,7 +907,7 @@ SECTIONS
       .text._RNvCs*_7___rustc* .text.unlikely._RNvCs*_7___rustc*
       .text._RNvMNCNvXsb_NtNtNtCs*_5tokio4s* .text.unlikely._RNvMNCNvXsb_NtNtNtCs*_5tokio4s*
       .text._RNvMNtCs*_10raft_proto7eraftpbNtB?_8Sn* .text.unlikely._RNvMNtCs*_10raft_proto7eraftpbNtB?_8Sn*
-      .text._RNvMNtCs*_11chronik_* .text.unlikely._RNvMNtCs*_11chronik_*
+      .text._RNvMNtCs*_11chronik_log* .text.unlikely._RNvMNtCs*_11chronik_log*
       .text._RNvMNtCs*_11toml_parser* .text.unlikely._RNvMNtCs*_11toml_parser*
       .text._RNvMNtCs*_12chronik_disk* .text.unlikely._RNvMNtCs*_12chronik_disk*
       .text._RNvMNtCs*_12chronik_node* .text.unlikely._RNvMNtCs*_12chronik_node*
@@ -909,6 +930,7 @@ SECTIONS
       .text._RNvMNtCs*_17chronik_consensus10membershipNtB?_10Membership8is_joint* .text.unlikely._RNvMNtCs*_17chronik_consensus10membershipNtB?_10Membership8is_joint*
       .text._RNvMNtCs*_18chronik_controller10disk_watchNtB?_11DiskMo* .text.unlikely._RNvMNtCs*_18chronik_controller10disk_watchNtB?_11DiskMo*
       .text._RNvMNtCs*_18chronik_controller6clientNtB?_13ClusterClient13is_in_cluster* .text.unlikely._RNvMNtCs*_18chronik_controller6clientNtB?_13ClusterClient13is_in_cluster*
+      .text._RNvMNtCs*_18chronik_controller8versionsNtB?_8Versions3new* .text.unlikely._RNvMNtCs*_18chronik_controller8versionsNtB?_8Versions3new*
       .text._RNvMNtCs*_19chronik_coordinator14internal_topicNtB?_13Int* .text.unlikely._RNvMNtCs*_19chronik_coordinator14internal_topicNtB?_13Int*
       .text._RNvMNtCs*_19chronik_coordinator5shareNtB?_21SharePartitionManager3new* .text.unlikely._RNvMNtCs*_19chronik_coordinator5shareNtB?_21SharePartitionManager3new*
       .text._RNvMNtCs*_19chronik_coordinator6fieldsNtB?_6Writer* .text.unlikely._RNvMNtCs*_19chronik_coordinator6fieldsNtB?_6Writer*
@@ -971,11 +993,16 @@ SECTIONS
       .text._RNvMNtNtCs*_13chronik_kafka3net* .text.unlikely._RNvMNtNtCs*_13chronik_kafka3net*
       .text._RNvMNtNtCs*_13chronik_kafka5quota* .text.unlikely._RNvMNtNtCs*_13chronik_kafka5quota*
       .text._RNvMNtNtCs*_13chronik_state13fetch_session10partitio* .text.unlikely._RNvMNtNtCs*_13chronik_state13fetch_session10partitio*
+      .text._RNvMNtNtCs*_13chronik_state4disk6inflowNtB?_6Inflow* .text.unlikely._RNvMNtNtCs*_13chronik_state4disk6inflowNtB?_6Inflow*
       .text._RNvMNtNtCs*_13chronik_state4tier7catalogNtB?_7Catalog3log* .text.unlikely._RNvMNtNtCs*_13chronik_state4tier7catalogNtB?_7Catalog3log*
       .text._RNvMNtNtCs*_13chronik_state4tier7catalogNtB?_7Catalog5apply* .text.unlikely._RNvMNtNtCs*_13chronik_state4tier7catalogNtB?_7Catalog5apply*
       .text._RNvMNtNtCs*_13chronik_state5group* .text.unlikely._RNvMNtNtCs*_13chronik_state5group*
       .text._RNvMNtNtCs*_13chronik_state6access9principalNtB?_9Principal6as_str* .text.unlikely._RNvMNtNtCs*_13chronik_state6access9principalNtB?_9Principal6as_str*
-      .text._RNvMNtNtCs*_13chronik_state8metadata* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata*
+      .text._RNvMNtNtCs*_13chronik_state8metadata1* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata1*
+      .text._RNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image*
+      .text._RNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13*
+      .text._RNvMNtNtCs*_13chronik_state8metadata7configsNtB?_12BrokerLayers5value* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata7configsNtB?_12BrokerLayers5value*
+      .text._RNvMNtNtCs*_13chronik_state8metadata8featuresNtNtB?_5image5Ima* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata8featuresNtNtB?_5image5Ima*
       .text._RNvMNtNtCs*_13chronik_state9partition6* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition6*
       .text._RNvMNtNtCs*_13chronik_state9partition9producersNtB?_9Producers5* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition9producersNtB?_9Producers5*
       .text._RNvMNtNtCs*_15chronik_replica6repair5scrubNtB?_5Scrub4* .text.unlikely._RNvMNtNtCs*_15chronik_replica6repair5scrubNtB?_5Scrub4*
@@ -1003,7 +1030,7 @@ SECTIONS
       .text._RNvMNtNtNtCs*_12futures_core4task10___internal12atomic_wakerNtB?_11AtomicWaker8register* .text.unlikely._RNvMNtNtNtCs*_12futures_core4task10___internal12atomic_wakerNtB?_11AtomicWaker8register*
       .text._RNvMNtNtNtCs*_13chronik_kafka3api6topics13delete_topicsNtB?_5Aske* .text.unlikely._RNvMNtNtNtCs*_13chronik_kafka3api6topics13delete_topicsNtB?_5Aske*
       .text._RNvMNtNtNtCs*_13chronik_kafka3api6topics8metadataNtB?_6Wanted2of* .text.unlikely._RNvMNtNtNtCs*_13chronik_kafka3api6topics8metadataNtB?_6Wanted2of*
-      .text._RNvMNtNtNtCs*_13chronik_kafka3api7consume* .text.unlikely._RNvMNtNtNtCs*_13chronik_kafka3api7consume*
+      .text._RNvMNtNtNtCs*_13chronik_kafka3api7* .text.unlikely._RNvMNtNtNtCs*_13chronik_kafka3api7*
       .text._RNvMNtNtNtCs*_13chronik_state5group5share9heartbeatNtB?_6Groups19resume_share_groups* .text.unlikely._RNvMNtNtNtCs*_13chronik_state5group5share9heartbeatNtB?_6Groups19resume_share_groups*
       .text._RNvMNtNtNtCs*_13chronik_state5group8consumer15classic_membersNtB?_6Groups22is_live_consumer_group* .text.unlikely._RNvMNtNtNtCs*_13chronik_state5group8consumer15classic_membersNtB?_6Groups22is_live_consumer_group*
       .text._RNvMNtNtNtCs*_13chronik_state6access3acl5indexNtB?_4Acls8is_empty* .text.unlikely._RNvMNtNtNtCs*_13chronik_state6access3acl5indexNtB?_4Acls8is_empty*
@@ -1040,7 +1067,11 @@ SECTIONS
       .text._RNvMs0_NtNtCs*_11chronik_log7records7builderNtB?_10OwnedBatch8* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log7records7builderNtB?_10OwnedBatch8*
       .text._RNvMs0_NtNtCs*_11chronik_log9partition3cutNtNtB?_6shared6Shared* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log9partition3cutNtNtB?_6shared6Shared*
       .text._RNvMs0_NtNtCs*_12clap_builder* .text.unlikely._RNvMs0_NtNtCs*_12clap_builder*
-      .text._RNvMs0_NtNtCs*_13chronik_* .text.unlikely._RNvMs0_NtNtCs*_13chronik_*
+      .text._RNvMs0_NtNtCs*_13chronik_kafka5audit7changesNtB?_6Sende* .text.unlikely._RNvMs0_NtNtCs*_13chronik_kafka5audit7changesNtB?_6Sende*
+      .text._RNvMs0_NtNtCs*_13chronik_state5group7messageNtB?_9JoinR* .text.unlikely._RNvMs0_NtNtCs*_13chronik_state5group7messageNtB?_9JoinR*
+      .text._RNvMs0_NtNtCs*_13chronik_state8metadata5imageNtB?_4Move2of* .text.unlikely._RNvMs0_NtNtCs*_13chronik_state8metadata5imageNtB?_4Move2of*
+      .text._RNvMs0_NtNtCs*_13chronik_state8metadata6* .text.unlikely._RNvMs0_NtNtCs*_13chronik_state8metadata6*
+      .text._RNvMs0_NtNtCs*_13chronik_state8metadata7versionNtNtB?_6record6Re* .text.unlikely._RNvMs0_NtNtCs*_13chronik_state8metadata7versionNtNtB?_6record6Re*
       .text._RNvMs0_NtNtCs*_15chronik_r* .text.unlikely._RNvMs0_NtNtCs*_15chronik_r*
       .text._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target10SizeTargetE19write_tagged_fieldsCs*_13chronik_kafka* .text.unlikely._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target10SizeTargetE19write_tagged_fieldsCs*_13chronik_kafka*
       .text._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE12write_stringCs*_13chronik_kafka* .text.unlikely._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE12write_stringCs*_13chronik_kafka*
@@ -1069,7 +1100,6 @@ SECTIONS
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa*
       .text._RNvMs0_NtNtNtNtCs*_3std* .text.unlikely._RNvMs0_NtNtNtNtCs*_3std*
-      .text._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextTReB??_ENtNtCs*_14chronik_co*
       .text._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE16bulk_steal_rightB??_* .text.unlikely._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE16bulk_steal_rightB??_*
       .text._RNvMs16_NtCs*_3std4pathNtB?_4Path* .text.unlikely._RNvMs16_NtCs*_3std4pathNtB?_4Path*
       .text._RNvMs1Q_NtCs*_10raft_proto7eraf* .text.unlikely._RNvMs1Q_NtCs*_10raft_proto7eraf*
@@ -1125,7 +1155,7 @@ SECTIONS
       .text._RNvMs3_NtNtCs*_4core3ffi5c_strNtB?_4CStr19from_bytes_with_nul* .text.unlikely._RNvMs3_NtNtCs*_4core3ffi5c_strNtB?_4CStr19from_bytes_with_nul*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_1* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_1*
-      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyReco* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyReco*
+      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyRecor* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyRecor*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtNtCs*_11chronik_log9partition6sh* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtNtCs*_11chronik_log9partition6sh*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeT* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeT*
@@ -1240,7 +1270,6 @@ SECTIONS
       .text._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt*
       .text._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTjyjENtNtB?_7set_val9SetVal* .text.unlikely._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTjyjENtNtB?_7set_val9SetVal*
       .text._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
-      .text._RNvMs_NtCs*_11chronik_cli9argumentsNtB?_13NodeArgu* .text.unlikely._RNvMs_NtCs*_11chronik_cli9argumentsNtB?_13NodeArgu*
       .text._RNvMs_NtCs*_11parking_lot7condvarNtB?_7* .text.unlikely._RNvMs_NtCs*_11parking_lot7condvarNtB?_7*
       .text._RNvMs_NtCs*_11toml_parser6sourceNtB?_3R* .text.unlikely._RNvMs_NtCs*_11toml_parser6sourceNtB?_3R*
       .text._RNvMs_NtCs*_12chronik_wire3apiNtB?_6ApiKey1* .text.unlikely._RNvMs_NtCs*_12chronik_wire3apiNtB?_6ApiKey1*
@@ -1253,7 +1282,9 @@ SECTIONS
       .text._RNvMs_NtCs*_13chronik_kafka5quotaNtB?_12QuotaManager* .text.unlikely._RNvMs_NtCs*_13chronik_kafka5quotaNtB?_12QuotaManager*
       .text._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13Fetc* .text.unlikely._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13Fetc*
       .text._RNvMs_NtCs*_14chronik_config* .text.unlikely._RNvMs_NtCs*_14chronik_config*
-      .text._RNvMs_NtCs*_15* .text.unlikely._RNvMs_NtCs*_15*
+      .text._RNvMs_NtCs*_15chronik_command9argumentsNtB?_13NodeArgu* .text.unlikely._RNvMs_NtCs*_15chronik_command9argumentsNtB?_13NodeArgu*
+      .text._RNvMs_NtCs*_15chronik_r* .text.unlikely._RNvMs_NtCs*_15chronik_r*
+      .text._RNvMs_NtCs*_15kafka_wire_core6taggedNtB* .text.unlikely._RNvMs_NtCs*_15kafka_wire_core6taggedNtB*
       .text._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5parse* .text.unlikely._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5parse*
       .text._RNvMs_NtCs*_17chronik_consensus* .text.unlikely._RNvMs_NtCs*_17chronik_consensus*
       .text._RNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata* .text.unlikely._RNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata*
@@ -1278,17 +1309,7 @@ SECTIONS
       .text._RNvMs_NtNtCs*_12clap_builder6parser* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser*
       .text._RNvMs_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs_NtNtCs*_12clap_builder7builder*
       .text._RNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec* .text.unlikely._RNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec*
-      .text._RNvMs_NtNtCs*_13chronik_state4disk* .text.unlikely._RNvMs_NtNtCs*_13chronik_state4disk*
-      .text._RNvMs_NtNtCs*_13chronik_state4tier8settingsNtNtB?_8metadata10Controller13check_tiering* .text.unlikely._RNvMs_NtNtCs*_13chronik_state4tier8settingsNtNtB?_8metadata10Controller13check_tiering*
-      .text._RNvMs_NtNtCs*_13chronik_state5group* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group*
-      .text._RNvMs_NtNtCs*_13chronik_state6access5usersNtB?_5Users9decoy_key* .text.unlikely._RNvMs_NtNtCs*_13chronik_state6access5usersNtB?_5Users9decoy_key*
-      .text._RNvMs_NtNtCs*_13chronik_state8metadata13alter_configsNtB?_10Controller17agree_on_minimums* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata13alter_configsNtB?_10Controller17agree_on_minimums*
-      .text._RNvMs_NtNtCs*_13chronik_state8metadata6topicsNtB?_13TopicCreatio* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata6topicsNtB?_13TopicCreatio*
-      .text._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller12* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller12*
-      .text._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller13start_cluster* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller13start_cluster*
-      .text._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller15register_broker* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller15register_broker*
-      .text._RNvMs_NtNtCs*_13chronik_state8metadata7versionNtNtB?_5image5Imag* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7versionNtNtB?_5image5Imag*
-      .text._RNvMs_NtNtCs*_13chronik_state8metadata8featuresNtB?_16Supported* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata8featuresNtB?_16Supported*
+      .text._RNvMs_NtNtCs*_13chronik_state* .text.unlikely._RNvMs_NtNtCs*_13chronik_state*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition11leads_since* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition11leads_since*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition13* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition13*
@@ -1312,7 +1333,10 @@ SECTIONS
       .text._RNvMs_NtNtNtCs*_12clap_builder6parser7match* .text.unlikely._RNvMs_NtNtNtCs*_12clap_builder6parser7match*
       .text._RNvMs_NtNtNtCs*_13chronik_state5group7streams5shardNtB?_6Groups21resume_streams_groups* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state5group7streams5shardNtB?_6Groups21resume_streams_groups*
       .text._RNvMs_NtNtNtCs*_13chronik_state5group8consumer8timeoutsNtB?_6Groups22re* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state5group8consumer8timeoutsNtB?_6Groups22re*
+      .text._RNvMs_NtNtNtCs*_13chronik_state8metadata5sites7leadersNtB?_10Controller18change_leader_site* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state8metadata5sites7leadersNtB?_10Controller18change_leader_site*
       .text._RNvMs_NtNtNtCs*_13chronik_state8metadata7configs* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state8metadata7configs*
+      .text._RNvMs_NtNtNtCs*_13chronik_state9partition6leader6quorumNtB?_6Leader11take_quorum* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state9partition6leader6quorumNtB?_6Leader11take_quorum*
+      .text._RNvMs_NtNtNtCs*_13chronik_state9partition6leader6quorumNtB?_6Leader15counted_in_sync* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state9partition6leader6quorumNtB?_6Leader15counted_in_sync*
       .text._RNvMs_NtNtNtCs*_13chronik_state9partition6leader7in_syncNtB?_8Standing2of* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state9partition6leader7in_syncNtB?_8Standing2of*
       .text._RNvMs_NtNtNtCs*_15kafka_wire_core6decode7d* .text.unlikely._RNvMs_NtNtNtCs*_15kafka_wire_core6decode7d*
       .text._RNvMs_NtNtNtCs*_3std2* .text.unlikely._RNvMs_NtNtNtCs*_3std2*
@@ -1330,10 +1354,11 @@ SECTIONS
       .text._RNvMsb_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_co* .text.unlikely._RNvMsb_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_co*
       .text._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingINtNtCs*_13serde_spanned7spanned7S*
       .text._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingNtNtCs*_3std4path7PathBufNtNtB?_7* .text.unlikely._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingNtNtCs*_3std4path7PathBufNtNtB?_7*
-      .text._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingR* .text.unlikely._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingR*
+      .text._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingRNtNtCs*_14chronik_config8sett*
       .text._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingTReB??_ENtNtCs*_14chronik_co*
       .text._RNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
-      .text._RNvMsc_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RNvMsc_NtNtNtCs*_5alloc11collections5btree*
+      .text._RNvMsc_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtB?_6string6StringE12intersectionCs*_13chron* .text.unlikely._RNvMsc_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtB?_6string6StringE12intersectionCs*_13chron*
+      .text._RNvMsc_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeaf* .text.unlikely._RNvMsc_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeaf*
       .text._RNvMsd_NtNtCs*_18tracing_subscriber6filte* .text.unlikely._RNvMsd_NtNtCs*_18tracing_subscriber6filte*
       .text._RNvMsd_NtNtCs*_4core3ops5rangeINtB?_5Boun* .text.unlikely._RNvMsd_NtNtCs*_4core3ops5rangeINtB?_5Boun*
       .text._RNvMsd_NtNtNtCs*_* .text.unlikely._RNvMsd_NtNtNtCs*_*
@@ -1369,7 +1394,7 @@ SECTIONS
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_13chronik_state5group7message6TicketINtNtNtCs*_5tokio4sync7oneshot6SenderINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtB??_5ReplyEEE6insertCs** .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_13chronik_state5group7message6TicketINtNtNtCs*_5tokio4sync7oneshot6SenderINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtB??_5ReplyEEE6insertCs**
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrm* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrm*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapR* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapR*
-      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTINtNtCs*_4core6option6OptionNt* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTINtNtCs*_4core6option6OptionNt*
+      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTINtNtCs*_4core6option6OptionNtNtCs*_15kafka_wire_core* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTINtNtCs*_4core6option6OptionNtNtCs*_15kafka_wire_core*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTRelENtNtB?_7set_val9SetValZS* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTRelENtNtB?_7set_val9SetValZS*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTxNtNtNtCs*_13chronik_state5gro*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplINtNtB?_4sync3ArcNtNtNtCs*_13chro* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplINtNtB?_4sync3ArcNtNtNtCs*_13chro*
@@ -1379,11 +1404,10 @@ SECTIONS
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapxNtNtNtCs*_13chronik_state9partition9producers13ProducerStateE5entryB??_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapxNtNtNtCs*_13chronik_state9partition9producers13ProducerStateE5entryB??_*
       .text._RNvMsk_Nt* .text.unlikely._RNvMsk_Nt*
       .text._RNvMsl_Nt* .text.unlikely._RNvMsl_Nt*
-      .text._RNvMsn_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3Arc*
-      .text._RNvMsn_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RNvMsn_NtNtNtCs*_5alloc11collections5btree*
+      .text._RNvMsn_Nt* .text.unlikely._RNvMsn_Nt*
       .text._RNvMso_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNvMso_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
       .text._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spanned7S*
-      .text._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingR* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingR*
+      .text._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingRNtNtCs*_14chronik_config8sett*
       .text._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTReB??_ENtNtCs*_14chronik_co*
       .text._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5ImmutINtNtCs*_13serde_spanned7spann* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5ImmutINtNtCs*_13serde_spanned7spann*
       .text._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5ImmutRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5ImmutRNtNtCs*_14chronik_config8sett*
@@ -1395,7 +1419,13 @@ SECTIONS
       .text._RNvMss_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet* .text.unlikely._RNvMss_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet*
       .text._RNvMst_NtCs*_4core4cellINtB?_7RefCellINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime9scheduler6HandleEE6borrowCs*_5tonic* .text.unlikely._RNvMst_NtCs*_4core4cellINtB?_7RefCellINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime9scheduler6HandleEE6borrowCs*_5tonic*
       .text._RNvMst_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvMst_NtNtCs*_12clap_builder7builder12val*
-      .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree*
+      .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutINtNt* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutINtNt*
+      .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt*
+      .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutRNtNtCs*_14chronik_config8sett*
+      .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
+      .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
+      .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlINtNtB?_4sync3ArcNtNtNtCs*_13chro* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlINtNtB?_4sync3ArcNtNtNtCs*_13chro*
+      .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlNtNtNtCs*_13chronik_state5group7offsets15Committed* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlNtNtNtCs*_13chronik_state5group7offsets15Committed*
       .text._RNvMsv_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMsv_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
       .text._RNvMsx_NtNtCs*_12clap_builder7builder12value_parserNtB?_20RangedU64ValueParser3newB?_* .text.unlikely._RNvMsx_NtNtCs*_12clap_builder7builder12value_parserNtB?_20RangedU64ValueParser3newB?_*
       .text._RNvMsz_NtCs*_4core3numt16from_ascii_radixCs*_6chrono* .text.unlikely._RNvMsz_NtCs*_4core3numt16from_ascii_radixCs*_6chrono*
@@ -1411,7 +1441,7 @@ SECTIONS
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtNt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtNt*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterR* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterR*
-      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTINtNtCs*_4core6option6OptionNt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTINtNtCs*_4core6option6OptionNt*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTINtNtCs*_4core6option6OptionNtNtCs*_15kafka_wire_core* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTINtNtCs*_4core6option6OptionNtNtCs*_15kafka_wire_core*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTNtNtCs*_13chronik_state3ids5LogIdxENtNtCs*_1* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTNtNtCs*_13chronik_state3ids5LogIdxENtNtCs*_1*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTNtNtNtNtCs*_13chronik_state6a* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTNtNtNtNtCs*_13chronik_state6a*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTR* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTR*
@@ -1427,13 +1457,7 @@ SECTIONS
       .text._RNvNtCs*_10raft_proto11conf_change13c* .text.unlikely._RNvNtCs*_10raft_proto11conf_change13c*
       .text._RNvNtCs*_11chronik_cli12command_line* .text.unlikely._RNvNtCs*_11chronik_cli12command_line*
       .text._RNvNtCs*_11chronik_cli13configuration4* .text.unlikely._RNvNtCs*_11chronik_cli13configuration4*
-      .text._RNvNtCs*_11chronik_cli4text* .text.unlikely._RNvNtCs*_11chronik_cli4text*
-      .text._RNvNtCs*_11chronik_cli5print12is_colourful* .text.unlikely._RNvNtCs*_11chronik_cli5print12is_colourful*
-      .text._RNvNtCs*_11chronik_cli5print6source* .text.unlikely._RNvNtCs*_11chronik_cli5print6source*
-      .text._RNvNtCs*_11chronik_cli5print8problems* .text.unlikely._RNvNtCs*_11chronik_cli5print8problems*
       .text._RNvNtCs*_11chronik_cli5start3run* .text.unlikely._RNvNtCs*_11chronik_cli5start3run*
-      .text._RNvNtCs*_11chronik_cli6hangup10is_ignored* .text.unlikely._RNvNtCs*_11chronik_cli6hangup10is_ignored*
-      .text._RNvNtCs*_11chronik_cli7private* .text.unlikely._RNvNtCs*_11chronik_cli7private*
       .text._RNvNtCs*_11chronik_cli7version7program* .text.unlikely._RNvNtCs*_11chronik_cli7version7program*
       .text._RNvNtCs*_11chronik_log10checkpoint12encode_group* .text.unlikely._RNvNtCs*_11chronik_log10checkpoint12encode_group*
       .text._RNvNtCs*_11chronik_log13wal_directory10configured* .text.unlikely._RNvNtCs*_11chronik_log13wal_directory10configured*
@@ -1444,6 +1468,7 @@ SECTIONS
       .text._RNvNtCs*_11toml_parser5lexer* .text.unlikely._RNvNtCs*_11toml_parser5lexer*
       .text._RNvNtCs*_12chronik_disk* .text.unlikely._RNvNtCs*_12chronik_disk*
       .text._RNvNtCs*_12chronik_node3run8run_node* .text.unlikely._RNvNtCs*_12chronik_node3run8run_node*
+      .text._RNvNtCs*_12chronik_node7prepare16bind_replication* .text.unlikely._RNvNtCs*_12chronik_node7prepare16bind_replication*
       .text._RNvNtCs*_12chronik_node9directory1* .text.unlikely._RNvNtCs*_12chronik_node9directory1*
       .text._RNvNtCs*_12chronik_wire12api_versions21api_versions_response* .text.unlikely._RNvNtCs*_12chronik_wire12api_versions21api_versions_response*
       .text._RNvNtCs*_12chronik_wire5frame1* .text.unlikely._RNvNtCs*_12chronik_wire5frame1*
@@ -1451,7 +1476,22 @@ SECTIONS
       .text._RNvNtCs*_13anstyle_parse5state12stat* .text.unlikely._RNvNtCs*_13anstyle_parse5state12stat*
       .text._RNvNtCs*_13chronik_kafka11protections11prote* .text.unlikely._RNvNtCs*_13chronik_kafka11protections11prote*
       .text._RNvNtCs*_13chronik_state* .text.unlikely._RNvNtCs*_13chronik_state*
-      .text._RNvNtCs*_14chronik_config* .text.unlikely._RNvNtCs*_14chronik_config*
+      .text._RNvNtCs*_14chronik_config10look_alike2of* .text.unlikely._RNvNtCs*_14chronik_config10look_alike2of*
+      .text._RNvNtCs*_14chronik_config10one_leader9followers* .text.unlikely._RNvNtCs*_14chronik_config10one_leader9followers*
+      .text._RNvNtCs*_14chronik_config11* .text.unlikely._RNvNtCs*_14chronik_config11*
+      .text._RNvNtCs*_14chronik_config3acl* .text.unlikely._RNvNtCs*_14chronik_config3acl*
+      .text._RNvNtCs*_14chronik_config4* .text.unlikely._RNvNtCs*_14chronik_config4*
+      .text._RNvNtCs*_14chronik_config5* .text.unlikely._RNvNtCs*_14chronik_config5*
+      .text._RNvNtCs*_14chronik_config6schema4find* .text.unlikely._RNvNtCs*_14chronik_config6schema4find*
+      .text._RNvNtCs*_14chronik_config7cluster* .text.unlikely._RNvNtCs*_14chronik_config7cluster*
+      .text._RNvNtCs*_14chronik_config8settings4text* .text.unlikely._RNvNtCs*_14chronik_config8settings4text*
+      .text._RNvNtCs*_14chronik_config9addresses* .text.unlikely._RNvNtCs*_14chronik_config9addresses*
+      .text._RNvNtCs*_15chronik_command4* .text.unlikely._RNvNtCs*_15chronik_command4*
+      .text._RNvNtCs*_15chronik_command5print12is_colourful* .text.unlikely._RNvNtCs*_15chronik_command5print12is_colourful*
+      .text._RNvNtCs*_15chronik_command5print6source* .text.unlikely._RNvNtCs*_15chronik_command5print6source*
+      .text._RNvNtCs*_15chronik_command5print8problems* .text.unlikely._RNvNtCs*_15chronik_command5print8problems*
+      .text._RNvNtCs*_15chronik_command6hangup10is_ignored* .text.unlikely._RNvNtCs*_15chronik_command6hangup10is_ignored*
+      .text._RNvNtCs*_15chronik_command7private* .text.unlikely._RNvNtCs*_15chronik_command7private*
       .text._RNvNtCs*_15chronik_r* .text.unlikely._RNvNtCs*_15chronik_r*
       .text._RNvNtCs*_16chronik_security15principal_rules1* .text.unlikely._RNvNtCs*_16chronik_security15principal_rules1*
       .text._RNvNtCs*_16parking_lot_core11parking* .text.unlikely._RNvNtCs*_16parking_lot_core11parking*
@@ -1492,7 +1532,7 @@ SECTIONS
       .text._RNvNtNtCs*_13chronik_state4tier8settings7is_true* .text.unlikely._RNvNtNtCs*_13chronik_state4tier8settings7is_true*
       .text._RNvNtNtCs*_13chronik_state5group* .text.unlikely._RNvNtNtCs*_13chronik_state5group*
       .text._RNvNtNtCs*_13chronik_state8metadata* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata*
-      .text._RNvNtNtCs*_14chronik_config4file8encoding11decode_text* .text.unlikely._RNvNtNtCs*_14chronik_config4file8encoding11decode_text*
+      .text._RNvNtNtCs*_14chronik_config4file* .text.unlikely._RNvNtNtCs*_14chronik_config4file*
       .text._RNvNtNtCs*_15chronik_replica9partition8* .text.unlikely._RNvNtNtCs*_15chronik_replica9partition8*
       .text._RNvNtNtCs*_15chronik_runtime6commit6writer* .text.unlikely._RNvNtNtCs*_15chronik_runtime6commit6writer*
       .text._RNvNtNtCs*_15kafka_wire_core6encode9tag_merge15ensure_disjoi* .text.unlikely._RNvNtNtCs*_15kafka_wire_core6encode9tag_merge15ensure_disjoi*
@@ -1500,6 +1540,7 @@ SECTIONS
       .text._RNvNtNtCs*_18tracing_subscriber6filter* .text.unlikely._RNvNtNtCs*_18tracing_subscriber6filter*
       .text._RNvNtNtCs*_19chronik_coordinator6groups5codec6encode* .text.unlikely._RNvNtNtCs*_19chronik_coordinator6groups5codec6encode*
       .text._RNvNtNtCs*_19chronik_coordinator6groups5group5build* .text.unlikely._RNvNtNtCs*_19chronik_coordinator6groups5group5build*
+      .text._RNvNtNtCs*_21chronik_metadata_raft5codec6quorum6* .text.unlikely._RNvNtNtCs*_21chronik_metadata_raft5codec6quorum6*
       .text._RNvNtNtCs*_3std* .text.unlikely._RNvNtNtCs*_3std*
       .text._RNvNtNtCs*_4core3str5count* .text.unlikely._RNvNtNtCs*_4core3str5count*
       .text._RNvNtNtCs*_4core3str7pattern13simd_containsCs*_12object_store* .text.unlikely._RNvNtNtCs*_4core3str7pattern13simd_containsCs*_12object_store*
@@ -1524,7 +1565,7 @@ SECTIONS
       .text._RNvNtNtNtCs*_13chronik_kafka3api6topics8metadata1* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api6topics8metadata1*
       .text._RNvNtNtNtCs*_13chronik_kafka3api7cluster12api_versions13tell_featu* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api7cluster12api_versions13tell_featu*
       .text._RNvNtNtNtCs*_13chronik_kafka3api7consume* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api7consume*
-      .text._RNvNtNtNtCs*_13chronik_kafka3api7produce10committing6encode* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api7produce10committing6encode*
+      .text._RNvNtNtNtCs*_13chronik_kafka3api7produce10committing6encod* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api7produce10committing6encod*
       .text._RNvNtNtNtCs*_13chronik_kafka5audit7changes6topics6* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka5audit7changes6topics6*
       .text._RNvNtNtNtCs*_13chronik_state6access5quota* .text.unlikely._RNvNtNtNtCs*_13chronik_state6access5quota*
       .text._RNvNtNtNtCs*_13chronik_state8metadata7configs* .text.unlikely._RNvNtNtNtCs*_13chronik_state8metadata7configs*
@@ -1550,8 +1591,8 @@ SECTIONS
       .text._RNvNvNtNtNtNtCs*_3std3sys* .text.unlikely._RNvNvNtNtNtNtCs*_3std3sys*
       .text._RNvXCs*_9hashbrownyINtB?_10EquivalentyE10equivalentCs*_4raft* .text.unlikely._RNvXCs*_9hashbrownyINtB?_10EquivalentyE10equivalentCs*_4raft*
       .text._RNvXNtCs*_12chronik_disk* .text.unlikely._RNvXNtCs*_12chronik_disk*
-      .text._RNvXNtCs*_15chronik_runtime8blocking* .text.unlikely._RNvXNtCs*_15chronik_runtime8blocking*
-      .text._RNvXNtCs*_16chronik_security15princip* .text.unlikely._RNvXNtCs*_16chronik_security15princip*
+      .text._RNvXNtCs*_15chronik_runtime8blockingNtB?_12Bl* .text.unlikely._RNvXNtCs*_15chronik_runtime8blockingNtB?_12Bl*
+      .text._RNvXNtCs*_16chronik_security15principal_rules* .text.unlikely._RNvXNtCs*_16chronik_security15principal_rules*
       .text._RNvXNtCs*_17chronik_consensus6logger* .text.unlikely._RNvXNtCs*_17chronik_consensus6logger*
       .text._RNvXNtCs*_4core* .text.unlikely._RNvXNtCs*_4core*
       .text._RNvXNtCs*_8* .text.unlikely._RNvXNtCs*_8*
@@ -1567,9 +1608,9 @@ SECTIONS
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNt*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt*
-      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_11chronik_cli4exit4ExitEINtB?_18Spe* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_11chronik_cli4exit4ExitEINtB?_18Spe*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_13chronik_state3ids5LogIdEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtB??_7flatten7FlatMapI* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_13chronik_state3ids5LogIdEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtB??_7flatten7FlatMapI*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_14chronik_config* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_14chronik_config*
+      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_15chronik_command4exit4ExitEINtB?_1* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_15chronik_command4exit4ExitEINtB?_1*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder14possible_value13Possibl* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder14possible_value13Possibl*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state5group7message13FetchedOffsetEI* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state5group7message13FetchedOffsetEI*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7Fla* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7Fla*
@@ -1577,6 +1618,7 @@ SECTIONS
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3M* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3M*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_4core3net11socket_addr10SocketAddrEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters10filter_map9FilterMapINt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_4core3net11socket_addr10SocketAddrEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters10filter_map9FilterMapINt*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_13chronik_state8metadata7configs8* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_13chronik_state8metadata7configs8*
+      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecRNtNtCs*_14chronik_config5value5ValueEINtB?_18SpecFromIt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecRNtNtCs*_14chronik_config5value5ValueEINtB?_18SpecFromIt*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecReEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5slice4iter4IterTNtNtB?_6string6StringINt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecReEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5slice4iter4IterTNtNtB?_6string6StringINt*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtB?_6string6StringB??_EEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtB?_6string6StringB??_EEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtB?_6string6StringmEEINtB?_18SpecFromIterNe* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtB?_6string6StringmEEINtB?_18SpecFromIterNe*
@@ -1638,12 +1680,13 @@ SECTIONS
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10take_whileINtB?_9TakeWhileNtNtCs*_3std4path9AncestorsNCNvCs** .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10take_whileINtB?_9TakeWhileNtNtCs*_3std4path9AncestorsNCNvCs**
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_11chronik_cli4exit4ExitKjd* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_11chronik_cli4exit4ExitKjd*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerERINtNtCs*_5alloc3vec3VecNtNtB??_8settings10AssignmentENCNvB??_5given0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerERINtNtCs*_5alloc3vec3VecNtNtB??_8settings10AssignmentENCNvB??_5given0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_15chronik_command4exit4Exi* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_15chronik_command4exit4Exi*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder9arg_group8ArgGroupENCNvM* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder9arg_group8ArgGroupENCNvM*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3KeyENCNvNtB??_7cluster15only_in_cluster* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3KeyENCNvNtB??_7cluster15only_in_cluster*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvMs_NtCs*_15chronik_replica* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvMs_NtCs*_15chronik_replica*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter14SplitInclusivecENtB??_8L* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter14SplitInclusivecENtB??_8L*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6ArgsOsNCNvXs_Cs** .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6ArgsOsNCNvXs_Cs**
       .text._RNvXs0_NtNtNtCs*_5alloc11collections* .text.unlikely._RNvXs0_NtNtNtCs*_5alloc11collections*
@@ -1663,7 +1706,7 @@ SECTIONS
       .text._RNvXs1G_NtCs*_* .text.unlikely._RNvXs1G_NtCs*_*
       .text._RNvXs1J_NtCs*_6winnow6streamT* .text.unlikely._RNvXs1J_NtCs*_6winnow6streamT*
       .text._RNvXs1K_NtCs*_5alloc6stringjNtB?_12* .text.unlikely._RNvXs1K_NtCs*_5alloc6stringjNtB?_12*
-      .text._RNvXs1Y_NtCs*_3std4pathNtB?_9Comp* .text.unlikely._RNvXs1Y_NtCs*_3std4pathNtB?_9Comp*
+      .text._RNvXs1Y_NtCs*_3std4pathNtB?_9ComponentN* .text.unlikely._RNvXs1Y_NtCs*_3std4pathNtB?_9ComponentN*
       .text._RNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc*
       .text._RNvXs1_NtCs*_11chronik_cli1* .text.unlikely._RNvXs1_NtCs*_11chronik_cli1*
       .text._RNvXs1_NtCs*_11to* .text.unlikely._RNvXs1_NtCs*_11to*
@@ -1687,15 +1730,17 @@ SECTIONS
       .text._RNvXs1_NtNtNtCs*_18tracing_subscriber3fmt6f* .text.unlikely._RNvXs1_NtNtNtCs*_18tracing_subscriber3fmt6f*
       .text._RNvXs1_NtNtNtCs*_3std* .text.unlikely._RNvXs1_NtNtNtCs*_3std*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters10filter_map19filter_map_try_foldTRNtNtCs*_5alloc6string6S* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters10filter_map19filter_map_try_foldTRNtNtCs*_5alloc6string6S*
+      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvNtNtNtNtB?_4iter6traits8iterator8Iterator4find5checkRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvNtNtNtNtB?_4iter6traits8iterator8Iterator4find5checkRNtNtCs*_14chronik_config8sett*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inherite* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inherite*
-      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_11chronik_cli9argumentsNtB* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_11chronik_cli9argumentsNtB*
+      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_15chronik_command9argument* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_15chronik_command9argument*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator1* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator1*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13delete_topics0INtB?_5FnM* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13delete_topics0INtB?_5FnM*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtNtCs*_13chronik_state8metadata7configs8settingsNtB?_16Throttled* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtNtCs*_13chronik_state8metadata7configs8settingsNtB?_16Throttled*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs5_NtNtCs*_12clap_builder7builde* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs5_NtNtCs*_12clap_builder7builde*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs_NtNtCs*_13chronik_state5group7classicNtB?_12Clas* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs_NtNtCs*_13chronik_state5group7classicNtB?_12Clas*
-      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_1* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_1*
+      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_14chronik_config* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_14chronik_config*
+      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_15chronik_command4exit5tables* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_15chronik_command4exit5tables*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtCs*_11toml_parser7decoder6strin* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtCs*_11toml_parser7decoder6strin*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inheriteds_0INtB* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inheriteds_0INtB*
       .text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_3map3MapIB??_NtNtCs*_3std3env6VarsOsNCNvNtCs*_14chronik_config11environment17process_variables0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_3map3MapIB??_NtNtCs*_3std3env6VarsOsNCNvNtCs*_14chronik_config11environment17process_variables0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_*
@@ -1733,7 +1778,7 @@ SECTIONS
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterTReB?_EENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_12object_store* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterTReB?_EENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_12object_store*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_*
-      .text._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9next_backCs*_1* .text.unlikely._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9next_backCs*_1*
+      .text._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits* .text.unlikely._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits*
       .text._RNvXs2_NtCs*_11chronik_* .text.unlikely._RNvXs2_NtCs*_11chronik_*
       .text._RNvXs2_NtCs*_12chronik_disk4realNtB?_10C* .text.unlikely._RNvXs2_NtCs*_12chronik_disk4realNtB?_10C*
       .text._RNvXs2_NtCs*_14chronik_config5valueNtB?_5ValueNtN* .text.unlikely._RNvXs2_NtCs*_14chronik_config5valueNtB?_5ValueNtN*
@@ -1760,13 +1805,13 @@ SECTIONS
       .text._RNvXs2_NtNtNtCs*_4* .text.unlikely._RNvXs2_NtNtNtCs*_4*
       .text._RNvXs2_NtNtNtCs*_5* .text.unlikely._RNvXs2_NtNtNtCs*_5*
       .text._RNvXs2_NtNtNtNt* .text.unlikely._RNvXs2_NtNtNtNt*
-      .text._RNvXs3_NtCs*_11chronik_cli* .text.unlikely._RNvXs3_NtCs*_11chronik_cli*
+      .text._RNvXs3_NtCs*_11chronik_cli12command_lineNtB?_9Ar* .text.unlikely._RNvXs3_NtCs*_11chronik_cli12command_lineNtB?_9Ar*
       .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10D* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10D*
+      .text._RNvXs3_NtCs*_14chronik_backup9argumentsNtB?_13Ba* .text.unlikely._RNvXs3_NtCs*_14chronik_backup9argumentsNtB?_13Ba*
       .text._RNvXs3_NtCs*_15* .text.unlikely._RNvXs3_NtCs*_15*
       .text._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt* .text.unlikely._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt*
       .text._RNvXs3_NtCs*_4core* .text.unlikely._RNvXs3_NtCs*_4core*
       .text._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN* .text.unlikely._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN*
-      .text._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B* .text.unlikely._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B*
       .text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag*
       .text._RNvXs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs3_NtNtCs*_18tracing_subscriber*
       .text._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store* .text.unlikely._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store*
@@ -1781,7 +1826,6 @@ SECTIONS
       .text._RNvXs3_NtNtNtCs*_4core3fmt3num3imptNtB?_7Displa* .text.unlikely._RNvXs3_NtNtNtCs*_4core3fmt3num3imptNtB?_7Displa*
       .text._RNvXs3_NtNtNtCs*_5tokio* .text.unlikely._RNvXs3_NtNtNtCs*_5tokio*
       .text._RNvXs3_NtNtNtNtCs*_3std3sys2fs4unix3dirNtNtB?_2fs3Di* .text.unlikely._RNvXs3_NtNtNtNtCs*_3std3sys2fs4unix3dirNtNtB?_2fs3Di*
-      .text._RNvXs4_NtCs*_11chronik_cli* .text.unlikely._RNvXs4_NtCs*_11chronik_cli*
       .text._RNvXs4_NtCs*_13serde_spanned7spannedINtB* .text.unlikely._RNvXs4_NtCs*_13serde_spanned7spannedINtB*
       .text._RNvXs4_NtCs*_15* .text.unlikely._RNvXs4_NtCs*_15*
       .text._RNvXs4_NtCs*_4core3strNtB?_8LinesMapINtNtNt* .text.unlikely._RNvXs4_NtCs*_4core3strNtB?_8LinesMapINtNtNt*
@@ -1803,7 +1847,7 @@ SECTIONS
       .text._RNvXs4_NtNtNtCs*_10kafka_wire9generated9heartbeat17heartbeat_req* .text.unlikely._RNvXs4_NtNtNtCs*_10kafka_wire9generated9heartbeat17heartbeat_req*
       .text._RNvXs4_NtNtNtCs*_4core3fmt3num3impsNtB?_7D* .text.unlikely._RNvXs4_NtNtNtCs*_4core3fmt3num3impsNtB?_7D*
       .text._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleINtNtCs*_4core6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEENtNtNtB??_6future6future6Future4pollCs*_13chronik_kafka* .text.unlikely._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleINtNtCs*_4core6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEENtNtNtB??_6future6future6Future4pollCs*_13chronik_kafka*
-      .text._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleuENtNtNtCs*_4core6future6* .text.unlikely._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleuENtNtNtCs*_4core6future6*
+      .text._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleuENtNtNtCs*_4core6future6future6Future4pollCs*_12chronik_node* .text.unlikely._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleuENtNtNtCs*_4core6future6future6Future4pollCs*_12chronik_node*
       .text._RNvXs4_NtNtNtNtCs*_3std2os4unix3net6streamRN* .text.unlikely._RNvXs4_NtNtNtNtCs*_3std2os4unix3net6streamRN*
       .text._RNvXs5_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNt* .text.unlikely._RNvXs5_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNt*
       .text._RNvXs5_NtCs*_11* .text.unlikely._RNvXs5_NtCs*_11*
@@ -1823,7 +1867,7 @@ SECTIONS
       .text._RNvXs5_NtNtNtCs*_5tokio* .text.unlikely._RNvXs5_NtNtNtCs*_5tokio*
       .text._RNvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc*
       .text._RNvXs6_NtCs*_11* .text.unlikely._RNvXs6_NtCs*_11*
-      .text._RNvXs6_NtNtCs*_11chronik_cli6backup9argumentsNtB?_15C* .text.unlikely._RNvXs6_NtNtCs*_11chronik_cli6backup9argumentsNtB?_15C*
+      .text._RNvXs6_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXs6_NtCs*_14chronik_backup9arguments*
       .text._RNvXs6_NtNtCs*_12clap_builder7builder10* .text.unlikely._RNvXs6_NtNtCs*_12clap_builder7builder10*
       .text._RNvXs6_NtNtCs*_18tracing_subscriber6filter9directiveNtB?_15S* .text.unlikely._RNvXs6_NtNtCs*_18tracing_subscriber6filter9directiveNtB?_15S*
       .text._RNvXs6_NtNtCs*_4core3net* .text.unlikely._RNvXs6_NtNtCs*_4core3net*
@@ -1833,7 +1877,6 @@ SECTIONS
       .text._RNvXs6_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6cl* .text.unlikely._RNvXs6_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6cl*
       .text._RNvXs6_NtNtNtCs*_5tokio* .text.unlikely._RNvXs6_NtNtNtCs*_5tokio*
       .text._RNvXs7_Cs*_13tracing_serdeINtB?_15Ser* .text.unlikely._RNvXs7_Cs*_13tracing_serdeINtB?_15Ser*
-      .text._RNvXs7_NtCs*_11chronik_cli9argumentsNtB?* .text.unlikely._RNvXs7_NtCs*_11chronik_cli9argumentsNtB?*
       .text._RNvXs7_NtCs*_15* .text.unlikely._RNvXs7_NtCs*_15*
       .text._RNvXs7_NtCs*_3std2fsRNtB?_4FileNtNtB?_2* .text.unlikely._RNvXs7_NtCs*_3std2fsRNtB?_4FileNtNtB?_2*
       .text._RNvXs7_NtCs*_4core* .text.unlikely._RNvXs7_NtCs*_4core*
@@ -1845,7 +1888,7 @@ SECTIONS
       .text._RNvXs7_NtNtNtCs*_10kafka_wire9generated12list_offsets21list_offsets_responseNtB* .text.unlikely._RNvXs7_NtNtNtCs*_10kafka_wire9generated12list_offsets21list_offsets_responseNtB*
       .text._RNvXs7_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvXs7_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
       .text._RNvXs7_NtNtNtCs*_5tokio3net4unix4pipeNtB?_8* .text.unlikely._RNvXs7_NtNtNtCs*_5tokio3net4unix4pipeNtB?_8*
-      .text._RNvXs8_NtCs*_11chronik_cli9argumentsNtB?_12DevArgum* .text.unlikely._RNvXs8_NtCs*_11chronik_cli9argumentsNtB?_12DevArgum*
+      .text._RNvXs8_NtCs*_15chronik_command9argumentsNtB?_12DevArgum* .text.unlikely._RNvXs8_NtCs*_15chronik_command9argumentsNtB?_12DevArgum*
       .text._RNvXs8_NtCs*_3std2fsRNtB?_4FileNtNtB?_2io5* .text.unlikely._RNvXs8_NtCs*_3std2fsRNtB?_4FileNtNtB?_2io5*
       .text._RNvXs8_NtCs*_4core3fmtNtB?_9ArgumentsNtB?_7* .text.unlikely._RNvXs8_NtCs*_4core3fmtNtB?_9ArgumentsNtB?_7*
       .text._RNvXs8_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EENtNtNtCs*_4core3ops5der* .text.unlikely._RNvXs8_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EENtNtNtCs*_4core3ops5der*
@@ -1865,7 +1908,8 @@ SECTIONS
       .text._RNvXs8_NtNtNtCs*_5tokio7runtime9scheduler14curre* .text.unlikely._RNvXs8_NtNtNtCs*_5tokio7runtime9scheduler14curre*
       .text._RNvXs9_NtCs*_11* .text.unlikely._RNvXs9_NtCs*_11*
       .text._RNvXs9_NtCs*_13serde_spanned7spannedINt* .text.unlikely._RNvXs9_NtCs*_13serde_spanned7spannedINt*
-      .text._RNvXs9_NtNtCs*_11chronik_cli6backup9argumentsNtB?_16O* .text.unlikely._RNvXs9_NtNtCs*_11chronik_cli6backup9argumentsNtB?_16O*
+      .text._RNvXs9_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXs9_NtCs*_14chronik_backup9arguments*
+      .text._RNvXs9_NtCs*_15chronik_command10connect* .text.unlikely._RNvXs9_NtCs*_15chronik_command10connect*
       .text._RNvXs9_NtNtCs*_11chronik_cli7consume9argumentsNtB?_12* .text.unlikely._RNvXs9_NtNtCs*_11chronik_cli7consume9argumentsNtB?_12*
       .text._RNvXs9_NtNtCs*_4core3* .text.unlikely._RNvXs9_NtNtCs*_4core3*
       .text._RNvXs9_NtNtNtCs*_4core3fmt3num3implNtB?_7Displa* .text.unlikely._RNvXs9_NtNtNtCs*_4core3fmt3num3implNtB?_7Displa*
@@ -1898,7 +1942,7 @@ SECTIONS
       .text._RNvXsL_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_5clone5Clone5cloneCs*_11toml_parser* .text.unlikely._RNvXsL_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_5clone5Clone5cloneCs*_11toml_parser*
       .text._RNvXsM_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsM_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXsM_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_7default7Default7defaultCs*_4toml* .text.unlikely._RNvXsM_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_7default7Default7defaultCs*_4toml*
-      .text._RNvXsM_NtNtNtCs*_5alloc11collections5btree3mapINtB?_6ValueslINtNtB?_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXsM_NtNtNtCs*_5alloc11collections5btree3mapINtB?_6ValueslINtNtB?_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4nextB??_*
+      .text._RNvXsM_NtNtNtCs*_5alloc11collections5btree3mapINtB?_6ValueslINtNtB?_4sync3ArcNtNtNtCs* .text.unlikely._RNvXsM_NtNtNtCs*_5alloc11collections5btree3mapINtB?_6ValueslINtNtB?_4sync3ArcNtNtNtCs*
       .text._RNvXsO_NtCs*_* .text.unlikely._RNvXsO_NtCs*_*
       .text._RNvXsR_NtCs*_4core4cellINtB?_6RefMutNtNtCs*_5alloc6string6StringE* .text.unlikely._RNvXsR_NtCs*_4core4cellINtB?_6RefMutNtNtCs*_5alloc6string6StringE*
       .text._RNvXsR_NtNtCs*_4core3fmt3numxNtB?_5Debug3fmt* .text.unlikely._RNvXsR_NtNtCs*_4core3fmt3numxNtB?_5Debug3fmt*
@@ -1916,22 +1960,23 @@ SECTIONS
       .text._RNvXs_NtCs*_12chronik_disk9scheduledNtB?_13Sche* .text.unlikely._RNvXs_NtCs*_12chronik_disk9scheduledNtB?_13Sche*
       .text._RNvXs_NtCs*_12tracing_core8callsiteNtB?_15DefaultCal* .text.unlikely._RNvXs_NtCs*_12tracing_core8callsiteNtB?_15DefaultCal*
       .text._RNvXs_NtCs*_13chronik_* .text.unlikely._RNvXs_NtCs*_13chronik_*
+      .text._RNvXs_NtCs*_15chronik_command4exitNtNtCs*_3std7process* .text.unlikely._RNvXs_NtCs*_15chronik_command4exitNtNtCs*_3std7process*
       .text._RNvXs_NtCs*_17chronik_consensus5entryNtB?_5EntryINtNtCs** .text.unlikely._RNvXs_NtCs*_17chronik_consensus5entryNtB?_5EntryINtNtCs**
       .text._RNvXs_NtCs*_21chronik_metadata_raft5codecNtB?_4KindINtNtCs*_4* .text.unlikely._RNvXs_NtCs*_21chronik_metadata_raft5codecNtB?_4KindINtNtCs*_4*
       .text._RNvXs_NtCs*_3std4timeNtB?_7InstantINtN* .text.unlikely._RNvXs_NtCs*_3std4timeNtB?_7InstantINtN*
       .text._RNvXs_NtCs*_4* .text.unlikely._RNvXs_NtCs*_4*
       .text._RNvXs_NtCs*_5alloc* .text.unlikely._RNvXs_NtCs*_5alloc*
       .text._RNvXs_NtCs*_9rand_core2osNtB?_5OsRngNt* .text.unlikely._RNvXs_NtCs*_9rand_core2osNtB?_5OsRngNt*
-      .text._RNvXs_NtNtCs*_11chronik_cli5start6escapeNtB?_5WordsNtNtCs** .text.unlikely._RNvXs_NtNtCs*_11chronik_cli5start6escapeNtB?_5WordsNtNtCs**
-      .text._RNvXs_NtNtCs*_11chronik_log7storage6frugalNtB?_10Fru* .text.unlikely._RNvXs_NtNtCs*_11chronik_log7storage6frugalNtB?_10Fru*
-      .text._RNvXs_NtNtCs*_11toml_parser6parser5eventI* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventI*
+      .text._RNvXs_NtNtCs*_11* .text.unlikely._RNvXs_NtNtCs*_11*
       .text._RNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher* .text.unlikely._RNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher*
       .text._RNvXs_NtNtCs*_13chronik_kafka5quota11connectionsNtB?_13* .text.unlikely._RNvXs_NtNtCs*_13chronik_kafka5quota11connectionsNtB?_13*
       .text._RNvXs_NtNtCs*_13chronik_state* .text.unlikely._RNvXs_NtNtCs*_13chronik_state*
-      .text._RNvXs_NtNtCs*_15chronik_replica9partition* .text.unlikely._RNvXs_NtNtCs*_15chronik_replica9partition*
+      .text._RNvXs_NtNtCs*_15chronik_replica9partition7waitingNtB?_14* .text.unlikely._RNvXs_NtNtCs*_15chronik_replica9partition7waitingNtB?_14*
       .text._RNvXs_NtNtCs*_18tracing_subscriber5layer7* .text.unlikely._RNvXs_NtNtCs*_18tracing_subscriber5layer7*
       .text._RNvXs_NtNtCs*_3mio3net3udpNtB?_9UdpSocke* .text.unlikely._RNvXs_NtNtCs*_3mio3net3udpNtB?_9UdpSocke*
-      .text._RNvXs_NtNtCs*_4core3* .text.unlikely._RNvXs_NtNtCs*_4core3*
+      .text._RNvXs_NtNtCs*_4core3ops12control_flowINtB?_11Con* .text.unlikely._RNvXs_NtNtCs*_4core3ops12control_flowINtB?_11Con*
+      .text._RNvXs_NtNtCs*_4core3ops9try_traitINtB?_7WrappedRNtNtCs*_14chronik_config6* .text.unlikely._RNvXs_NtNtCs*_4core3ops9try_traitINtB?_7WrappedRNtNtCs*_14chronik_config6*
+      .text._RNvXs_NtNtCs*_4core3str* .text.unlikely._RNvXs_NtNtCs*_4core3str*
       .text._RNvXs_NtNtCs*_4core5array4iterARej* .text.unlikely._RNvXs_NtNtCs*_4core5array4iterARej*
       .text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6OutputuEL_EEB??_4pollCs*_18chron* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6OutputuEL_EEB??_4pollCs*_18chron*
       .text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinQNCNCNvMs_NtNtCs*_11chronik_cl* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinQNCNCNvMs_NtNtCs*_11chronik_cl*
@@ -1962,13 +2007,15 @@ SECTIONS
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtCs*_4core5array4iter8Into* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtCs*_4core5array4iter8Into*
       .text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQ* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQ*
       .text._RNvXs_NtNtCs*_5tokio4time5sleepNtB?_5SleepNtNtNtCs* .text.unlikely._RNvXs_NtNtCs*_5tokio4time5sleepNtB?_5SleepNtNtNtCs*
-      .text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator*
+      .text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator5shar* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator5shar*
       .text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNvM* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNvM*
       .text._RNvXs_NtNtCs*_5tokio6signal4unixNtB?_9OsStorag* .text.unlikely._RNvXs_NtNtCs*_5tokio6signal4unixNtB?_9OsStorag*
       .text._RNvXs_NtNtCs*_5tokio7runtime7runtimeNtB?_7RuntimeNtNt* .text.unlikely._RNvXs_NtNtCs*_5tokio7runtime7runtimeNtB?_7RuntimeNtNt*
+      .text._RNvXs_NtNtNtCs*_12clap_builder7builder12value_parser12impl_prel* .text.unlikely._RNvXs_NtNtNtCs*_12clap_builder7builder12value_parser12impl_prel*
       .text._RNvXs_NtNtNtCs*_18tracing_subscriber3fmt4t* .text.unlikely._RNvXs_NtNtNtCs*_18tracing_subscriber3fmt4t*
       .text._RNvXs_NtNtNtCs*_3mio3* .text.unlikely._RNvXs_NtNtNtCs*_3mio3*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_add* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_add*
+      .text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_6option8IntoIterTNtNtCs*_5alloc6string6StringB??_EEINtNtB?_10filter_map9FilterMapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3KeyENCNvNtB??_4node5kafka0ENCB??_s_0EEIB??_INtNtNtB?_5array4iter8IntoIterTReINtB??_6OptionxEEKj2_ENCB??_s0_0EENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_6option8IntoIterTNtNtCs*_5alloc6string6StringB??_EEINtNtB?_10filter_map9FilterMapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3KeyENCNvNtB??_4node5kafka0ENCB??_s_0EEIB??_INtNtNtB?_5array4iter8IntoIterTReINtB??_6OptionxEEKj2_ENCB??_s0_0EENtNtNtB?_6traits8iterator8Iterator4nextB??_*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNt* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNt*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtCs*_15kafka_wire_core6string8S*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB?_5slice4iter4IterINtNtB* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB?_5slice4iter4IterINtNtB*
@@ -1980,7 +2027,10 @@ SECTIONS
       .text._RNvXs_NtNtNtCs*_4core5array4iter10iter_innerAINtNtNtB?_3mem12maybe_uninit11MaybeUninitNtNtCs*_5alloc6string6StringEj1_NtB?_11PartialDrop12par* .text.unlikely._RNvXs_NtNtNtCs*_4core5array4iter10iter_innerAINtNtNtB?_3mem12maybe_uninit11MaybeUninitNtNtCs*_5alloc6string6StringEj1_NtB?_11PartialDrop12par*
       .text._RNvXs_NtNtNtCs*_4toml2de6parser8documentNtB?_5StateNtNtC* .text.unlikely._RNvXs_NtNtNtCs*_4toml2de6parser8documentNtB?_5StateNtNtC*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va*
-      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6String* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6String*
+      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_i* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_i*
+      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringINtNtB?_3vec3VechEINtNtB??_9into_iter8Int* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringINtNtB?_3vec3VechEINtNtB??_9into_iter8Int*
+      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringmINtNtNtB?_3vec9into_iter* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringmINtNtNtB?_3vec9into_iter*
+      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringsINtNtNtB?_3vec9into_iter* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringsINtNtNtB?_3vec9into_iter*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterR* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterR*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterTReB??_ENtNtCs*_14chronik_co*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6*
@@ -2009,14 +2059,11 @@ SECTIONS
       .text._RNvXsb_NtNtNtCs*_10kafka_wire9generated13delete_topics21delete_topics_requestNtB* .text.unlikely._RNvXsb_NtNtNtCs*_10kafka_wire9generated13delete_topics21delete_topics_requestNtB*
       .text._RNvXsb_NtNtNtCs*_3std* .text.unlikely._RNvXsb_NtNtNtCs*_3std*
       .text._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxNtNtCs*_10raft_proto7eraftpb7MessageNtNtB?_9unbounded9SemaphoreENtNt* .text.unlikely._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxNtNtCs*_10raft_proto7eraftpb7MessageNtNtB?_9unbounded9SemaphoreENtNt*
-      .text._RNvXsc_NtCs*_11chronik_cli* .text.unlikely._RNvXsc_NtCs*_11chronik_cli*
-      .text._RNvXsc_NtCs*_13serde_spanned7spannedINtB* .text.unlikely._RNvXsc_NtCs*_13serde_spanned7spannedINtB*
+      .text._RNvXsc_NtCs*_1* .text.unlikely._RNvXsc_NtCs*_1*
       .text._RNvXsc_NtCs*_5alloc3vecINtB?_3VecNtNtNt* .text.unlikely._RNvXsc_NtCs*_5alloc3vecINtB?_3VecNtNtNt*
       .text._RNvXsc_NtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvXsc_NtCs*_7socket26socketNtB?_6Socke*
-      .text._RNvXsc_NtNtCs*_11chronik_cli6backup9argumentsNtB?_17T* .text.unlikely._RNvXsc_NtNtCs*_11chronik_cli6backup9argumentsNtB?_17T*
-      .text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserFG_RL0_eEINtNtCs*_4core6r* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserFG_RL0_eEINtNtCs*_4core6r*
       .text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserINtB?_20RangedI64ValueParser* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserINtB?_20RangedI64ValueParser*
-      .text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_*
+      .text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_1* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_1*
       .text._RNvXsc_NtNtCs*_12clap_builder7builder3argNtB?_3ArgNtNtCs*_4cor* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder3argNtB?_3ArgNtNtCs*_4cor*
       .text._RNvXsc_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range14RangeInclusivejENtB?_26RangeInclusiveIteratorImpl9spec_nextCs*_12object_store* .text.unlikely._RNvXsc_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range14RangeInclusivejENtB?_26RangeInclusiveIteratorImpl9spec_nextCs*_12object_store*
       .text._RNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r* .text.unlikely._RNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r*
@@ -2031,6 +2078,7 @@ SECTIONS
       .text._RNvXse_NtCs*_1* .text.unlikely._RNvXse_NtCs*_1*
       .text._RNvXse_NtCs*_7socket26socketNtB?_6SocketINtNtC* .text.unlikely._RNvXse_NtCs*_7socket26socketNtB?_6SocketINtNtC*
       .text._RNvXse_NtNtCs*_11* .text.unlikely._RNvXse_NtNtCs*_11*
+      .text._RNvXse_NtNtCs*_12clap_builder7builder10res* .text.unlikely._RNvXse_NtNtCs*_12clap_builder7builder10res*
       .text._RNvXse_NtNtCs*_4core3* .text.unlikely._RNvXse_NtNtCs*_4core3*
       .text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIter* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIter*
       .text._RNvXse_NtNtNtCs*_* .text.unlikely._RNvXse_NtNtNtCs*_*
@@ -2042,7 +2090,7 @@ SECTIONS
       .text._RNvXsf_NtNtCs*_4core5slice3cmp* .text.unlikely._RNvXsf_NtNtCs*_4core5slice3cmp*
       .text._RNvXsf_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvXsf_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
       .text._RNvXsf_NtNtNtCs*_5tokio4sync4mpsc4chanNtNtB?_9unbounded9SemaphoreNtB?_9Semaphore10add_permit* .text.unlikely._RNvXsf_NtNtNtCs*_5tokio4sync4mpsc4chanNtNtB?_9unbounded9SemaphoreNtB?_9Semaphore10add_permit*
-      .text._RNvXsg_NtCs*_11chronik_cli9argumentsNtB* .text.unlikely._RNvXsg_NtCs*_11chronik_cli9argumentsNtB*
+      .text._RNvXsg_NtCs*_15chronik_command9argument* .text.unlikely._RNvXsg_NtCs*_15chronik_command9argument*
       .text._RNvXsg_NtCs*_4core3fmtbNtB?_7Display3fmt* .text.unlikely._RNvXsg_NtCs*_4core3fmtbNtB?_7Display3fmt*
       .text._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated1*
       .text._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2* .text.unlikely._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2*
@@ -2058,7 +2106,7 @@ SECTIONS
       .text._RNvXsh_NtNtNtCs*_3std4sync6poison6rwlockIN* .text.unlikely._RNvXsh_NtNtNtCs*_3std4sync6poison6rwlockIN*
       .text._RNvXsi_NtCs*_3std4pathNtB?_10Component* .text.unlikely._RNvXsi_NtCs*_3std4pathNtB?_10Component*
       .text._RNvXsi_NtCs*_4core3fmteNtB?_7Display3fmt* .text.unlikely._RNvXsi_NtCs*_4core3fmteNtB?_7Display3fmt*
-      .text._RNvXsi_NtNtCs*_13chronik_state8metadata6r* .text.unlikely._RNvXsi_NtNtCs*_13chronik_state8metadata6r*
+      .text._RNvXsi_NtNtCs*_1* .text.unlikely._RNvXsi_NtNtCs*_1*
       .text._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_5tonic* .text.unlikely._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_5tonic*
       .text._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_14Fetc* .text.unlikely._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_14Fetc*
       .text._RNvXsi_NtNtNtCs*_4core3fmt3num3impjNtB?_7Displa* .text.unlikely._RNvXsi_NtNtNtCs*_4core3fmt3num3impjNtB?_7Displa*
@@ -2068,6 +2116,7 @@ SECTIONS
       .text._RNvXsj_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXsj_NtNtNtCs*_10kafka_wire9generated12*
       .text._RNvXsj_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsj_NtNtNtCs*_11chronik_cli7cluster7memb*
       .text._RNvXsj_NtNtNtCs*_4core3fmt3num3impiNtB?_7Displa* .text.unlikely._RNvXsj_NtNtNtCs*_4core3fmt3num3impiNtB?_7Displa*
+      .text._RNvXsk_NtNtCs*_12clap_builder7builder10res* .text.unlikely._RNvXsk_NtNtCs*_12clap_builder7builder10res*
       .text._RNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com* .text.unlikely._RNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com*
       .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree*
       .text._RNvXsl_NtCs*_* .text.unlikely._RNvXsl_NtCs*_*
@@ -2077,8 +2126,8 @@ SECTIONS
       .text._RNvXsm_NtCs*_7socket23sysNtNtB?_6socke* .text.unlikely._RNvXsm_NtCs*_7socket23sysNtNtB?_6socke*
       .text._RNvXsm_NtNtCs*_* .text.unlikely._RNvXsm_NtNtCs*_*
       .text._RNvXsm_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsm_NtNtNtCs*_11chronik_cli7cluster7memb*
-      .text._RNvXsn_NtCs*_7socket23sysNtNtB?_6socket* .text.unlikely._RNvXsn_NtCs*_7socket23sysNtNtB?_6socket*
-      .text._RNvXsn_NtNtCs*_1* .text.unlikely._RNvXsn_NtNtCs*_1*
+      .text._RNvXsn_NtCs*_* .text.unlikely._RNvXsn_NtCs*_*
+      .text._RNvXsn_NtNtCs*_12clap_builder7builder6os_s* .text.unlikely._RNvXsn_NtNtCs*_12clap_builder7builder6os_s*
       .text._RNvXso_NtCs*_* .text.unlikely._RNvXso_NtCs*_*
       .text._RNvXso_NtNtCs*_12clap_builder7builder3strNtNtB?_5inner5InnerNt* .text.unlikely._RNvXso_NtNtCs*_12clap_builder7builder3strNtNtB?_5inner5InnerNt*
       .text._RNvXso_NtNtCs*_3std2io5stdioNtB?_6StderrNtB?_5Write9write_all* .text.unlikely._RNvXso_NtNtCs*_3std2io5stdioNtB?_6StderrNtB?_5Write9write_all*
@@ -2113,21 +2162,22 @@ SECTIONS
       .text._RNvXsp_NtCs*_7socket23sysNtNtNtNtNtCs** .text.unlikely._RNvXsp_NtCs*_7socket23sysNtNtNtNtNtCs**
       .text._RNvXsp_NtNtCs*_* .text.unlikely._RNvXsp_NtNtCs*_*
       .text._RNvXsp_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsp_NtNtNtCs*_11chronik_cli7cluster7memb*
+      .text._RNvXsq_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXsq_NtCs*_14chronik_backup9arguments*
       .text._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs* .text.unlikely._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs*
       .text._RNvXsq_NtCs*_7socket23sysNtNtNtNtNtCs** .text.unlikely._RNvXsq_NtCs*_7socket23sysNtNtNtNtNtCs**
-      .text._RNvXsq_NtNtCs*_1* .text.unlikely._RNvXsq_NtNtCs*_1*
+      .text._RNvXsq_NtNtCs*_18tracing_subscriber3fmt6w* .text.unlikely._RNvXsq_NtNtCs*_18tracing_subscriber3fmt6w*
       .text._RNvXsr_Cs*_4slogINtB?_4FuseNtNtCs*_17chronik_consensus6logger7ForwardENtB?_5Drain3logB?_* .text.unlikely._RNvXsr_Cs*_4slogINtB?_4FuseNtNtCs*_17chronik_consensus6logger7ForwardENtB?_5Drain3logB?_*
       .text._RNvXsr_NtNtCs*_4core3str7patternNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvXsr_NtNtCs*_4core3str7patternNvMNtNtB?_4char7methodsc13i*
       .text._RNvXsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fet* .text.unlikely._RNvXsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fet*
       .text._RNvXsr_NtNtNtCs*_10kafka_wire9generated13create_topics21create_to* .text.unlikely._RNvXsr_NtNtNtCs*_10kafka_wire9generated13create_topics21create_to*
-      .text._RNvXss_NtCs*_11chronik_cli9argumentsNtB* .text.unlikely._RNvXss_NtCs*_11chronik_cli9argumentsNtB*
+      .text._RNvXss_NtCs*_15chronik_command9argument* .text.unlikely._RNvXss_NtCs*_15chronik_command9argument*
       .text._RNvXss_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXss_NtNtCs*_12clap_builder7builder12val*
       .text._RNvXst_Nt* .text.unlikely._RNvXst_Nt*
       .text._RNvXsu_Cs*_4itoayNtB?_8Unsigned3fmt* .text.unlikely._RNvXsu_Cs*_4itoayNtB?_8Unsigned3fmt*
       .text._RNvXsu_NtCs*_12tracing_core5fieldINtB?_* .text.unlikely._RNvXsu_NtCs*_12tracing_core5fieldINtB?_*
       .text._RNvXsu_NtCs*_5alloc4syncINtB?_3ArceENtNtCs*_4core5clone5Clone5cloneCs*_14regex_automata* .text.unlikely._RNvXsu_NtCs*_5alloc4syncINtB?_3ArceENtNtCs*_4core5clone5Clone5cloneCs*_14regex_automata*
       .text._RNvXsv_NtNtCs*_12clap_builder7builder12value_parser* .text.unlikely._RNvXsv_NtNtCs*_12clap_builder7builder12value_parser*
-      .text._RNvXsw_NtNtCs*_11chronik_cli6backup9argum* .text.unlikely._RNvXsw_NtNtCs*_11chronik_cli6backup9argum*
+      .text._RNvXsw_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXsw_NtCs*_14chronik_backup9arguments*
       .text._RNvXsw_NtNtCs*_5alloc3ffi5c_strNtNtNtCs** .text.unlikely._RNvXsw_NtNtCs*_5alloc3ffi5c_strNtNtNtCs**
       .text._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6chrono* .text.unlikely._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6chrono*
       .text._RNvXsx_NtNtCs*_5alloc3ffi5c_strNtB?_7CSt* .text.unlikely._RNvXsx_NtNtCs*_5alloc3ffi5c_strNtB?_7CSt*
@@ -2143,7 +2193,6 @@ SECTIONS
       .text._RNvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator9enumerateCs*_11toml_parser* .text.unlikely._RNvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator9enumerateCs*_11toml_parser*
       .text._RNvYNCN* .text.unlikely._RNvYNCN*
       .text._RNvYNtNtCs*_11toml_parser5lexer5LexerNt* .text.unlikely._RNvYNtNtCs*_11toml_parser5lexer5LexerNt*
-      .text._RNvYNtNtCs*_14chronik_config8settings6OriginNtNtCs*_4* .text.unlikely._RNvYNtNtCs*_14chronik_config8settings6OriginNtNtCs*_4*
       .text._RNvYNtNtCs*_4core7convert10InfallibleNtNtB?_5error5Error5causeCs*_12clap_builder* .text.unlikely._RNvYNtNtCs*_4core7convert10InfallibleNtNtB?_5error5Error5causeCs*_12clap_builder*
       .text._RNvYNtNtCs*_5alloc6string6StringNtNtCs*_4core3fmt5Write9write_fmtCs*_* .text.unlikely._RNvYNtNtCs*_5alloc6string6StringNtNtCs*_4core3fmt5Write9write_fmtCs*_*
       .text._RNvYNtNtCs*_5bytes5bytes5BytesNtNtNtB?_3buf8buf_impl3Buf13has_remainingCs*_17chronik_consensus* .text.unlikely._RNvYNtNtCs*_5bytes5bytes5BytesNtNtNtB?_3buf8buf_impl3Buf13has_remainingCs*_17chronik_consensus*
