@@ -531,7 +531,7 @@ mod tests {
         let listed: Vec<_> = ports.iter().map(address).collect();
         let channel = Rc::new(RefCell::new(endpoint(&Arc::default(), &listed[0]).unwrap().connect_lazy()));
         let rpc_timeout = Duration::from_secs(1);
-        Way { id: 7, is_up: Rc::default(), of_clients: Rc::clone(&channel), channel, rpc_timeout, node_id: 2, listed, dns: None, own: None, levels: Levels::OURS, events, transport: Arc::default(), cluster_id: String::new(), refusal_told: Cell::default() }
+        Way { id: 7, is_up: Rc::default(), of_clients: Rc::clone(&channel), of_searches: Rc::clone(&channel), channel, rpc_timeout, node_id: 2, listed, dns: None, own: None, levels: Levels::OURS, events, transport: Arc::default(), cluster_id: String::new(), refusal_told: Cell::default() }
     }
 
     fn snapshot() -> chronik_consensus::Snapshot {
