@@ -194,8 +194,10 @@ fn sort(node: &Node<'_>) -> Result<(Order, usize), Error> {
             (0, names::TIMESTAMP | "_doc") => order = if ascends { Order::Oldest } else { Order::Newest },
             (1, "_doc" | "_shard_doc" | "_id") => {}
             _ => {
-                return Err(element
-                    .error(format!("is not supported: hits are sorted by [{}], and then by [_doc]", names::TIMESTAMP)));
+                return Err(element.error(format!(
+                    "is not supported: hits are sorted by [{}], and then by [_doc]",
+                    names::TIMESTAMP
+                )));
             }
         }
         keys += 1;

@@ -1,5 +1,5 @@
-use chronik_schema_registry::{Rights, Subject};
 use chronik_schema::SchemaId;
+use chronik_schema_registry::{Rights, Subject};
 use serde_json::json;
 
 use crate::{NO_BODY, Node, avro, request, with};
