@@ -1,4 +1,4 @@
-//! What a search asks for, apart from the partitions.
+//! The query and the options of a search, without its partitions.
 
 use twox_hash::XxHash3_64;
 

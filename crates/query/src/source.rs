@@ -48,7 +48,7 @@ pub trait Source {
     }
 }
 
-/// What a source finds at some offsets.
+/// The content of a partition at some offsets.
 #[derive(Debug)]
 pub enum Item<'a> {
     /// Records.

@@ -4,7 +4,7 @@ use chronik_query::{Aggregation, Order, Query, Request, elastic};
 
 use crate::error::QuestionError;
 
-/// What a search asks for, apart from the partitions.
+/// The request of a client, without its partitions.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Question {
     /// A request in the query language.

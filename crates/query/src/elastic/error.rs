@@ -12,7 +12,7 @@ pub struct Error {
     pub status: u16,
     /// The type of the exception.
     pub kind: &'static str,
-    /// What is wrong, where in the request, and what to do.
+    /// The error, its place in the request, and its fix.
     pub reason: String,
 }
 

@@ -2,7 +2,7 @@
 
 use super::error::Error;
 
-/// What a method and a path ask for. Each list has the names for [`select_topics`](crate::select_topics).
+/// The operation of a method and a path. Each list has the names for [`select_topics`](crate::select_topics).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Endpoint {
     /// `/`: see [`info`](super::info).

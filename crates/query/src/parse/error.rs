@@ -10,9 +10,9 @@ pub struct QueryError {
     pub span: Range<usize>,
     /// The start of `span` in characters, from 1.
     pub character: usize,
-    /// What is wrong.
+    /// The mistake in the query.
     pub message: String,
-    /// What to do.
+    /// The fix.
     pub hint: String,
 }
 

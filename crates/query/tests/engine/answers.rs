@@ -1,4 +1,4 @@
-//! What answers cover, what they cost, and their limits.
+//! The coverage, the cost and the limits of answers.
 
 use chronik_query::{
     Aggregation, Cursor, CursorError, Extent, OPEN_END, Order, Partial, PartialError, Reason, Request, RequestError,
