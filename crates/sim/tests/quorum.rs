@@ -29,6 +29,7 @@ fn nothing_is_lost_while_members_change() {
 /// A third disk of five is lost while the voters are few; an election has a replica whose node was removed by force.
 #[test]
 fn rare_seeds_recover_in_time() {
+    assert_eq!(cluster::run(4_956, &Plan::QUORUM).broken, None);
     assert_eq!(cluster::run(12_532, &Plan::QUORUM).broken, None);
     assert_eq!(cluster::run(4_581, &Plan::QUORUM_MEMBERS).broken, None);
 }

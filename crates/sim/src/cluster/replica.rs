@@ -79,6 +79,8 @@ pub struct Replica {
     /// Writes with acks=all that wait for the high watermark.
     parked: Vec<Parked>,
     fed: Vec<Fed>,
+    /// The sessions that ended at records which could not be read. Their followers are told at the next tick, and ask again.
+    broken_off: Vec<(BrokerId, SessionId)>,
     /// Committed records of earlier epochs may be truncated.
     unclean_epoch: LeaderEpoch,
 }
@@ -111,6 +113,7 @@ impl Replica {
             syncing: VecDeque::new(),
             parked: Vec::new(),
             fed: Vec::new(),
+            broken_off: Vec::new(),
             unclean_epoch: 0,
         }
     }
@@ -333,7 +336,10 @@ impl Replica {
         match &mut self.role {
             Role::Leader(leader) => {
                 let effects = leader.on_tick(now_ms);
-                self.carry_out(effects, now_ms)
+                let broken_off = std::mem::take(&mut self.broken_off);
+                let mut done = self.carry_out(effects, now_ms);
+                done.messages.extend(broken_off.into_iter().map(|(to, session)| (to, Message::Over(session))));
+                done
             }
             Role::Follower(leader, follower) if follower.waits() => {
                 let peer = *leader;
@@ -357,6 +363,7 @@ impl Replica {
         let mut done = Effects::default();
         done.answered.extend(self.parked.drain(..).map(|parked| (parked.ticket, Err(Refused::NotLeader))));
         self.fed.clear();
+        self.broken_off.clear();
         let (log_start_offset, log_end_offset) = (self.log.log_start_offset(), self.log.log_end_offset());
         if partition.leader == self.broker_id {
             // Before anyone is answered: the epoch begins here.

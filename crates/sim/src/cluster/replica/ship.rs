@@ -55,6 +55,8 @@ impl Replica {
                 let effects = leader.on_session_lost(session, now_ms);
                 if matches!(error, ReadError::OffsetOutOfRange { .. }) {
                     done.messages.push((to, Message::Over(session)));
+                } else {
+                    self.broken_off.push((to, session));
                 }
                 let lost = self.carry_out(effects, now_ms);
                 done.extend(lost);
