@@ -102,14 +102,14 @@ fn manual(directory: &Path) -> Result<()> {
     step("compressing the manual", Command::new("gzip").args(["--no-name", "--best"]).args(pages))
 }
 
-/// Copies the Markdown pages of a directory and of those below it.
+/// Copies the Markdown pages and the pictures of a directory and of those below it.
 fn copy_pages(from: &Path, to: &Path) -> Result<()> {
     for entry in fs::read_dir(from)? {
         let (path, target) = (from.join(entry?.file_name()), to);
         let target = target.join(path.file_name().context("an entry has a name")?);
         if path.is_dir() {
             copy_pages(&path, &target)?;
-        } else if path.extension().is_some_and(|extension| extension == "md") {
+        } else if path.extension().is_some_and(|extension| extension == "md" || extension == "png") {
             copy(&path, &target)?;
         }
     }
@@ -174,6 +174,15 @@ mod tests {
         let program = b"\0GLIBC_2.9\0GLIBC_2.34\0GLIBC_PRIVATE\0GLIBC_2.2.5\0";
         assert_eq!(glibc_needed(program).unwrap(), "2.34");
         assert!(glibc_needed(b"static").is_err());
+    }
+
+    #[test]
+    fn the_pages_are_packed_with_their_pictures() {
+        let stage = std::env::temp_dir().join(format!("chronik-pages-{}", std::process::id()));
+        copy_pages(&root().join("docs"), &stage).unwrap();
+        let packed = ["operate/console.md", "console.png"].map(|file| stage.join(file).is_file());
+        fs::remove_dir_all(stage).unwrap();
+        assert_eq!(packed, [true, true]);
     }
 
     #[test]

@@ -27,6 +27,7 @@ FILES = {
     "/usr/share/fish/vendor_completions.d/chronik-server.fish",
     "/usr/share/doc/chronik/examples/cluster.toml",
     "/usr/share/doc/chronik/docs/operate/install.md",
+    "/usr/share/doc/chronik/docs/console.png",
 }
 
 
