@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use chronik_client::{ClusterError, ErrorCode, code_text};
+use chronik_client::{AccessError, ClusterError, ErrorCode, code_text};
 use chronik_node::{HttpRefusal, Reason};
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -198,6 +198,9 @@ impl From<HttpRefusal> for Problem {
 
 impl From<ClusterError> for Problem {
     fn from(error: ClusterError) -> Problem {
+        if let Some((node, AccessError::Declined(declined))) = error.access() {
+            return Problem::unavailable(format!("{node}: {declined}")).fix(declined.fix);
+        }
         match error.code() {
             Some(code) => Problem::new(status_of_kafka(code.name()), code.name(), error.to_string()),
             None => Problem::unavailable(error.to_string()),

@@ -7,6 +7,8 @@ use std::time::Duration;
 use chronik_security::rustls;
 use chronik_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Versions};
 
+use crate::local::{Declined, node_of_address};
+
 /// An error of a [`Cluster`](crate::Cluster) client. Its text names the broker and the reason.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClusterError {
@@ -14,7 +16,7 @@ pub enum ClusterError {
     #[error("no broker answers: {}", listed(tried))]
     NoBroker { tried: Vec<(String, Arc<ClientError>)> },
     /// A broker of the cluster does not answer at the address that it advertises.
-    #[error("broker {broker_id} cannot be reached at {address}, the address that it advertises: {source}")]
+    #[error("{}: {source}", unreached(*broker_id, address))]
     Advertised { broker_id: i32, address: String, source: Arc<ClientError> },
     /// A connection failed, or the answer on it made no sense.
     #[error("{api} at {address}: {source}")]
@@ -144,6 +146,13 @@ fn listed(tried: &[(String, Arc<ClientError>)]) -> String {
     }
 }
 
+fn unreached(broker_id: i32, address: &str) -> String {
+    match node_of_address(address) {
+        Some(_) => format!("{address} cannot be asked"),
+        None => format!("broker {broker_id} cannot be reached at {address}, the address that it advertises"),
+    }
+}
+
 fn served_text(served: Option<Versions>) -> String {
     served.map_or_else(|| "does not serve this API".to_owned(), |served| format!("serves {}", range(served)))
 }
@@ -176,6 +185,8 @@ pub enum AccessError {
     BrokerProof,
     #[error("cannot get a token from {0}")]
     Token(String),
+    #[error("{0}")]
+    Declined(Declined),
 }
 
 impl AccessError {
@@ -187,7 +198,11 @@ impl AccessError {
 
 impl From<io::Error> for ClientError {
     fn from(error: io::Error) -> ClientError {
-        error.downcast::<rustls::Error>().map_or_else(ClientError::Io, |error| AccessError::Tls(error).into())
+        let access = match error.downcast::<Declined>() {
+            Ok(declined) => Ok(AccessError::Declined(declined)),
+            Err(error) => error.downcast::<rustls::Error>().map(AccessError::Tls),
+        };
+        access.map_or_else(ClientError::Io, ClientError::Access)
     }
 }
 

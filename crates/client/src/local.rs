@@ -8,8 +8,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Buf, Bytes};
 
-/// Ends with a response and its length, or with none if the node does not answer.
-pub type PendingResponse = Pin<Box<dyn Future<Output = Option<Bytes>> + Send>>;
+/// Ends with a response and its length. An error of the kind `NotConnected` says that the node accepts no connection, and one
+/// that wraps [`Declined`] is not retried.
+pub type PendingResponse = Pin<Box<dyn Future<Output = io::Result<Bytes>> + Send>>;
+
+/// The node runs, and serves no request of this client.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct Declined {
+    pub reason: &'static str,
+    pub fix: &'static str,
+}
 
 /// Carries the requests of a client that needs neither a network nor a login.
 pub trait Exchange: Send + Sync {
@@ -75,7 +84,7 @@ impl LocalStream {
             };
             let response = pending.await;
             *place = None;
-            self.response = response.ok_or_else(|| io::Error::other("the node does not answer"))?;
+            self.response = response?;
         }
         self.response.try_copy_to_slice(target).map_err(|_| ErrorKind::UnexpectedEof)?;
         Ok(target.len())

@@ -1,6 +1,7 @@
 //! A connection to one broker whose versions are known.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::marker::PhantomData;
 use std::time::{Duration, Instant};
 
@@ -168,6 +169,8 @@ async fn open(address: &str, settings: &Settings) -> Result<Connection, ClientEr
 fn unanswered(error: ClientError) -> ClientError {
     match error {
         ClientError::Access(_) => error,
+        // A local connection reaches its node with the first request.
+        ClientError::Io(ref source) if source.kind() == ErrorKind::NotConnected => error,
         _ => ClientError::Unanswered { source: Box::new(error) },
     }
 }

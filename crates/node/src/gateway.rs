@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_controller::messages::Origin;
+use chronik_controller::messages::{Origin, RelayError};
 use chronik_kafka::audit::HttpChange;
 use chronik_kafka::authentication::Authenticator;
 use chronik_kafka::quota::connections::AddressPermit;
@@ -124,13 +124,14 @@ impl Gateway {
         self.node.authorizer.origin(&caller.principal, caller.address)
     }
 
-    /// Sends a Kafka request without its length to a node, and returns the response with its length; none if the node does not
-    /// answer. ACLs, quotas and the audit trail apply to `origin` as to a client of that node.
-    pub async fn exchange(&self, origin: Origin, node_id: BrokerId, frame: Bytes) -> Option<Bytes> {
+    /// Sends a Kafka request without its length to a node, and returns the response with its length. ACLs, quotas and the
+    /// audit trail apply to `origin` as to a client of that node.
+    pub async fn exchange(&self, origin: Origin, node_id: BrokerId, frame: Bytes) -> Result<Bytes, RelayError> {
         if node_id != self.node.config.node_id {
             return self.node.cluster_client.relay(node_id, origin, frame).await;
         }
         // This node applies its newest settings, as to its other clients.
-        self.node.socket_server.exchange_locally(Origin { enforces_acls: false, ..origin }, frame, false).await
+        let origin = Origin { enforces_acls: false, ..origin };
+        self.node.socket_server.exchange_locally(origin, frame, false).await.ok_or(RelayError::NoAnswer)
     }
 }

@@ -33,7 +33,7 @@ mod testing;
 mod tests;
 mod wiring;
 
-pub use chronik_controller::messages::Origin;
+pub use chronik_controller::messages::{Origin, RelayError};
 pub use chronik_controller::metadata::LoadError;
 pub use chronik_controller::recover::{PreparedRecovery, RecoverError};
 pub use chronik_kafka::audit::{AUDIT_TARGET, HttpChange};

@@ -20,6 +20,11 @@ def produce(browser, topic, partition, value="a"):
     return browser.post(f"{TOPICS}/{topic}/records", {"records": [{"partition": partition, "value": value}]})
 
 
+def check_declined(reply, detail, fix):
+    """After retries the detail would begin with their time limit."""
+    assert reply.status == 503 and reply.json["detail"].startswith(detail) and reply.json["fix"].startswith(fix), reply
+
+
 def leaders(cx, topic):
     """Returns the node that leads each partition."""
     _, partitions = wire.metadata(cx.cluster[1].port, [topic]).topics[topic]
@@ -106,7 +111,13 @@ def a_node_with_a_login_serves_no_anonymous_caller_of_another(cx):
     found = browser.post("/api/v1/search", {"topics": [topic], "query": "hidden"}).json
     equal(sorted(hit["partition"] for hit in found["hits"]), [index for index, node in enumerate(led) if node is not closed], found)
     equal([missing["partition"] for missing in found["coverage"]["missing"]], [led.index(closed)], found)
-    equal([produce(browser, topic, led.index(node)).status for node in (cluster[3], closed)], [200, 503])
+    equal(produce(browser, topic, led.index(cluster[3])).status, 200)
+    check_declined(produce(browser, topic, led.index(closed)), "node 2: it requires a login", "log in")
+    (warning,) = browser.get("/api/v1/groups").json["warnings"]
+    assert "node 2 cannot be asked: it requires a login" in warning and "gave up" not in warning, warning
+    status = browser.get("/api/v1/cluster/status").json
+    equal([node["state"] for node in status["nodes"]], ["up"] * 3, status)
+    equal(["requires a login" in silent["why"] for silent in status["not_reached"]], [True], status)
 
 
 @breadth
@@ -137,7 +148,7 @@ def an_older_node_serves_no_request_of_an_http_caller(cx):
     led = leaders(cx, topic)
     equal(produce(browser, topic, led.index(cluster[1])).status, 200)
     equal(browser.post(TOPICS, {"name": "forwarded"}).status, 201)
-    equal(produce(browser, topic, led.index(cluster[2])).status, 503)
+    check_declined(produce(browser, topic, led.index(cluster[2])), "node 2: it runs a version before 0.10", "upgrade")
     equal(commands.run(cx, "consume", topic, "--exit").out, "a\n")
     # Unlike Produce, an older node serves this API to other nodes.
     admin, groups = Administrator(cluster.nodes), [f"group-{number}" for number in range(8)]

@@ -1,12 +1,13 @@
 //! The Kafka client of a caller. It uses local connections, so it needs no listener, no TLS and no second login.
 
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use chronik_client::local::{Exchange, PendingResponse, node_address, node_of_address};
+use chronik_client::local::{Declined, Exchange, PendingResponse, node_address, node_of_address};
 use chronik_client::{Cluster, Settings};
-use chronik_node::{DEFAULT_LISTENER, Gateway, Origin};
+use chronik_node::{DEFAULT_LISTENER, Gateway, Origin, RelayError};
 
 use super::Problem;
 
@@ -42,7 +43,26 @@ impl Exchange for OnBehalfOf {
     fn exchange(&self, address: &str, request: Bytes) -> PendingResponse {
         let node_id = node_of_address(address).or_else(|| advertiser(&self.gateway, address));
         let (gateway, origin) = (self.gateway.clone(), self.origin.clone());
-        Box::pin(async move { gateway.exchange(origin, node_id?, request).await })
+        Box::pin(async move {
+            let node_id = node_id.ok_or_else(|| io::Error::new(ErrorKind::NotConnected, "no node has this address"))?;
+            gateway.exchange(origin, node_id, request).await.map_err(for_client)
+        })
+    }
+}
+
+fn for_client(error: RelayError) -> io::Error {
+    let declined = |reason, fix| io::Error::other(Declined { reason, fix });
+    match error {
+        RelayError::Unreachable(reason) => io::Error::new(ErrorKind::NotConnected, reason),
+        RelayError::NoAnswer => io::Error::other("the node does not answer"),
+        RelayError::OlderVersion => declined(
+            "it runs a version before 0.10, which serves no HTTP caller of another node",
+            "upgrade that node; until then use the commands or a Kafka client",
+        ),
+        RelayError::LoginRequired => declined(
+            "it requires a login, and this caller is anonymous",
+            "log in at that node, or give all nodes the same `authentication` and `anonymous` in [http]",
+        ),
     }
 }
 

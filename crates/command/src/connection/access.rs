@@ -51,6 +51,7 @@ pub(super) fn explain(address: &str, error: &AccessError) -> Failure {
             "check sasl.oauthbearer.token.endpoint.url, the client id and the client secret",
             Exit::Denied,
         ),
+        AccessError::Declined(declined) => (declined.reason, declined.fix, Exit::Unreachable),
     };
     let what = print::harmless(&format!("{address}: {error}"));
     Failure::new(Problem::error(Code::Login, what).why(why).fix(fix), exit)

@@ -88,7 +88,8 @@ impl ClusterClient {
         let deadline = Instant::now() + patience;
         while !cluster.leads() && Instant::now() < deadline {
             // The request may have taken effect when its response is lost; clients know that of any broker.
-            let Ok(ForwardResponse { refusal, frame, applied_index }) = cluster.forward(request.clone()).await else {
+            let Ok(ForwardResponse { refusal, frame, applied_index, .. }) = cluster.forward(request.clone()).await
+            else {
                 sleep(PAUSE).await;
                 continue;
             };

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::ClusterClient;
 use crate::cluster::events::Event;
 use crate::handlers::RequestHandler;
-use crate::messages::Origin;
+use crate::messages::{Origin, RelayError};
 
 /// Bytes of the length before a frame.
 const LENGTH_BYTES: usize = 4;
@@ -50,12 +50,13 @@ impl ClusterClient {
         self.exchange_with_other(to, frame).await
     }
 
-    /// Like [`ClusterClient::exchange_with_other`], for any API and with the rights of `origin`. A node before version 0.10
-    /// does not answer.
-    pub async fn relay(&self, to: BrokerId, origin: Origin, frame: Bytes) -> Option<Bytes> {
+    /// Like [`ClusterClient::exchange_with_other`], for any API and with the rights of `origin`.
+    pub async fn relay(&self, to: BrokerId, origin: Origin, frame: Bytes) -> Result<Bytes, RelayError> {
         let (tell, told) = oneshot::channel();
-        self.cluster.as_ref()?.events.send(Event::Relay { to, origin, frame, tell }).ok()?;
-        told.await.ok()?.filter(|frame| frame.len() > LENGTH_BYTES)
+        let cluster = self.cluster.as_ref().ok_or(RelayError::NoAnswer)?;
+        cluster.events.send(Event::Relay { to, origin, frame, tell }).map_err(|_| RelayError::NoAnswer)?;
+        let frame = told.await.unwrap_or(Err(RelayError::NoAnswer))?;
+        (frame.len() > LENGTH_BYTES).then_some(frame).ok_or(RelayError::NoAnswer)
     }
 
     /// Sends a request without its length to another node, from any thread. The response has its length.

@@ -92,7 +92,7 @@ pub(crate) enum Event {
         to: BrokerId,
         origin: crate::messages::Origin,
         frame: Bytes,
-        tell: oneshot::Sender<Option<Bytes>>,
+        tell: oneshot::Sender<Result<Bytes, RelayError>>,
     },
     /// This node needs producer ids.
     Allocate {

@@ -451,7 +451,7 @@ pub(super) async fn forwarded(control: &Control, request: ForwardRequest) -> For
             // As for a client of this node's own: who is answered may ask any broker.
             control.cluster.until_applied_by_all(control.node_config.node_id, control.metadata.applied_index()).await;
             let applied_index = control.metadata.applied_index();
-            ForwardResponse { refusal: Refusal::None.into(), frame, applied_index }
+            ForwardResponse { refusal: Refusal::None.into(), frame, applied_index, ..ForwardResponse::default() }
         }
         None => refuse(Refusal::NotCommitted),
     }

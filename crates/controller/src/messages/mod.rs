@@ -19,7 +19,7 @@ use chronik_state::metadata::LevelRange;
 use prost::Message;
 
 pub(crate) use self::log_report::ReportedLog;
-pub use self::origin::Origin;
+pub use self::origin::{Origin, RelayError};
 pub use self::search::{SearchRequest, SearchResponse};
 pub use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
 pub use self::site::SiteSettings;
@@ -532,6 +532,12 @@ pub struct ForwardResponse {
     /// The index of the metadata entry with the change. A node that has applied it sees the change.
     #[prost(uint64, tag = "3")]
     pub applied_index: u64,
+    /// The node has taken the request for that of an HTTP caller. Absent before version 0.10.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_relayed: bool,
+    /// The node has not served the relayed request, because its caller is anonymous.
+    #[prost(bool, tag = "5")]
+    pub(crate) requires_login: bool,
 }
 
 /// The coordinator of consumer groups asks the leader of partitions how far they are behind there. The released version answers that it does

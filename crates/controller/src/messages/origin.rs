@@ -1,5 +1,6 @@
 //! The sender of a request that one node passes to another, as Kafka's envelope names it (KIP-590).
 
+use chronik_state::access::Principal;
 use chronik_state::metadata::Image;
 
 /// The client, or the node, on whose behalf a forwarded request runs.
@@ -29,9 +30,27 @@ impl Origin {
         Origin { is_node: true, ..Origin::default() }
     }
 
+    /// Tells whether the request is that of a client without a login.
+    pub fn is_anonymous(&self) -> bool {
+        !self.is_node && self.user.as_deref().is_none_or(|user| user == Principal::anonymous().name())
+    }
+
     /// Tells whether the request may be denied, so that a node before version 0.7 must not get it.
     pub fn needs_acls(&self, image: &Image) -> bool {
         // Below level 5 no ACL exists.
         self.enforces_acls && (!self.allow_everyone_if_no_acl_found || image.is_level_5())
     }
+}
+
+/// The reason why a node has not answered the Kafka request of an HTTP caller.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RelayError {
+    /// The node accepts no connection. The text is the system's.
+    Unreachable(String),
+    /// The node may have served the request nevertheless.
+    NoAnswer,
+    /// The node runs a version before 0.10.
+    OlderVersion,
+    /// The node serves no anonymous caller.
+    LoginRequired,
 }

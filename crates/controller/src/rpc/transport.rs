@@ -1,5 +1,7 @@
 //! Runs gRPC over the connections of a [`Transport`], which may be plain or secured.
 
+use std::error::Error;
+use std::fmt;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,6 +13,7 @@ use chronik_security::nodes::{Incoming, NodeStream, Transport};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tonic::Status;
 use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::transport::server::Connected;
 use tonic::transport::{self, Channel, Uri};
@@ -72,8 +75,33 @@ impl Service<Uri> for Connector {
         let mut tcp = HttpConnector::new();
         tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
         let (connecting, transport) = (tcp.call(uri), Arc::clone(&self.0));
-        Box::pin(async move { Ok(TokioIo::new(transport.secure(connecting.await?.into_inner()).await?)) })
+        Box::pin(async move {
+            let socket = connecting.await.map_err(|error| TcpFailure(error.into()))?;
+            Ok(TokioIo::new(transport.secure(socket.into_inner()).await?))
+        })
     }
+}
+
+/// Marks the failure of a TCP connection among the causes of a failed call.
+#[derive(Debug)]
+struct TcpFailure(StdError);
+
+impl fmt::Display for TcpFailure {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.0, formatter)
+    }
+}
+
+impl Error for TcpFailure {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.0.source()
+    }
+}
+
+/// Returns the system's reason if a call has failed because the node accepted no TCP connection.
+pub(crate) fn connect_failure(status: &Status) -> Option<String> {
+    let causes = std::iter::successors(status.source(), |&error| error.source());
+    causes.skip_while(|error| !error.is::<TcpFailure>()).last().map(ToString::to_string)
 }
 
 /// Admitted connections, in the form that tonic's server takes.

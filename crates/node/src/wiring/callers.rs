@@ -1,12 +1,9 @@
-//! Applies this node's demand for a login to the HTTP callers of other nodes. Those nodes do not know its configuration.
-
-use std::rc::Rc;
+//! Applies this node's demand for a login to the searches of other nodes. Those nodes do not know its configuration.
 
 use bytes::Bytes;
-use chronik_controller::handlers::{RequestHandler, SearchHandler};
+use chronik_controller::handlers::SearchHandler;
 use chronik_controller::messages::Origin;
 use chronik_runtime::config::Config;
-use chronik_state::access::Principal;
 use futures_util::future::LocalBoxFuture;
 
 /// Passes requests to `handler`, except those of anonymous callers if this node's own API would refuse them.
@@ -21,14 +18,7 @@ impl<H> LoginCheck<H> {
     }
 
     fn refuses(&self, origin: &Origin) -> bool {
-        let is_anonymous = origin.user.as_deref().is_none_or(|user| user == Principal::anonymous().name());
-        self.requires_login && !origin.is_node && is_anonymous
-    }
-}
-
-impl<H: RequestHandler> RequestHandler for LoginCheck<Rc<H>> {
-    fn serve(self: Rc<Self>, origin: Origin, frame: Bytes) -> LocalBoxFuture<'static, Option<Bytes>> {
-        if self.refuses(&origin) { Box::pin(async { None }) } else { Rc::clone(&self.handler).serve(origin, frame) }
+        self.requires_login && origin.is_anonymous()
     }
 }
 

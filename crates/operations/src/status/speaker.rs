@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use chronik_client::local::Declined;
 use chronik_client::messages::RequestResponsePair;
-use chronik_client::{ApiKey, ClientError, ClusterError, ErrorCode, NodeClient, Settings, Versions};
+use chronik_client::{AccessError, ApiKey, ClientError, ClusterError, ErrorCode, NodeClient, Settings, Versions};
 
 /// How long a connection, and the first answer, may take: it comes from the node itself. A node that hangs costs a command so long, once.
 pub const GREET_WITHIN: Duration = Duration::from_secs(3);
@@ -21,6 +22,8 @@ pub enum Silence {
     NoAnswer,
     /// The TLS handshake or the login failed, or an ACL is missing.
     Denied(Box<ClusterError>),
+    /// The node runs, and serves no HTTP caller of the asking node.
+    Declined(Declined),
     /// A node of the cluster with this id answers there.
     OtherCluster(String),
 }
@@ -36,6 +39,7 @@ impl Speaker {
         match NodeClient::connect(address, &settings).await {
             Ok(node) => Ok(Speaker(node, settings)),
             Err(ClientError::Unanswered { .. }) => Err(Silence::NoAnswer),
+            Err(ClientError::Access(AccessError::Declined(declined))) => Err(Silence::Declined(declined)),
             Err(error @ ClientError::Access(_)) => {
                 Err(Silence::Denied(ClusterError::NoBroker { tried: vec![(address.to_owned(), error.into())] }.into()))
             }
@@ -93,6 +97,7 @@ impl std::fmt::Display for Silence {
                 let why = error.access().map_or_else(|| error.to_string(), |(_, error)| error.to_string());
                 write!(f, "cannot be asked: {}", crate::print::harmless(&why))
             }
+            Silence::Declined(Declined { reason, fix }) => write!(f, "cannot be asked: {reason}. Fix: {fix}"),
             Silence::OtherCluster(id) => write!(f, "belongs to another cluster, {}", crate::print::harmless(id)),
             Silence::NoAnswer => {
                 write!(f, "accepts connections but does not answer: the node waits for other nodes, or hangs")
