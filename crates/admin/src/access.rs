@@ -77,8 +77,12 @@ impl Access {
         }
         self.check_tls(peer)?;
         if !self.authenticates {
-            return Ok(());
+            // The metrics name topics and groups. Scrapers and probes may use any host name.
+            let is_exempt = peer.has_tls || PROBES.contains(&head.uri.path()) || !browser::may_be_page(&head.headers);
+            return if is_exempt { Ok(()) } else { browser::check_host(&self.config, &head.headers) };
         }
+        // A browser would keep the credentials in a foreign page's link, and send them with the console's requests.
+        browser::check_origin(&head.method, &head.headers, false)?;
         // Before any challenge, so that a browser does not send the password.
         if !self.allows_login(peer) {
             return Err(Problem::needs_tls(

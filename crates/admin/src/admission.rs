@@ -71,6 +71,8 @@ impl Admission {
             return Err(Problem::bad_request("this node has no login").fix("send the request without credentials"));
         }
         self.check_privacy()?;
+        // An address that no listener admits must not learn whether a password is right.
+        self.peer.count_for_its_address(&self.gateway)?;
         self.authenticate(Some(login)).await
     }
 

@@ -101,7 +101,7 @@ pub(crate) fn respond(path: &str, headers: &HeaderMap) -> Option<Response<Full<B
         true => (StatusCode::NOT_MODIFIED, Bytes::new()),
         false => (StatusCode::OK, Bytes::from_static(contents)),
     };
-    let response = Response::builder()
+    let mut response = Response::builder()
         .status(status)
         .header(header::CONTENT_TYPE, content_type(name))
         // The browser asks again at each load, so that it never mixes the files of two versions.
@@ -110,6 +110,10 @@ pub(crate) fn respond(path: &str, headers: &HeaderMap) -> Option<Response<Full<B
         .header(header::CONTENT_SECURITY_POLICY, CONTENT_POLICY)
         .header(header::X_CONTENT_TYPE_OPTIONS, "nosniff")
         .header(header::REFERRER_POLICY, "same-origin");
+    // A browser obeys this policy only where it sends `Sec-Fetch-Site`, and reports it as an error elsewhere.
+    if headers.contains_key("sec-fetch-site") {
+        response = response.header("cross-origin-opener-policy", "same-origin");
+    }
     response.body(Full::new(body)).ok()
 }
 

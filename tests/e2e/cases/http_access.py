@@ -145,6 +145,10 @@ def one_listener_with_a_login_closes_the_api(cx):
     for headers in (basic(ADMIN, "wrong"), expired, {"Authorization": "Basic !"}):
         equal(browser.get(TOPICS, headers).outcome, UNAUTHENTICATED, headers)
 
+    reconfigure(node, authentication=True)
+    browser, linked = Browser(node.http_port), {"Sec-Fetch-Site": "cross-site"}
+    equal([browser.get("/metrics", headers).outcome for headers in (basic(ADMIN), linked, basic(ADMIN) | linked)], [200, FOREIGN, FOREIGN])
+
     reconfigure(node, anonymous=True)
     browser = Browser(node.http_port)
     equal([browser.principal(), browser.get(TOPICS).outcome, browser.principal(basic(ADMIN))], ["User:ANONYMOUS", 200, f"User:{ADMIN}"])
@@ -237,6 +241,11 @@ def foreign_pages_cannot_use_the_api(cx):
             equal([browser.get(path, headers).outcome for path in (TOPICS, SESSION, "/console/")], [UNKNOWN_HOST] * 3, headers)
     assert "http.allowed_hosts" in browser.get(TOPICS, {"Host": "foreign.example"}).json["fix"]
     equal([browser.get(path, {"Host": "foreign.example"}).outcome for path in ("/livez", "/metrics", "/api/v1/cluster")], [200] * 3)
+    rebound = {"Host": "foreign.example", "Accept-Language": "en"}
+    equal([browser.get(path, rebound).outcome for path in ("/livez", "/metrics", "/api/v1/cluster")], [200, UNKNOWN_HOST, UNKNOWN_HOST])
+    equal(browser.get("/metrics", {**rebound, "Sec-Fetch-Mode": "cors"}).outcome, 200, "Node's fetch")
+    policies = [browser.get("/console/", headers).headers["Cross-Origin-Opener-Policy"] for headers in ({"Sec-Fetch-Site": "cross-site"}, {})]
+    equal(policies, ["same-origin", None])
 
 
 @case(**OWN)
@@ -297,3 +306,6 @@ def the_limits_of_the_api_spare_the_probes(cx):
 def an_address_that_may_not_connect_to_kafka_may_not_use_the_api(cx):
     allowed, other = (Browser(cx.broker.http_port, source=source) for source in ("127.0.0.1", "127.0.0.2"))
     equal([allowed.get(TOPICS).outcome, other.get(TOPICS).outcome, other.get("/metrics").outcome], [200, (429, "TOO_MANY_CONNECTIONS"), 200])
+    reconfigure(cx.broker, authentication=True)
+    other = Browser(cx.broker.http_port, source="127.0.0.2")
+    equal([other.log_in("alice", "guess").outcome, other.get(TOPICS, basic("alice", "guess")).outcome], [(429, "TOO_MANY_CONNECTIONS")] * 2)

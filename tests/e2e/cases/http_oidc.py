@@ -84,6 +84,13 @@ def a_browser_logs_in_at_the_identity_provider(cx):
     assert trail(node.log_path, event="login", result="failure", mechanism="OIDC")
     assert provider.secret not in node.log_path.read_text()
 
+    # The address may send ten wrong codes, and then one a second.
+    redeemed, redeem, began = [], provider.redeem, time.monotonic()
+    provider.redeem = lambda *request: redeemed.append(request) or redeem(*request)
+    for _ in range(40):
+        equal(returns(back, at_provider), refused("OIDC_PROVIDER"))
+    assert 0 < len(redeemed) <= 11 + time.monotonic() - began, len(redeemed)
+
 
 @breadth
 @case(fresh=True, only_chronik=True)

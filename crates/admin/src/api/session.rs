@@ -118,9 +118,15 @@ async fn redeem(request: &Request, attempt: &Attempt) -> Result<Option<HttpIdent
         let error = request.query("error").unwrap_or("no code");
         return Err(OidcFailure("OIDC_DENIED", format!("the identity provider answers {:.80}", format!("{error:?}"))));
     };
+    // The provider may throttle this node for all users, so a refused code counts like a wrong password.
+    let (authenticator, address) = (request.gateway().authenticator(), request.caller().address.ip());
+    if !authenticator.allows_http_guess(address) {
+        return Err(OidcFailure("OIDC_PROVIDER", "the address has sent too many wrong credentials".to_owned()));
+    }
     let tokens = flow.redeem(attempt, &redirect_uri(admission), code).await;
+    let tokens = tokens.inspect_err(|_| authenticator.count_http_guess(address));
     let tokens = tokens.map_err(|why| OidcFailure("OIDC_PROVIDER", why))?;
-    let checked = request.gateway().authenticator().check_id_token(&tokens.id, flow.client_id(), &attempt.nonce).await;
+    let checked = authenticator.check_id_token(&tokens.id, flow.client_id(), &attempt.nonce).await;
     checked.map_err(|why| OidcFailure("OIDC_TOKEN", format!("the ID token: {why}")))?;
     Ok(admission.log_in(HttpLogin::Bearer(tokens.access)).await.ok())
 }

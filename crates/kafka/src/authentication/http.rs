@@ -1,6 +1,6 @@
 //! Authenticates and authorizes HTTP requests. The credentials are those that a listener accepts from Kafka clients.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_runtime::config::Config;
@@ -121,6 +121,16 @@ impl Authenticator {
         tokens.check_id_token(token, client_id, nonce).await
     }
 
+    /// Tells whether the credentials of this address are checked now: it has not sent too many wrong ones.
+    pub fn allows_http_guess(&self, address: IpAddr) -> bool {
+        self.http_guesses.lock().allows(address, steady_ms())
+    }
+
+    /// Counts credentials that an identity provider has refused towards the limit of their address.
+    pub fn count_http_guess(&self, address: IpAddr) {
+        self.http_guesses.lock().count_failure(address, steady_ms());
+    }
+
     /// Counts, audits and logs a failed login over HTTP. `why` must not quote the credentials.
     pub fn report_http_failure(&self, peer: SocketAddr, mechanism: &str, user: Option<&str>, why: &str) {
         self.failed_http_logins.add(1);
@@ -149,7 +159,7 @@ impl Authenticator {
             None => ("certificate", None),
         };
         let login = Login { peer, listener: "HTTP", mechanism: Some(mechanism) };
-        let is_allowed = client.login.is_none() || self.http_guesses.lock().allows(peer.ip(), steady_ms());
+        let is_allowed = client.login.is_none() || self.allows_http_guess(peer.ip());
         let checked = if is_allowed { Some(self.authenticate_http(client, listeners).await) } else { None };
         // Requests that were checked meanwhile may have reached the limit.
         let refusal = match checked.filter(|result| self.counts_attempt(client, result.is_err())) {
@@ -195,9 +205,13 @@ impl Authenticator {
                 return Err("no listener accepts credentials of this kind".to_owned());
             }
             (Some(HttpLogin::Basic(user, password)), _) => {
-                // Before the check, so that a password that changes meanwhile ends the session.
                 password_digest = self.password_digest(user);
-                self.check_password(user, password.clone()).await.map_err(|error| error.to_string())?
+                let principal = self.check_password(user, password.clone()).await.map_err(|error| error.to_string())?;
+                // The session must end with the password that was checked, not with an earlier or a later one.
+                if self.password_digest(user) != password_digest {
+                    return Err("the password has changed during the login".to_owned());
+                }
+                principal
             }
             (Some(HttpLogin::Bearer(token)), _) => {
                 let valid = self.check_token(token).await.map_err(|error| error.to_string())?;
