@@ -1,33 +1,37 @@
 //! Asks the leaders of many partitions for their ends and their activity. A partition whose leader does not answer at once
 //! is left out, so that one failed node delays no page for long.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chronik_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_client::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use chronik_client::{Activity, ActivityQuery, Cluster, OffsetQuery, To, Versions, message};
 use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
+
+use crate::request::IN_FLIGHT_MAX;
 
 /// Version 6 brought tagged fields.
 const LIST_OFFSETS: Versions = Versions::new(6, 7);
 const WITHIN: Duration = Duration::from_secs(3);
 /// Partitions of one request.
-const PARTITIONS_MAX: usize = 10_000;
+const PARTITIONS_MAX: usize = 2500;
 
 /// A question about one partition.
 pub struct Probe<'a> {
     pub topic: &'a str,
     pub index: i32,
     pub leader: Option<i32>,
-    pub query: ActivityQuery,
+    /// None asks only for the end, which costs much less.
+    pub query: Option<ActivityQuery>,
 }
 
 /// The answer of a leader.
 #[derive(Clone, Debug)]
 pub struct Report {
     pub end_offset: i64,
-    /// None from a broker that does not know the question.
+    /// None without a query, and from a broker that does not know the field.
     pub activity: Option<Activity>,
 }
 
@@ -49,13 +53,22 @@ pub async fn ask(cluster: &Cluster, probes: &[Probe<'_>]) -> Vec<Option<Report>>
 }
 
 async fn ask_leader(cluster: &Cluster, leader: i32, probes: &[Probe<'_>], positions: &[usize]) -> Vec<(usize, Report)> {
-    let mut reports = Vec::with_capacity(positions.len());
-    for positions in positions.chunks(PARTITIONS_MAX) {
-        let request = request(probes, positions);
-        let Ok(response) = cluster.ask(To::Broker(leader), &request, LIST_OFFSETS, |_| 0).await else { break };
-        reports.extend(read(&response, probes, positions));
+    let parts = positions.chunks(PARTITIONS_MAX).map(|positions| ask_once(cluster, leader, probes, positions));
+    let (mut parts, mut reports) = (stream::iter(parts).buffered(IN_FLIGHT_MAX), Vec::with_capacity(positions.len()));
+    while let Some(Some(part)) = parts.next().await {
+        reports.extend(part);
     }
     reports
+}
+
+async fn ask_once(
+    cluster: &Cluster,
+    leader: i32,
+    probes: &[Probe<'_>],
+    positions: &[usize],
+) -> Option<Vec<(usize, Report)>> {
+    let response = cluster.ask(To::Broker(leader), &request(probes, positions), LIST_OFFSETS, |_| 0).await.ok()?;
+    Some(read(&response, probes, positions))
 }
 
 fn request(probes: &[Probe<'_>], positions: &[usize]) -> ListOffsetsRequest {
@@ -64,7 +77,7 @@ fn request(probes: &[Probe<'_>], positions: &[usize]) -> ListOffsetsRequest {
             partition_index: probes[*position].index,
             current_leader_epoch: -1,
             timestamp: OffsetQuery::LATEST.0,
-            unknown_tagged_fields: probes[*position].query.to_fields(),
+            unknown_tagged_fields: probes[*position].query.as_ref().map(ActivityQuery::to_fields).unwrap_or_default(),
         })
     };
     let topics = positions.chunk_by(|one, other| probes[*one].topic == probes[*other].topic).map(|positions| {
@@ -74,16 +87,16 @@ fn request(probes: &[Probe<'_>], positions: &[usize]) -> ListOffsetsRequest {
     message!(ListOffsetsRequest { replica_id: -1, topics: topics.collect() })
 }
 
+/// A node answers in the order of the request.
 fn read(response: &ListOffsetsResponse, probes: &[Probe<'_>], positions: &[usize]) -> Vec<(usize, Report)> {
-    let place = |position: &usize| ((probes[*position].topic, probes[*position].index), *position);
-    let places: HashMap<(&str, i32), usize> = positions.iter().map(place).collect();
+    let answers =
+        response.topics.iter().flat_map(|topic| topic.partitions.iter().map(|answer| (topic.name.as_str(), answer)));
     let mut reports = Vec::with_capacity(positions.len());
-    for topic in &response.topics {
-        for answer in topic.partitions.iter().filter(|answer| answer.error_code == 0 && answer.offset >= 0) {
-            if let Some(position) = places.get(&(topic.name.as_str(), answer.partition_index)) {
-                let activity = Activity::from_fields(&answer.unknown_tagged_fields);
-                reports.push((*position, Report { end_offset: answer.offset, activity }));
-            }
+    for ((topic, answer), position) in answers.zip(positions) {
+        let is_asked = (topic, answer.partition_index) == (probes[*position].topic, probes[*position].index);
+        if is_asked && answer.error_code == 0 && answer.offset >= 0 {
+            let activity = Activity::from_fields(&answer.unknown_tagged_fields);
+            reports.push((*position, Report { end_offset: answer.offset, activity }));
         }
     }
     reports

@@ -3,7 +3,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `acls`, `activity`, `credentials`, `partitions`, `quotas`, `request`, `sizes`, `status`
+//! - `request`
+//! - `acls`, `activity`, `credentials`, `partitions`, `quotas`, `sizes`, `status`
 //! - `groups`, `moves`, `topics`, `transactions`
 
 pub mod acls;

@@ -1,8 +1,11 @@
-//! The time limit of a request for a change, and its results.
+//! The limits of requests, and the results of a change.
 
 use std::collections::BTreeMap;
 
 use chronik_client::Cluster;
+
+/// The parts of a large question that one node is asked at a time. Its threads answer some while this one decodes another.
+pub(crate) const IN_FLIGHT_MAX: usize = 4;
 
 /// An error code with the broker's words, by the name of a topic or group.
 pub type Answers = BTreeMap<String, (i16, Option<String>)>;

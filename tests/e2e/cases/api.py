@@ -63,6 +63,31 @@ def a_tiered_topic_shows_its_size_in_the_store(cx):
     assert found["store_bytes"] >= (topic.end - tiering.SEGMENT) * tiering.VALUE_BYTES > found["disk_bytes"] > 0, found
 
 
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def long_lists_are_whole_and_search_no_log(cx):
+    """The questions have several parts. A rate from the logs would count one record of ten, by their timestamps."""
+    client, admin, partitions, groups = Api(cx.broker), Administrator([cx.broker]), 5200, 2100
+    topic, producer = cx.topic(partitions, name="wide"), cx.producer()
+    for partition, records in ((2600, 3), (partitions - 1, 7)):
+        for _ in range(records):
+            producer.produce(topic, "old", partition=partition, timestamp=1)
+    equal(producer.flush(60), 0)
+    for number in range(groups):
+        offsets = [{"PartitionIndex": index, "CommittedOffset": int(number != 1500)} for index in (2600, partitions - 1)]
+        admin.do("OffsetCommit", {"GroupId": f"group-{number:04}", "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": topic, "Partitions": offsets}]}, 8)
+    listed = client.get("/groups", sort="-lag_records", limit=2)
+    equal((listed["total"], [picked(group, "name", "lag_records") for group in listed["items"]]), (groups, [("group-1500", 10), ("group-0000", 8)]))
+    equal(picked(client.items("/topics", sort="-lag_records")[0], "records", "lag_records", "lag_group"), (10, 10, "group-1500"))
+
+    # The timestamp 0 stands for the present.
+    cx.topic(1001, name="busy")
+    for timestamp in [1] * 9 + [0]:
+        producer.produce("busy", "new", partition=0, timestamp=timestamp)
+    equal(producer.flush(60), 0)
+    equal((client.get("/topics/busy")["records_per_second"], client.items("/topics/busy/partitions", "records_per_second")[0]), (0.167, 0.017))
+
+
 def check_rights(secured, sets):
     walk = api_rights.Walk(secured)
     walk.check_complete()
@@ -331,6 +356,12 @@ def check_a_lost_node(cx, client, lost):
     status = client.get("/cluster/status")
     equal([node["id"] for node in status["nodes"] if node["state"] != "up"], [lost.node_id])
     assert status["verdict"] == "UNAVAILABLE" and all(problem["fix"] for problem in status["problems"]), status
+
+    def advice(status):
+        return status["verdict"], [node["state"] for node in status["nodes"]], {problem["code"]: problem["fix"] for problem in status["problems"]}["NODE_DOWN"]
+
+    eventually(lambda: "down" in [node["state"] for node in client.get("/cluster/status")["nodes"]], "the node is down")
+    equal(advice(client.get("/cluster/status")), advice(commands.document(cx, "cluster", "status", code=None)))
     equal(status["affected_partitions"][0]["condition"], "offline")
     target = {"Topics": [{"Name": "moving", "Partitions": [{"Replicas": [here, lost.node_id]}]}], "TimeoutMs": 30_000}
     Administrator([client.node]).do("AlterPartitionReassignments", target)

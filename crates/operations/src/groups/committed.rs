@@ -5,24 +5,28 @@ use std::collections::BTreeMap;
 use chronik_client::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use chronik_client::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use chronik_client::{Cluster, ClusterError, To, Versions, message};
+use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::catalogue::Listed;
 use crate::broker_error::refusal;
 use crate::connection::Failure;
+use crate::request::IN_FLIGHT_MAX;
 use crate::text::escaped;
 
 /// From version 8 on a request names many groups (KIP-709); from 10 on topics go by their ids.
 const MANY: Versions = Versions::new(8, 9);
 /// From version 2 on no topics means all of them.
 const ONE: Versions = Versions::new(2, 7);
+/// Groups of one request.
+const GROUPS_MAX: usize = 1000;
 
 /// Offsets by topic and partition.
 pub type Offsets = BTreeMap<(String, i32), i64>;
 /// The offsets of each group, or the reason why they cannot be read.
 pub type ByGroup = BTreeMap<String, Result<Offsets, Failure>>;
 
-/// All committed offsets of these groups of one coordinator: one request, or one for each group where the broker knows
-/// no other way.
+/// All committed offsets of these groups of one coordinator: a few requests, or one for each group where the broker
+/// knows no other way.
 pub async fn fetch(
     cluster: &Cluster,
     coordinator: i32,
@@ -34,10 +38,8 @@ pub async fn fetch(
 
 /// The same, where the refusal of a group concerns only that group.
 pub async fn fetch_each(cluster: &Cluster, coordinator: i32, groups: &[&Listed]) -> Result<ByGroup, ClusterError> {
-    if groups.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    match fetch_many(cluster, coordinator, groups).await {
+    let parts = groups.chunks(GROUPS_MAX).map(|groups| fetch_many(cluster, coordinator, groups));
+    match stream::iter(parts).buffered(IN_FLIGHT_MAX).try_concat().await {
         Err(ClusterError::Version { .. }) => {
             let mut found = BTreeMap::new();
             for group in groups {

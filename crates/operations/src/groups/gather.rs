@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, OffsetQuery};
+use futures_util::future::try_join_all;
 use tokio::time::Duration;
 
 use super::catalogue::Listed;
-use super::committed::{self, Offsets};
+use super::committed::{self, ByGroup, Offsets};
 use super::members::{self, Membership};
 use super::share;
 use crate::connection::Failure;
@@ -82,26 +83,10 @@ pub async fn ask_coordinators(cluster: &Cluster, groups: Vec<Listed>, parts: Par
     for group in &groups {
         by_coordinator.entry(group.coordinator).or_default().push(group);
     }
-    let mut memberships = BTreeMap::new();
-    let (mut offsets, mut share_lags) = (BTreeMap::new(), BTreeMap::new());
-    for (coordinator, groups) in by_coordinator {
-        let (sharing, committing): (Vec<&Listed>, Vec<_>) =
-            groups.iter().copied().partition(|group| group.kind == share::KIND);
-        for (name, found) in share::offsets_of_each(cluster, coordinator, &sharing).await? {
-            let starts = found.map(|(starts, lags)| {
-                share_lags.insert(name.clone(), lags);
-                starts
-            });
-            offsets.insert(name, starts);
-        }
-        let with_members = if parts == Parts::WithMembers { &groups[..] } else { &[] };
-        let (described, committed) = tokio::join!(
-            members::describe(cluster, coordinator, with_members),
-            committed::fetch_each(cluster, coordinator, &committing)
-        );
-        memberships.extend(described?);
-        offsets.extend(committed?);
-    }
+    let asked =
+        by_coordinator.iter().map(|(coordinator, groups)| ask_coordinator(cluster, *coordinator, groups, parts));
+    let Answers { mut memberships, mut offsets, share_lags } =
+        try_join_all(asked).await?.into_iter().fold(Answers::default(), Answers::with);
     let found = groups.into_iter().map(|listed| {
         let membership = memberships
             .remove(&listed.name)
@@ -114,6 +99,48 @@ pub async fn ask_coordinators(cluster: &Cluster, groups: Vec<Listed>, parts: Par
         Group { listed, membership, partitions, refusal }
     });
     Ok(found.collect())
+}
+
+/// The answers of coordinators, by group.
+#[derive(Default)]
+struct Answers {
+    memberships: BTreeMap<String, Membership>,
+    offsets: ByGroup,
+    share_lags: BTreeMap<String, Offsets>,
+}
+
+impl Answers {
+    fn with(mut self, mut other: Answers) -> Answers {
+        self.memberships.append(&mut other.memberships);
+        self.offsets.append(&mut other.offsets);
+        self.share_lags.append(&mut other.share_lags);
+        self
+    }
+}
+
+async fn ask_coordinator(
+    cluster: &Cluster,
+    coordinator: i32,
+    groups: &[&Listed],
+    parts: Parts,
+) -> Result<Answers, Failure> {
+    let (sharing, committing): (Vec<&Listed>, Vec<_>) =
+        groups.iter().copied().partition(|group| group.kind == share::KIND);
+    let shared = share::offsets_of_each(cluster, coordinator, &sharing).await?;
+    let with_members = if parts == Parts::WithMembers { groups } else { &[] };
+    let (described, committed) = tokio::join!(
+        members::describe(cluster, coordinator, with_members),
+        committed::fetch_each(cluster, coordinator, &committing)
+    );
+    let mut answers = Answers { memberships: described?, offsets: committed?, share_lags: BTreeMap::new() };
+    for (name, found) in shared {
+        let starts = found.map(|(starts, lags)| {
+            answers.share_lags.insert(name.clone(), lags);
+            starts
+        });
+        answers.offsets.insert(name, starts);
+    }
+    Ok(answers)
 }
 
 /// Committed and assigned partitions together.

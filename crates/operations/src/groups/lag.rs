@@ -11,55 +11,54 @@ use crate::connection::Failure;
 /// From this number of topics on the metadata of all topics is asked for.
 const NAMED_MAX: usize = 1000;
 
-/// Sets the end and the lag in time of each partition of these groups, as far as its leader answers.
-pub async fn measure(cluster: &Cluster, groups: &mut [Group]) -> Result<(), Failure> {
+/// The units in which a lag is wanted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Units {
+    Records,
+    RecordsAndTime,
+}
+
+/// Sets the end of each partition of these groups, and its lag in time if that is wanted, as far as its leader answers.
+pub async fn measure(cluster: &Cluster, groups: &mut [Group], units: Units) -> Result<(), Failure> {
     let topics = groups.iter().flat_map(|group| &group.partitions).map(|partition| partition.topic.as_str());
     let names = Vec::from_iter(topics.collect::<BTreeSet<&str>>());
     if names.is_empty() {
         return Ok(());
     }
     let metadata = cluster.metadata(if names.len() < NAMED_MAX { Topics::Named(&names) } else { Topics::All }).await?;
-    measure_in(cluster, &metadata, groups).await;
+    measure_in(cluster, &metadata, groups, units).await;
     Ok(())
 }
 
 /// The same for the partitions of the topics in `metadata`.
-pub async fn measure_in(cluster: &Cluster, metadata: &Metadata, groups: &mut [Group]) {
-    let mut wanted: BTreeMap<&str, BTreeMap<i32, Wanted>> = BTreeMap::new();
-    for (group_position, group) in groups.iter().enumerate() {
-        for (position, partition) in group.partitions.iter().enumerate() {
-            let Some(topic) = metadata.topics.get(&partition.topic) else { continue };
-            let leader = topic.partition(partition.index).and_then(|found| found.leader);
-            let of_partition = wanted.entry(topic.name.as_str()).or_default().entry(partition.index).or_default();
-            of_partition.leader = leader;
-            of_partition.readers.push((group_position, position));
-            of_partition.offsets.extend(partition.committed);
-        }
-    }
+pub async fn measure_in(cluster: &Cluster, metadata: &Metadata, groups: &mut [Group], units: Units) {
     let (mut probes, mut readers) = (Vec::new(), Vec::new());
-    for (topic, partitions) in wanted {
-        for (index, Wanted { leader, offsets, readers: of_partition }) in partitions {
-            probes.push(Probe { topic, index, leader, query: ActivityQuery { window_ms: 0, offsets } });
-            readers.push(of_partition);
+    // The position of each partition's probe.
+    let mut probed: BTreeMap<&str, BTreeMap<i32, usize>> = BTreeMap::new();
+    for group in groups.iter_mut() {
+        for partitions in group.partitions.chunk_by_mut(|one, other| one.topic == other.topic) {
+            let Some(topic) = metadata.topics.get(&partitions[0].topic) else { continue };
+            let probed = probed.entry(topic.name.as_str()).or_default();
+            for partition in partitions {
+                let index = partition.index;
+                let position = *probed.entry(index).or_insert_with(|| {
+                    let leader = topic.partition(index).and_then(|found| found.leader);
+                    let query = (units == Units::RecordsAndTime).then(ActivityQuery::default);
+                    probes.push(Probe { topic: &topic.name, index, leader, query });
+                    probes.len() - 1
+                });
+                let age_position = probes[position].query.as_mut().zip(partition.committed).map(|(query, offset)| {
+                    query.offsets.push(offset);
+                    query.offsets.len() - 1
+                });
+                readers.push((partition, position, age_position));
+            }
         }
     }
-    for (report, readers) in activity::ask(cluster, &probes).await.into_iter().zip(readers) {
-        let Some(report) = report else { continue };
-        let mut ages_ms = report.activity.into_iter().flat_map(|activity| activity.ages_ms);
-        for (group, position) in readers {
-            let partition = &mut groups[group].partitions[position];
-            partition.end = Some(report.end_offset);
-            partition.lag_ms = partition.committed.and_then(|_| ages_ms.next());
-        }
+    let reports = activity::ask(cluster, &probes).await;
+    for (partition, position, age_position) in readers {
+        let Some(report) = &reports[position] else { continue };
+        partition.end = Some(report.end_offset);
+        partition.lag_ms = age_position.and_then(|at| report.activity.as_ref()?.ages_ms.get(at).copied());
     }
-}
-
-/// The groups that read one partition.
-#[derive(Default)]
-struct Wanted {
-    leader: Option<i32>,
-    /// The position of each group, and of the partition within it.
-    readers: Vec<(usize, usize)>,
-    /// The committed offsets of those that have one, in the same order.
-    offsets: Vec<i64>,
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use chronik_client::messages::{
-    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribeGroupsRequest, DescribeGroupsResponse,
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
     consumer_group_describe_response, describe_groups_response,
 };
-use chronik_client::{Cluster, ErrorCode, To, Versions, consumer_assignment, message};
+use chronik_client::{Cluster, To, Versions, consumer_assignment, message};
 
 use super::catalogue::Listed;
 use super::{share, streams};
@@ -68,30 +68,27 @@ pub async fn describe(
         }
     }
     let mut found = BTreeMap::new();
-    if !sharing.is_empty() {
-        found.extend(share::describe(cluster, coordinator, &sharing).await?);
+    // The four responses have the same fields, and no common trait.
+    macro_rules! ask {
+        ($groups:ident, $request:ident, $ids:ident, $versions:expr, $membership:expr) => {
+            if !$groups.is_empty() {
+                let request = message!($request { $ids: names(&$groups) });
+                let asked = cluster.ask(To::Broker(coordinator), &request, $versions, |response| {
+                    response.groups.first().map_or(0, |group| group.error_code)
+                });
+                let described = asked.await?.groups.into_iter().filter(|group| group.error_code == 0);
+                found.extend(described.map(|group| (group.group_id.to_string(), $membership(group))));
+            }
+        };
     }
-    if !streaming.is_empty() {
-        found.extend(streams::describe(cluster, coordinator, &streaming).await?);
-    }
-    if !classic.is_empty() {
-        let request = message!(DescribeGroupsRequest { groups: names(&classic) });
-        let code = |response: &DescribeGroupsResponse| response.groups.first().map_or(0, |group| group.error_code);
-        let response = cluster.ask(To::Broker(coordinator), &request, DESCRIBE, code).await?;
-        found.extend(response.groups.into_iter().filter(|group| group.error_code == 0).map(of_classic));
-    }
-    if !newer.is_empty() {
-        let request = message!(ConsumerGroupDescribeRequest { group_ids: names(&newer) });
-        let code =
-            |response: &ConsumerGroupDescribeResponse| response.groups.first().map_or(0, |group| group.error_code);
-        let response = cluster.ask(To::Broker(coordinator), &request, DESCRIBE_CONSUMER, code).await?;
-        let is_found = |code: i16| code == ErrorCode::None.code();
-        found.extend(response.groups.into_iter().filter(|group| is_found(group.error_code)).map(of_consumer));
-    }
+    ask!(sharing, ShareGroupDescribeRequest, group_ids, share::DESCRIBE, share::membership);
+    ask!(streaming, StreamsGroupDescribeRequest, group_ids, streams::DESCRIBE, streams::membership);
+    ask!(classic, DescribeGroupsRequest, groups, DESCRIBE, of_classic);
+    ask!(newer, ConsumerGroupDescribeRequest, group_ids, DESCRIBE_CONSUMER, of_consumer);
     Ok(found)
 }
 
-fn of_classic(group: describe_groups_response::DescribedGroup) -> (String, Membership) {
+fn of_classic(group: describe_groups_response::DescribedGroup) -> Membership {
     let is_consumer = group.protocol_type.as_str() == "consumer";
     let members = group.members.into_iter().map(|member| Member {
         assigned: match is_consumer {
@@ -100,15 +97,14 @@ fn of_classic(group: describe_groups_response::DescribedGroup) -> (String, Membe
         },
         ..Member::new(&member.member_id, member.group_instance_id.as_deref(), &member.client_id, &member.client_host)
     });
-    let membership = Membership {
+    Membership {
         state: group.group_state.to_string(),
         assignor: group.protocol_data.to_string(),
         members: members.collect(),
-    };
-    (group.group_id.to_string(), membership)
+    }
 }
 
-fn of_consumer(group: consumer_group_describe_response::DescribedGroup) -> (String, Membership) {
+fn of_consumer(group: consumer_group_describe_response::DescribedGroup) -> Membership {
     let members = group.members.into_iter().map(|member| Member {
         assigned: member
             .assignment
@@ -118,10 +114,9 @@ fn of_consumer(group: consumer_group_describe_response::DescribedGroup) -> (Stri
             .collect(),
         ..Member::new(&member.member_id, member.instance_id.as_deref(), &member.client_id, &member.client_host)
     });
-    let membership = Membership {
+    Membership {
         state: group.group_state.to_string(),
         assignor: group.assignor_name.to_string(),
         members: members.collect(),
-    };
-    (group.group_id.to_string(), membership)
+    }
 }

@@ -7,9 +7,7 @@ use chronik_client::messages::alter_share_group_offsets_request::{
 };
 use chronik_client::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use chronik_client::messages::share_group_describe_response::DescribedGroup;
-use chronik_client::messages::{
-    AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest,
-};
+use chronik_client::messages::{AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest};
 use chronik_client::{Cluster, To, Versions, message};
 
 use super::catalogue::Listed;
@@ -21,23 +19,9 @@ use crate::connection::Failure;
 /// The type of these groups in ListGroups.
 pub const KIND: &str = "share";
 
-const DESCRIBE: Versions = Versions::new(1, 1);
+pub(super) const DESCRIBE: Versions = Versions::new(1, 1);
 const DESCRIBE_OFFSETS: Versions = Versions::new(0, 1);
 const ALTER_OFFSETS: Versions = Versions::new(0, 0);
-
-pub(super) async fn describe(
-    cluster: &Cluster,
-    coordinator: i32,
-    groups: &[&Listed],
-) -> Result<Vec<(String, Membership)>, Failure> {
-    let group_ids = groups.iter().map(|group| group.name.as_str().into()).collect();
-    let request = message!(ShareGroupDescribeRequest { group_ids });
-    let asked = cluster.ask(To::Broker(coordinator), &request, DESCRIBE, |response| {
-        response.groups.first().map_or(0, |group| group.error_code)
-    });
-    let found = asked.await?.groups.into_iter().filter(|group| group.error_code == 0);
-    Ok(found.map(|group| (group.group_id.to_string(), membership(group))).collect())
-}
 
 /// Returns the start offsets, and the lags, which leave out acknowledged records behind the start offset (KIP-1226).
 pub async fn offsets(cluster: &Cluster, group: &Listed) -> Result<(Offsets, Offsets), Failure> {
@@ -104,7 +88,7 @@ pub async fn alter(cluster: &Cluster, group: &str, steps: &[Step]) -> Result<BTr
     Ok(refused)
 }
 
-fn membership(group: DescribedGroup) -> Membership {
+pub(super) fn membership(group: DescribedGroup) -> Membership {
     let members = group.members.into_iter().map(|member| {
         let topics = member.assignment.topic_partitions.into_iter();
         let assigned = topics.map(|topic| (topic.topic_name.to_string(), topic.partitions)).collect();

@@ -13,6 +13,7 @@ use chronik_client::Cluster;
 use chronik_command::connection::Failure;
 use chronik_command::position::now_ms;
 use chronik_operations::groups::gather::{Group, Parts};
+use chronik_operations::groups::lag::Units;
 use tokio::time::{Instant, sleep};
 
 use super::survey::{Survey, lag_ms};
@@ -137,5 +138,5 @@ async fn keep_sampling(survey: &Survey, watched: &Weak<RefCell<Samples>>) {
 }
 
 async fn sample(survey: &Survey) -> Result<Vec<Group>, Failure> {
-    survey.measure(survey.list().await?.0, Parts::Offsets).await
+    survey.measure(survey.list().await?.0, Parts::Offsets, Units::RecordsAndTime).await
 }

@@ -12,6 +12,7 @@ use chronik_command::position::now_ms;
 use chronik_lines::timestamp::rfc3339;
 use chronik_operations::groups::catalogue::Listed;
 use chronik_operations::groups::gather::{Group, Parts};
+use chronik_operations::groups::lag::Units;
 use chronik_operations::groups::members::Member;
 use chronik_operations::groups::{changes, lag};
 use serde_json::{Value, json};
@@ -61,7 +62,7 @@ async fn list(request: Request) -> Result<Answer, Problem> {
         key => {
             let mut groups = match key {
                 "members" => survey.describe(listed, Parts::WithMembers).await?,
-                _ => survey.measure(listed, Parts::Offsets).await?,
+                _ => survey.measure(listed, Parts::Offsets, Units::Records).await?,
             };
             by_figure(&mut groups);
             listed = groups.into_iter().map(|group| group.listed).collect();
@@ -69,7 +70,7 @@ async fn list(request: Request) -> Result<Answer, Problem> {
     }
     let mut page = listing.page(listed);
     page.warnings = warnings;
-    let mut groups = survey.measure(std::mem::take(&mut page.items), Parts::WithMembers).await?;
+    let mut groups = survey.measure(std::mem::take(&mut page.items), Parts::WithMembers, Units::RecordsAndTime).await?;
     // The figures may have changed since the list was sorted.
     by_figure(&mut groups);
     let history = History::watch(&request, &cluster);
@@ -168,7 +169,7 @@ async fn lag_history(request: Request) -> Result<Answer, Problem> {
 async fn measured(request: &Request) -> Result<(History, Group), Problem> {
     let (cluster, name) = (request.kafka().await?, request.param("group"));
     let mut group = described(request, &cluster, name).await?.ok_or_else(|| survey::unknown(name))?;
-    lag::measure(&cluster, std::slice::from_mut(&mut group)).await?;
+    lag::measure(&cluster, std::slice::from_mut(&mut group), Units::RecordsAndTime).await?;
     Ok((History::watch(request, &cluster), group))
 }
 

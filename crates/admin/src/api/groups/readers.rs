@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_client::{Cluster, Metadata, Topic};
 use chronik_command::connection::Failure;
 use chronik_operations::groups::gather::{Group, Parts};
-use chronik_operations::groups::lag;
-use serde_json::json;
+use chronik_operations::groups::lag::{self, Units};
+use serde_json::{Value, json};
 
 use super::survey::{Survey, lag_ms};
 use crate::api::lists::Listing;
@@ -39,7 +39,7 @@ pub(in crate::api) async fn worst_lags(
         Ok(found) => found,
         Err(failure) => (Vec::new(), vec![format!("the lags are missing: {}", failure.problem.what)]),
     };
-    lag::measure_in(cluster, metadata, &mut groups).await;
+    lag::measure_in(cluster, metadata, &mut groups, Units::Records).await;
     let mut by_topic: BTreeMap<String, WorstLag> = BTreeMap::new();
     for group in &groups {
         for partitions in group.partitions.chunk_by(|one, other| one.topic == other.topic) {
@@ -58,22 +58,9 @@ pub(super) async fn of_topic(request: Request) -> Result<Answer, Problem> {
     let (mut groups, warnings) = readers(&request, &cluster, |name, _| name == topic.name).await?;
     groups.retain(|group| listing.matches(&group.listed.name));
     let metadata = Metadata { topics: BTreeMap::from([(topic.name.clone(), topic)]), ..Metadata::default() };
-    lag::measure_in(&cluster, &metadata, &mut groups).await;
-    match listing.key {
-        "name" => listing.direct(&mut groups),
-        _ => listing.sort(&mut groups, Group::lag),
-    }
-    let mut page = listing.page(groups);
-    page.warnings = warnings;
-    Ok(response::json(&page.map(|group| {
-        json!({
-            "name": group.listed.name,
-            "type": group.listed.kind,
-            "state": group.listed.state,
-            "lag_records": group.lag().map(Long),
-            "lag_ms": lag_ms(group),
-        })
-    })))
+    lag::measure_in(&cluster, &metadata, &mut groups, Units::RecordsAndTime).await;
+    let figures = |group: &Group| [("lag_records", json!(group.lag().map(Long))), ("lag_ms", json!(lag_ms(group)))];
+    Ok(answer(&listing, groups, warnings, Group::lag, figures))
 }
 
 /// A group has passed a record if its committed offset, or the start offset of a share group, is greater than the record's.
@@ -86,21 +73,11 @@ pub(super) async fn of_record(request: Request) -> Result<Answer, Problem> {
     let (mut groups, warnings) = readers(&request, &cluster, |name, at| at == index && name == topic.name).await?;
     groups.retain(|group| listing.matches(&group.listed.name));
     let committed = |group: &Group| group.partitions[0].committed;
-    match listing.key {
-        "name" => listing.direct(&mut groups),
-        _ => listing.sort(&mut groups, |group| Some(committed(group) > Some(offset))),
-    }
-    let mut page = listing.page(groups);
-    page.warnings = warnings;
-    Ok(response::json(&page.map(|group| {
-        json!({
-            "name": group.listed.name,
-            "type": group.listed.kind,
-            "state": group.listed.state,
-            "committed_offset": committed(group).map(Long),
-            "has_passed": committed(group) > Some(offset),
-        })
-    })))
+    let has_passed = |group: &Group| committed(group) > Some(offset);
+    let figures = |group: &Group| {
+        [("committed_offset", json!(committed(group).map(Long))), ("has_passed", json!(has_passed(group)))]
+    };
+    Ok(answer(&listing, groups, warnings, |group| Some(has_passed(group)), figures))
 }
 
 /// Fails with 404 for an index that the topic lacks.
@@ -110,6 +87,29 @@ pub(in crate::api) fn require_partition(topic: &Topic, index: i32) -> Result<(),
     }
     let problem = Problem::not_found(format!("topic `{}` has no partition {index}", topic.name));
     Err(problem.fix(format!("its partitions are 0 to {}", topic.partitions.len().saturating_sub(1))))
+}
+
+/// Returns a page of groups with their `figures`, sorted by name or by `key`.
+fn answer<K: Ord>(
+    listing: &Listing,
+    mut groups: Vec<Group>,
+    warnings: Vec<String>,
+    key: impl Fn(&Group) -> Option<K>,
+    figures: impl Fn(&Group) -> [(&'static str, Value); 2],
+) -> Answer {
+    match listing.key {
+        "name" => listing.direct(&mut groups),
+        _ => listing.sort(&mut groups, key),
+    }
+    let mut page = listing.page(groups);
+    page.warnings = warnings;
+    response::json(&page.map(|group| {
+        let mut document = json!({ "name": group.listed.name, "type": group.listed.kind, "state": group.listed.state });
+        for (name, figure) in figures(group) {
+            document[name] = figure;
+        }
+        document
+    }))
 }
 
 /// Returns the groups that have offsets in the wanted partitions, with only these, and the warnings of their list.

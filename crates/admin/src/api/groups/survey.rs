@@ -8,7 +8,7 @@ use chronik_command::connection::Failure;
 use chronik_node::{Caller, Gateway};
 use chronik_operations::groups::catalogue::{self, Catalogue, Listed};
 use chronik_operations::groups::gather::{Group, Parts, ask_coordinators};
-use chronik_operations::groups::lag;
+use chronik_operations::groups::lag::{self, Units};
 use chronik_operations::groups::members::Membership;
 use chronik_state::access::acl::{Operation, Resource};
 
@@ -62,9 +62,9 @@ impl Survey {
     }
 
     /// The same with their lag.
-    pub(super) async fn measure(&self, listed: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, Failure> {
+    pub(super) async fn measure(&self, listed: Vec<Listed>, parts: Parts, units: Units) -> Result<Vec<Group>, Failure> {
         let mut groups = self.describe(listed, parts).await?;
-        lag::measure(&self.cluster, &mut groups).await?;
+        lag::measure(&self.cluster, &mut groups, units).await?;
         Ok(groups)
     }
 

@@ -46,35 +46,27 @@ impl Parts {
         let activity = matches!(key, "records" | "records_per_second" | "store_bytes" | "last_record_age_ms");
         Parts { activity, disk: key == "disk_bytes" }
     }
-
-    pub(super) fn others(self) -> Parts {
-        Parts { activity: !self.activity, disk: !self.disk }
-    }
 }
 
 impl Figures {
-    /// Adds the figures of another partition, or further figures of the same one.
+    /// Adds the figures of a partition to those of its topic.
     pub(super) fn add(&mut self, other: Figures) {
-        self.start_offset = other.start_offset.or(self.start_offset);
-        self.end_offset = other.end_offset.or(self.end_offset);
         self.records = sum([self.records, other.records]);
         self.recent_records = sum([self.recent_records, other.recent_records]);
         self.store_bytes = sum([self.store_bytes, other.store_bytes]);
         self.last_append_ms = self.last_append_ms.max(other.last_append_ms);
         self.disk_bytes = sum([self.disk_bytes, other.disk_bytes]);
-        if !other.replica_bytes.is_empty() {
-            self.replica_bytes = other.replica_bytes;
-        }
     }
 
-    /// Returns a number that sorts as the figure of this key does.
+    /// Returns a number that sorts as the figure of this key does; none for any other key.
     pub(super) fn by_key(&self, key: &str) -> Option<i64> {
         match key {
             "records" => self.records,
             "records_per_second" => self.recent_records,
             "store_bytes" => self.store_bytes,
             "last_record_age_ms" => self.last_append_ms.map(|ms| -ms),
-            _ => self.disk_bytes,
+            "disk_bytes" => self.disk_bytes,
+            _ => None,
         }
     }
 
@@ -122,7 +114,7 @@ async fn ask_leaders(cluster: &Cluster, partitions: &[(&str, &Partition)]) -> Ve
         topic,
         index: partition.index,
         leader: partition.leader,
-        query: query.clone(),
+        query: Some(query.clone()),
     });
     let reports = activity::ask(cluster, &Vec::from_iter(probes)).await;
     reports.into_iter().map(|report| report.map(figures_of).unwrap_or_default()).collect()

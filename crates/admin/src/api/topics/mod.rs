@@ -46,7 +46,8 @@ struct Row<'a> {
     figures: Figures,
 }
 
-/// Only the figure that sorts the list is gathered for all topics, the others for one page.
+/// Only the figure that sorts the list is gathered for all topics. The page is measured again: the rates of many partitions are
+/// estimates.
 async fn list(request: Request) -> Result<Answer, Problem> {
     let (listing, shows_internal) = (Listing::of(&request, TOPIC_KEYS)?, request.query_as("internal")? == Some(true));
     let (has_figures, cluster) = (request.query_as("figures")? != Some(false), request.kafka().await?);
@@ -54,8 +55,8 @@ async fn list(request: Request) -> Result<Answer, Problem> {
     let is_wanted = |topic: &&Topic| (shows_internal || !topic.is_internal) && listing.matches(&topic.name);
     let mut rows: Vec<Row> =
         metadata.topics.values().filter(is_wanted).map(|topic| Row { topic, figures: Figures::default() }).collect();
-    let (first, mut lags) = (Parts::for_key(listing.key), None);
-    measure(&request, &cluster, &mut rows, first).await;
+    let mut lags = None;
+    measure(&request, &cluster, &mut rows, Parts::for_key(listing.key)).await;
     match listing.key {
         "name" => listing.direct(&mut rows),
         "partitions" => listing.sort(&mut rows, |row| Some(row.topic.partitions.len())),
@@ -69,7 +70,9 @@ async fn list(request: Request) -> Result<Answer, Problem> {
     if !has_figures {
         return Ok(response::json(&page.map(|row| document(row, &BTreeMap::new(), &BTreeMap::new()))));
     }
-    measure(&request, &cluster, &mut page.items, first.others()).await;
+    measure(&request, &cluster, &mut page.items, Parts::ALL).await;
+    // The sort is stable, so a key that is no figure keeps its order.
+    listing.sort(&mut page.items, |row| row.figures.by_key(listing.key));
     let lags = match lags {
         Some(lags) => lags,
         None => worst_lags(&request, &cluster, &metadata, &page.items).await,
@@ -102,17 +105,17 @@ async fn list_partitions(request: Request) -> Result<Answer, Problem> {
     let measure = async |rows: &mut [(&Partition, Figures)], parts| {
         let partitions: Vec<_> = rows.iter().map(|(partition, _)| (topic.name.as_str(), *partition)).collect();
         let found = figures::gather(&request, &cluster, &partitions, parts).await;
-        rows.iter_mut().zip(found).for_each(|((_, figures), found)| figures.add(found));
+        rows.iter_mut().zip(found).for_each(|((_, figures), found)| *figures = found);
     };
-    let first = Parts::for_key(listing.key);
-    measure(&mut rows, first).await;
+    measure(&mut rows, Parts::for_key(listing.key)).await;
     match listing.key {
         "partition" => listing.direct(&mut rows),
         "leader" => listing.sort(&mut rows, |(partition, _)| partition.leader),
         key => listing.sort(&mut rows, |(_, figures)| figures.by_key(key)),
     }
     let mut page = listing.page(rows);
-    measure(&mut page.items, first.others()).await;
+    measure(&mut page.items, Parts::ALL).await;
+    listing.sort(&mut page.items, |(_, figures)| figures.by_key(listing.key));
     Ok(response::json(&page.map(|(partition, figures)| partition_document(partition, figures))))
 }
 
@@ -131,13 +134,14 @@ async fn list_configs(request: Request) -> Result<Answer, Problem> {
     Ok(response::json(&json!({ "items": Vec::from_iter(items) })))
 }
 
-/// Adds the sums over the partitions of each topic.
+/// Sets the sums over the partitions of each topic.
 async fn measure(request: &Request, cluster: &Cluster, rows: &mut [Row<'_>], parts: Parts) {
     let topics = rows.iter().map(|row| row.topic);
     let partitions: Vec<_> =
         topics.flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.as_str(), partition))).collect();
     let mut found = figures::gather(request, cluster, &partitions, parts).await.into_iter();
     for row in rows {
+        row.figures = Figures::default();
         found.by_ref().take(row.topic.partitions.len()).for_each(|figures| row.figures.add(figures));
     }
 }

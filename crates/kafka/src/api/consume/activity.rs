@@ -1,6 +1,7 @@
 //! Answers the tagged field of ListOffsets with which the console asks for the activity of a partition.
 //!
 //! Only the count of recent records may read a file, and only in a partition that was written within the window.
+//! A request for many partitions reads none.
 
 use chronik_replica::partition::Partition;
 use chronik_replica::tier::{TierManager, TimestampSearch};
@@ -10,13 +11,18 @@ use chronik_state::ids::{Offset, TimestampMs};
 use chronik_wire::{Activity, ActivityQuery};
 use tokio::time::Instant;
 
-/// Describes the records before `end_offset`. The size in the store is reported only with `shows_size`.
+/// A search by time takes about 0.1 ms. A request with more partitions than this gets estimates.
+pub(super) const SEARCHED_PARTITIONS_MAX: usize = 1000;
+
+/// Describes the records before `end_offset`. The size in the store is reported only with `shows_size`. Without `may_search`
+/// the recent records are estimated.
 pub(super) async fn describe(
     tier: &TierManager,
     partition: &Partition,
     query: &ActivityQuery,
     end_offset: Offset,
     shows_size: bool,
+    may_search: bool,
 ) -> Activity {
     let start_offset = partition.start_offset();
     let appended_ms = || partition.log.last_append_ms().or_else(|| partition.behind(end_offset - 1).since_ms);
@@ -24,7 +30,10 @@ pub(super) async fn describe(
     let since_ms = now_ms().saturating_sub(query.window_ms);
     let recent_records = match last_append_ms {
         _ if query.window_ms <= 0 => None,
-        Some(ms) if ms >= since_ms => Some(end_offset - first_since(tier, partition, since_ms, end_offset).await),
+        Some(ms) if ms >= since_ms => {
+            let found = if may_search { search(tier, partition, since_ms, end_offset).await } else { None };
+            Some(end_offset - found.unwrap_or_else(|| estimate(partition, since_ms, end_offset)))
+        }
         _ => Some(0),
     };
     let (mut ages_ms, mut turns) = (Vec::with_capacity(query.offsets.len()), Turns::default());
@@ -36,13 +45,19 @@ pub(super) async fn describe(
     Activity { start_offset, store_bytes, last_append_ms, recent_records, ages_ms }
 }
 
-/// Returns the first offset since a time. The timestamps of the records decide, unless the producers write past or future
-/// times: then the leader's estimate of the append times does.
-async fn first_since(tier: &TierManager, partition: &Partition, since_ms: TimestampMs, end_offset: Offset) -> Offset {
+/// Returns the first offset since a time, by the timestamps of the records; none if the producers write past or future times.
+async fn search(
+    tier: &TierManager,
+    partition: &Partition,
+    since_ms: TimestampMs,
+    end_offset: Offset,
+) -> Option<Offset> {
     let found = tier.find_by_time(partition, TimestampSearch::Since(since_ms), end_offset, Instant::now()).await;
-    if let Some(record) = found.ok().flatten().filter(|record| record.timestamp_ms <= now_ms()) {
-        return record.offset;
-    }
+    found.ok().flatten().filter(|record| record.timestamp_ms <= now_ms()).map(|record| record.offset)
+}
+
+/// Returns the first offset since a time, by the leader's estimate of the append times.
+fn estimate(partition: &Partition, since_ms: TimestampMs, end_offset: Offset) -> Offset {
     let (mut low, mut high) = (partition.start_offset().min(end_offset), end_offset);
     while low < high {
         let middle = low + (high - low) / 2;

@@ -65,6 +65,7 @@ async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> 
         read_committed: body.isolation_level == 1,
         repeated: repeated(&body.topics),
         any_replica: body.replica_id == ANY_REPLICA,
+        is_small: body.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() <= activity::SEARCHED_PARTITIONS_MAX,
         began: Instant::now(),
     };
     let topics = lookup.topics(&body.topics).await;
@@ -105,6 +106,8 @@ struct Lookup<'a> {
     read_committed: bool,
     repeated: FxHashSet<(&'a str, i32)>,
     any_replica: bool,
+    /// The activity of its partitions may be read from files.
+    is_small: bool,
     began: Instant,
 }
 
@@ -179,7 +182,8 @@ impl Lookup<'_> {
         let query = ActivityQuery::from_fields(&asked.unknown_tagged_fields).filter(|_| asked.timestamp == LATEST);
         if let Some((found, query)) = found.as_mut().zip(query) {
             let shows_size = self.access.allows(Operation::Describe, Resource::Cluster);
-            found.activity = Some(Box::pin(activity::describe(&self.apis.tier, &partition, &query, found.offset, shows_size)).await);
+            let described = activity::describe(&self.apis.tier, &partition, &query, found.offset, shows_size, self.is_small);
+            found.activity = Some(Box::pin(described).await);
         }
         Ok(found)
     }

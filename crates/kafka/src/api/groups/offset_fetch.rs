@@ -21,6 +21,8 @@ use chronik_wire::messages::offset_fetch_response::{
 };
 use chronik_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use chronik_wire::{ErrorCode, Uuid, message};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
 use rustc_hash::FxHashSet;
 
 use super::GroupApis;
@@ -37,6 +39,8 @@ const TOP_LEVEL_ERROR_VERSION: i16 = 2;
 const GROUPS_VERSION: i16 = 8;
 /// From here on topics go by their ids.
 const TOPIC_IDS_VERSION: i16 = 10;
+/// On a cluster each group waits for a round trip to the followers. The waits of this many overlap.
+const GROUPS_AT_A_TIME: usize = 64;
 
 async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: OffsetFetchRequest = request.decode_large().await?;
@@ -47,14 +51,30 @@ async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
         let mut groups = Vec::new();
         // Named twice, answered once: nobody means it, and answers are much larger than questions.
         let mut seen = BTreeSet::new();
+        let mut running = FuturesOrdered::new();
+        let (request, require_stable) = (&request, body.require_stable);
         for group in body.groups.iter().filter(|group| seen.insert(group.group_id.as_str())) {
-            groups.push(fetch_group(&request, group, body.require_stable, &mut turns).await);
+            running.push_back(async move { fetch_group(request, group, require_stable, &mut Turns::default()).await });
+            if running.len() >= GROUPS_AT_A_TIME
+                && let Some(fetched) = running.next().await
+            {
+                keep(&mut groups, fetched, &mut turns).await;
+            }
+        }
+        while let Some(fetched) = running.next().await {
+            keep(&mut groups, fetched, &mut turns).await;
         }
         message!(OffsetFetchResponse { groups: groups })
     };
     let of_groups = response.groups.iter().flat_map(|group| &group.topics).map(|topic| topic.partitions.len());
     let partitions = response.topics.iter().map(|topic| topic.partitions.len()).chain(of_groups).sum();
     request.reply_large(response, partitions).await
+}
+
+async fn keep(groups: &mut Vec<OffsetFetchResponseGroup>, group: OffsetFetchResponseGroup, turns: &mut Turns) {
+    let partitions = group.topics.iter().map(|topic| topic.partitions.len()).sum();
+    groups.push(group);
+    turns.steps(partitions).await;
 }
 
 /// The older form, where the group stands in the request itself.
