@@ -83,7 +83,8 @@ fn registrations(lab: &Lab, node: &Node) -> Result<Samples> {
     let (mut client, mut milliseconds, count) = (node.client()?, Samples::default(), lab.size(1_000, FEW));
     for index in 0..count {
         let began = Instant::now();
-        register(&mut client, node.prefix, index)?;
+        let id = register(&mut client, node.prefix, index)?;
+        ensure!(id == index as u64 + 1, "version {index} got the id {id}");
         if index >= count / 2 {
             milliseconds.add(began.elapsed().as_secs_f64() * 1e3);
         }
@@ -132,15 +133,10 @@ fn lookups(lab: &Lab, nodes: &[&Node], outcome: &mut Outcome) -> Result<()> {
     for round in 0..=rounds {
         for index in (0..servers.len()).map(|step| (round + step) % servers.len()) {
             let server = servers[index];
+            // The rounds of all servers take about equally long.
+            let count = if server.1 == APICURIO_PREFIX { count / 5 } else { count };
             let began = Instant::now();
-            std::thread::scope(|scope| {
-                let threads: Vec<_> = (0..CONNECTIONS)
-                    .map(|thread| scope.spawn(move || look_up(server, (round * CONNECTIONS + thread) * count, count)))
-                    .collect();
-                threads
-                    .into_iter()
-                    .try_for_each(|thread| thread.join().map_err(|_| anyhow!("a client has panicked"))?)
-            })?;
+            side_by_side(|thread| look_up(server, (round * CONNECTIONS + thread) * count, count))?;
             if round > 0 {
                 rates[index].add((CONNECTIONS * count) as f64 / began.elapsed().as_secs_f64());
             }
@@ -154,6 +150,15 @@ fn lookups(lab: &Lab, nodes: &[&Node], outcome: &mut Outcome) -> Result<()> {
         nodes.iter().map(|node| node.name()).chain(["static HTTP server"]).zip(rates).collect(),
     );
     Ok(())
+}
+
+/// Runs `client` on a thread for each connection.
+fn side_by_side(client: impl Fn(usize) -> Result<()> + Sync) -> Result<()> {
+    let client = &client;
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..CONNECTIONS).map(|thread| scope.spawn(move || client(thread))).collect();
+        threads.into_iter().try_for_each(|thread| thread.join().map_err(|_| anyhow!("a client has panicked"))?)
+    })
 }
 
 fn look_up((port, prefix, versions): (u16, &str, usize), first: usize, count: usize) -> Result<()> {
@@ -223,8 +228,8 @@ fn produce(session: &mut Session, request: &ProduceRequest, count: usize) -> Res
     Ok(())
 }
 
-/// Registers the version that gets the id `index + 1`. Each version of a subject renames a field that has a default.
-fn register(client: &mut Client, prefix: &str, index: usize) -> Result<()> {
+/// Registers a new version and returns its id. Each version of a subject renames a field that has a default.
+fn register(client: &mut Client, prefix: &str, index: usize) -> Result<u64> {
     let subject = index / VERSIONS_IN_SUBJECT;
     let field =
         |number: usize| json!({ "name": format!("field_{number:06}"), "type": ["null", "string"], "default": null });
@@ -232,16 +237,19 @@ fn register(client: &mut Client, prefix: &str, index: usize) -> Result<()> {
     let schema = json!({ "type": "record", "name": format!("Record{subject:05}"), "fields": fields });
     let answer = client
         .post(&format!("{prefix}/subjects/topic-{subject}-value/versions"), &json!({ "schema": schema.to_string() }))?;
-    ensure!(answer["id"] == index + 1, "version {index} got {answer}");
-    Ok(())
+    answer["id"].as_u64().with_context(|| format!("version {index} got {answer}"))
 }
 
 impl Node {
     fn with(lab: &mut Lab, versions: usize) -> Result<Node> {
         let node = Node { versions, ..Node::start(lab, "interval")? };
         if versions > 0 {
-            let mut client = node.client()?;
-            (0..versions).try_for_each(|index| register(&mut client, node.prefix, index))?;
+            let port = node.http_port;
+            side_by_side(|thread| {
+                let mut client = Client::connect(port)?;
+                let mut own = (0..versions).filter(|index| index / VERSIONS_IN_SUBJECT % CONNECTIONS == thread);
+                own.try_for_each(|index| register(&mut client, "", index).map(drop))
+            })?;
         }
         Ok(node)
     }
