@@ -368,6 +368,8 @@ def check_a_lost_node(cx, client, lost):
     (move,) = eventually(lambda: client.items("/moves"), "the move is listed")
     equal(picked(move, "topic", "from", "to"), ("moving", [here], [here, lost.node_id]))
     assert move["left_bytes"] == move["total_bytes"] > 1000, move
+    eventually(lambda: client.items("/partitions", "replicas", q="moving") == [[here, lost.node_id]], "the node knows of the move")
+    equal((client.get("/topics/moving")["under_replicated_partitions"], client.items("/partitions", "condition", q="moving")), (0, ["healthy"]))
 
 
 def check_quotas(client):

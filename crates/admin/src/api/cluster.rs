@@ -10,9 +10,11 @@ use chronik_operations::moves;
 use chronik_operations::status::{document, examine, gather};
 use chronik_operations::transactions::{self, Catalogue, Transaction};
 use chronik_state::access::acl::{Operation, Resource};
+use chronik_state::metadata::Image;
 use serde_json::json;
 
 use super::lists::{Listing, choice};
+use super::topics::is_under_replicated;
 use super::values::Long;
 use super::{Answer, Problem, Request, Route, response, route};
 
@@ -51,16 +53,16 @@ async fn list_partitions(request: Request) -> Result<Answer, Problem> {
         (Listing::of(&request, &["condition", "topic"])?, choice(&request, "condition", &CONDITIONS)?);
     let (node, shows_internal) = (request.query_as::<i32>("node")?, request.query_as("internal")? == Some(true));
     let metadata = request.kafka().await?.metadata(Topics::All).await?;
-    let topics = metadata.topics.values();
+    let (topics, image) = (metadata.topics.values(), request.gateway().image());
     let topics = topics.filter(|topic| (shows_internal || !topic.is_internal) && listing.matches(&topic.name));
     let rows = topics.flat_map(|topic| topic.partitions.iter().map(|partition| (&topic.name, partition)));
-    let mut rows = Vec::from_iter(rows.filter(|(_, partition)| {
+    let mut rows = Vec::from_iter(rows.filter(|(topic, partition)| {
         node.is_none_or(|node| partition.replicas.contains(&node))
-            && wanted.is_none_or(|wanted| wanted == CONDITIONS[condition(partition)])
+            && wanted.is_none_or(|wanted| wanted == CONDITIONS[condition(&image, topic, partition)])
     }));
     match listing.key {
         "topic" => listing.direct(&mut rows),
-        _ => listing.sort(&mut rows, |(_, partition)| Some(condition(partition))),
+        _ => listing.sort(&mut rows, |(topic, partition)| Some(condition(&image, topic, partition))),
     }
     Ok(response::json(&listing.page(rows).map(|(topic, partition)| {
         json!({
@@ -69,7 +71,7 @@ async fn list_partitions(request: Request) -> Result<Answer, Problem> {
             "leader": partition.leader,
             "replicas": partition.replicas,
             "in_sync": partition.isr,
-            "condition": CONDITIONS[condition(partition)],
+            "condition": CONDITIONS[condition(&image, topic, partition)],
         })
     })))
 }
@@ -135,10 +137,10 @@ async fn list_transactions(request: Request) -> Result<Answer, Problem> {
 }
 
 /// Returns a position in [`CONDITIONS`].
-fn condition(partition: &Partition) -> usize {
+fn condition(image: &Image, topic: &str, partition: &Partition) -> usize {
     match partition.leader {
         None => 0,
-        Some(_) if partition.isr.len() < partition.replicas.len() => 1,
+        Some(_) if is_under_replicated(image, topic, partition) => 1,
         leader if leader != partition.replicas.first().copied() => 2,
         Some(_) => 3,
     }

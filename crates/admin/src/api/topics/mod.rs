@@ -10,6 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use chronik_client::{Cluster, Metadata, Partition, Topic, Topics};
 use chronik_operations::topics::configs;
 use chronik_state::access::acl::{Operation, Resource, ResourceType};
+use chronik_state::metadata::Image;
 use serde_json::{Value, json};
 
 use super::groups::readers::{self, WorstLag};
@@ -66,9 +67,9 @@ async fn list(request: Request) -> Result<Answer, Problem> {
         }
         key => listing.sort(&mut rows, |row| row.figures.by_key(key)),
     }
-    let mut page = listing.page(rows);
+    let (mut page, image) = (listing.page(rows), request.gateway().image());
     if !has_figures {
-        return Ok(response::json(&page.map(|row| document(row, &BTreeMap::new(), &BTreeMap::new()))));
+        return Ok(response::json(&page.map(|row| document(&image, row, &BTreeMap::new(), &BTreeMap::new()))));
     }
     measure(&request, &cluster, &mut page.items, Parts::ALL).await;
     // The sort is stable, so a key that is no figure keeps its order.
@@ -79,7 +80,7 @@ async fn list(request: Request) -> Result<Answer, Problem> {
     };
     let policies = cleanup_policies(&request, &cluster, &page.items).await;
     page.warnings = lags.warnings;
-    Ok(response::json(&page.map(|row| document(row, &policies, &lags.by_topic))))
+    Ok(response::json(&page.map(|row| document(&image, row, &policies, &lags.by_topic))))
 }
 
 async fn describe(request: Request) -> Result<Answer, Problem> {
@@ -89,7 +90,8 @@ async fn describe(request: Request) -> Result<Answer, Problem> {
     let mut rows = [Row { topic: &topic, figures: Figures::default() }];
     measure(&request, &cluster, &mut rows, Parts::ALL).await;
     let lags = worst_lags(&request, &cluster, &metadata, &rows).await;
-    let mut document = document(&rows[0], &cleanup_policies(&request, &cluster, &rows).await, &lags.by_topic);
+    let policies = cleanup_policies(&request, &cluster, &rows).await;
+    let mut document = document(&request.gateway().image(), &rows[0], &policies, &lags.by_topic);
     let operations = ResourceType::Topic.operations().iter();
     let allowed = operations.filter(|operation| request.allows(**operation, Resource::Topic(&topic.name)));
     document["id"] = URL_SAFE_NO_PAD.encode(topic.id.as_bytes()).into();
@@ -158,10 +160,16 @@ async fn cleanup_policies(request: &Request, cluster: &Cluster, rows: &[Row<'_>]
     described.into_iter().flatten().filter_map(|(name, mut configs)| Some((name, configs.pop()?.value?))).collect()
 }
 
-fn document(row: &Row, policies: &BTreeMap<String, String>, lags: &BTreeMap<String, WorstLag>) -> Value {
+/// Tells whether a replica is out of sync. Like the status, it leaves out the replicas that a move is adding.
+pub(super) fn is_under_replicated(image: &Image, topic: &str, partition: &Partition) -> bool {
+    let stored = || image.partition(image.topic(topic)?.id, partition.index);
+    let mut missing = partition.replicas.iter().filter(|node| !partition.isr.contains(node));
+    partition.leader.is_some() && missing.any(|node| stored().is_none_or(|stored| !stored.adding().contains(node)))
+}
+
+fn document(image: &Image, row: &Row, policies: &BTreeMap<String, String>, lags: &BTreeMap<String, WorstLag>) -> Value {
     let (Topic { name, is_internal, partitions, .. }, lag) = (row.topic, lags.get(&row.topic.name));
-    let is_short =
-        |partition: &&Partition| partition.leader.is_some() && partition.isr.len() < partition.replicas.len();
+    let is_short = |partition: &&Partition| is_under_replicated(image, name, partition);
     row.figures.added_to(json!({
         "name": name,
         "is_internal": is_internal,
