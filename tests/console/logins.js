@@ -53,6 +53,36 @@ export async function asAlice(ui) {
 }
 
 /**
+ * A link opens after the login at the identity provider, which is another site.
+ * @param {Console} ui
+ */
+export async function singleSignOn(ui) {
+  await ui.visit("groups?type=share", "Log in to Chronik");
+  await ui.check("single-sign-on");
+  await ui.page.getByRole("link", { name: "Log in with single sign-on" }).click();
+  await ui.sees("alice");
+  assert.equal(ui.page.url(), `${ui.origin}/console/#/groups?type=share`);
+  assert.match(ui.faults.shift() ?? "", /^request to http:\/\/127\.0\.0\.1:\d+\/authorize/);
+}
+
+/**
+ * The next user of a tab is not offered the undo of a reset.
+ * @param {Console} ui
+ */
+export async function resetStaysWithItsUser(ui) {
+  await ui.visit("groups/analytics", "Committed");
+  await ui.press("Reset offsets");
+  await ui.sees("600 records read again");
+  await ui.submit({}, "Reset");
+  await ui.sees("Undo");
+  await ui.press("Log out");
+  ui.refusals.add("403");
+  await logIn(ui, "alice");
+  await ui.sees("Retry");
+  assert.equal(await ui.page.getByRole("button", { name: "Undo" }).count(), 0);
+}
+
+/**
  * The session lasts a few seconds. The page asks the node again by itself.
  * @param {Console} ui
  */
@@ -88,5 +118,19 @@ export async function foreignPage(ui) {
     }, target),
   ]);
   assert.equal(response.status(), 403);
+
+  // A page that opens the console loses its hold on that window.
+  await page.goto(`${foreign}/livez`);
+  const [opened] = await Promise.all([
+    page.waitForEvent("popup"),
+    page.evaluate((address) => Reflect.set(window, "opened", open(address)), `${ui.origin}/console/#/topics`),
+  ]);
+  await opened.getByText("payments").waitFor();
+  await assert.rejects(
+    page.evaluate((address) => Reflect.get(window, "opened").location.replace(address), `${ui.origin}/console/#/records`),
+  );
+  await opened.close();
   await page.close();
+
+  await ui.visit(`records?topic=zz*&topic=${encodeURIComponent("-x;echo injected")}`, "chronik-server produce greetings");
 }

@@ -106,7 +106,11 @@ export async function moveUnderWay(ui) {
 
 /** @param {Console} ui */
 export async function lostNode(ui) {
-  await ui.visit("cluster", "Some requests of clients fail", "2 of 3");
+  await ui.visit("cluster", "Some requests of clients fail", "2 of 3", "Node 3 is down");
+  await ui.page
+    .locator(".problems code", { hasText: /^chronik-server cluster / })
+    .first()
+    .waitFor();
   await ui.page.locator(".node.is-down .out-of-sync").first().waitFor();
   await ui.check("cluster-degraded");
   await ui.visit("topics", "under-replicated");

@@ -128,6 +128,8 @@ function focusSearch(event) {
   input.select();
 }
 
+// The page that has opened this window could change its address, and so run searches. Plain HTTP has no header against that.
+window.opener = null;
 startTheme();
 addEventListener("keydown", focusSearch);
 render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById("app")));

@@ -6,6 +6,7 @@ from confluent_kafka.admin import NewTopic
 from harness import commands
 from harness.console import ROOT, Shop, drive
 from harness.context import equal
+from harness.identity_provider import IdentityProvider
 from harness.registry import breadth, case, needs
 from harness.security import Security, start_secured
 
@@ -49,6 +50,7 @@ def three_nodes_with_logins_show_each_user_its_part(cx):
     cluster = start_cluster_with_sites(cx)
     shop = Shop(cx, cluster[1], has_logins=True).fill()
     drive(cluster[1], "asAdmin", "allViews", "changeAccess", "asAlice")
+    drive(cluster[1], "asAdmin", "resetStaysWithItsUser")
 
     for name, node_id in (("archive", 1), ("lonely", 3)):
         cx.admin().create_topics([NewTopic(name, 1, replica_assignment=[[node_id]])])[name].result(30)
@@ -77,6 +79,14 @@ def start_cluster_with_sites(cx):
 def an_expired_session_asks_for_a_login_and_keeps_the_page(cx):
     start_secured(cx, sasl={"session_max": "3s"})
     drive(cx.broker, "expiry")
+
+
+@breadth
+@needs("browser")
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_link_opens_after_the_login_at_the_identity_provider(cx):
+    start_secured(cx, oauth=IdentityProvider(cx.directory).table())
+    drive(cx.broker, "singleSignOn")
 
 
 @breadth

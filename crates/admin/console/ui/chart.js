@@ -99,7 +99,7 @@ function options(element, props, onHover) {
           return barMs ? [first - barMs / 2, last + barMs / 2] : [Math.min(first, last - LINE_SPAN_MIN_MS), last];
         },
       },
-      y: { range: (_chart, _min, max) => [0, Math.max(1, max * 1.05)] },
+      y: { range: (_chart, _min, max) => [0, axisTop(max, steps)] },
     },
     axes: [
       {
@@ -112,7 +112,7 @@ function options(element, props, onHover) {
       {
         ...axis,
         size: 52,
-        space: 28,
+        space: 24,
         incrs: steps,
         grid: { stroke: () => style.borderTopColor, width: 1 },
         values: (_chart, values) => values.map(tick),
@@ -129,6 +129,17 @@ function options(element, props, onHover) {
       ready: [(chart) => onSelect && chart.over.addEventListener("click", (event) => select(chart, event.offsetX, event.offsetX))],
     },
   };
+}
+
+/**
+ * Returns the end of the axis: two or three steps, so that a labelled line lies above the highest value.
+ * @param {number | null} max
+ * @param {number[]} steps
+ */
+function axisTop(max, steps) {
+  const highest = Math.max(1, max ?? 0);
+  const step = steps.find((one) => 3 * one >= highest) ?? highest;
+  return step * Math.ceil(highest / step);
 }
 
 /**

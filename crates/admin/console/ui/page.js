@@ -115,7 +115,9 @@ export function ProblemNotice({ problem, onRetry }) {
  * @param {{ text: string }} props
  */
 export function Prose({ text }) {
-  return text.split("`").map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+  // Advice names a command after a colon, without backticks.
+  const parts = text.replace(/(?<=: )chronik-server [^`;]*?(?=[.,]? [A-Z(]|[,;] |\.?$)/g, "`$&`").split("`");
+  return parts.map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
 }
 
 /**

@@ -138,7 +138,12 @@ function Verdict({ status: { verdict, problems, upgrade, not_reached } }) {
         ><p><${Prose} text=${sentence(upgrade.next_step)} /></p
       ><//>`
     }
-    ${not_reached.map(({ address, why }) => html`<${Notice} tone="warning" title=${`${address} did not answer`}><p>${sentence(why)}</p><//>`)}`;
+    ${not_reached.map(
+      ({ address, why }) =>
+        html`<${Notice} tone="warning" title=${`No figures from ${address}`}
+          ><p><${Prose} text=${`The node ${why}`} /></p
+        ><//>`,
+    )}`;
 }
 
 /** @param {Status["problems"]} problems */

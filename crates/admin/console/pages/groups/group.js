@@ -1,13 +1,13 @@
 // One group: its lag over time, its offsets and its members.
 
-import { useMemo, useState } from "preact/hooks";
+import { useContext, useMemo, useState } from "preact/hooks";
 import { call, path } from "../../lib/api.js";
 import { count, duration, label, plural, UNKNOWN } from "../../lib/format.js";
 import { html } from "../../lib/html.js";
 import { useList, usePolled } from "../../lib/list.js";
 import { useAction } from "../../lib/resource.js";
 import { link, navigate } from "../../lib/route.js";
-import { useMayChange } from "../../lib/session.js";
+import { SessionContext, useMayChange } from "../../lib/session.js";
 import { groupState, lagRecords, lagTime, ranges, topicLink, topicLinks } from "../../ui/cells.js";
 import { Chart } from "../../ui/chart.js";
 import { Badge, Button, Meter } from "../../ui/controls.js";
@@ -51,7 +51,7 @@ const DAYS = [1, 2, 5, 10, 30, 100, 1000, 10_000].map((days) => days * 86_400);
 const STEPS_SECONDS = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, ...DAYS];
 
 /**
- * The last reset of each group. It can be undone after a look at other pages, until the console is loaded again.
+ * The last reset of each user and group. It can be undone after a look at other pages, until the console is loaded again.
  * @type {Map<string, Reset>}
  */
 const lastResets = new Map();
@@ -63,14 +63,15 @@ export function GroupPage({ name, query }) {
   const found = usePolled(target);
   const { dialog, open, close } = useDialog();
   const [changes, setChanges] = useState(0);
+  const resetKey = JSON.stringify([useContext(SessionContext)?.principal, name]);
   const keep = (/** @type {Reset | undefined} */ done) => {
-    if (done) lastResets.set(name, done);
-    else lastResets.delete(name);
+    if (done) lastResets.set(resetKey, done);
+    else lastResets.delete(resetKey);
     setChanges((last) => last + 1);
     found.reload();
   };
   const undoing = useAction();
-  const last = lastResets.get(name);
+  const last = lastResets.get(resetKey);
   const undo = () =>
     undoing.run(async () => {
       const failure = (await reset(name, last?.undo ?? {})).offsets.find((one) => one.error);
@@ -80,7 +81,7 @@ export function GroupPage({ name, query }) {
     });
   const remove = async () => {
     await call("DELETE", target);
-    lastResets.delete(name);
+    lastResets.delete(resetKey);
     toast(html`Deleted the group <strong>${name}</strong>`);
     navigate(link(["groups"]));
   };

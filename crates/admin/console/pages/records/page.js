@@ -181,7 +181,8 @@ function NoHits({ question, answer: { complete, coverage }, onSearch }) {
   const hasRange = Boolean(question.from || question.to);
   if (!complete) return html`<${Empty} icon="search" title="No record found so far">The search has not covered all offsets.<//>`;
   if (!hasRange && (!question.query || coverage.partition_count === 0)) {
-    const topic = question.topics?.find((name) => !name.includes("*")) ?? "greetings";
+    // The names come from the address, which a foreign link chooses, and the command goes into a shell.
+    const topic = question.topics?.find((name) => /^[\w.][\w.-]*$/.test(name)) ?? "greetings";
     return html`<${Empty} icon="topics" title="No records yet" command=${`echo hello | chronik-server produce ${topic}`}>
       Records of the topics that you may read appear here. Write one with any Kafka client, or in a terminal:
     <//>`;
