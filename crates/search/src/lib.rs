@@ -11,11 +11,12 @@
 //! - `error`, `pool`, `reader`
 //! - `question`
 //! - `index`, `messages`
-//! - `source`, `stable`
+//! - `follower`, `source`, `stable`
 //! - `local`
 //! - `search`
 
 mod error;
+mod follower;
 mod index;
 mod local;
 mod messages;
@@ -29,6 +30,7 @@ mod stable;
 pub use chronik_controller::messages::Origin;
 pub use chronik_query::Reason;
 pub use error::{QuestionError, SearchError};
+pub use follower::is_status_frame;
 pub use index::{IndexLag, SharedDecoder};
 pub use question::{ElasticEndpoint, Native, Question};
 pub use search::{LogStatus, PageOptions, PartitionStatus, ReadableTopic, Search, SearchHandles, SearchMetrics};

@@ -16,6 +16,7 @@ use chronik_state::ids::{LogId, TopicId};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
+use crate::follower::ConfiguredLeader;
 use crate::index::{Index, covered_offsets, size_bytes};
 use crate::messages::{LogState, StatusRequest, StatusResponse, Terms};
 use crate::pool::{Place, Pool};
@@ -29,6 +30,8 @@ const PARTITIONS_PER_TURN: usize = 256;
 pub(crate) struct LocalSearch {
     /// Whether another node can become the leader of a partition.
     pub(crate) has_elections: bool,
+    /// Only a read-only follower has one.
+    pub(crate) leader: Option<ConfiguredLeader>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) metadata: Arc<Metadata>,
     pub(crate) partitions: Arc<PartitionRegistry>,
@@ -50,6 +53,8 @@ struct Scan {
     /// The limits of one thread.
     terms: Terms,
     deadline: Instant,
+    /// Whether the client may read the schemas of a topic.
+    may_read_schemas: Box<dyn Fn(&str) -> bool + Send + Sync>,
     index: Arc<Index>,
     shutdown: Arc<Shutdown>,
 }
@@ -81,7 +86,9 @@ impl LocalSearch {
         let terms =
             Terms { store_bytes: terms.store_bytes / threads, scanned_bytes: terms.scanned_bytes / threads, ..terms };
         let (index, shutdown) = (Arc::clone(&self.index), Arc::clone(&self.shutdown));
-        let scan = Arc::new(Scan { request: Arc::clone(request), logs, terms, deadline, index, shutdown });
+        let may_read_schemas = Box::new(self.policy.schema_rights(origin));
+        let scan =
+            Arc::new(Scan { request: Arc::clone(request), logs, terms, deadline, may_read_schemas, index, shutdown });
         let start = |part: Cursor| {
             let scan = Arc::clone(&scan);
             self.pool.run(&admission, move |place| scan.run(&part, place))
@@ -127,6 +134,8 @@ impl LocalSearch {
             indexed_offsets: covered_offsets(&runs, &(start_offset..stable_offset)),
             index_bytes: size_bytes(&runs),
             log_bytes: partition.log.size_bytes(),
+            high_watermark: partition.high_watermark(),
+            end_offset: partition.log.log_end_offset(),
         })
     }
 
@@ -154,9 +163,16 @@ impl LocalSearch {
             (true, false) => Leadership::Assumed,
             (true, true) => Leadership::Probed,
         };
+        let leader_logs = self.ask_configured_leader(share, &found, deadlines).await;
         let (mut pending, mut logs) = (Vec::new(), BTreeMap::new());
         for (number, ((id, named_end, is_open), partition)) in (1..).zip(share.ends().zip(found)) {
-            let end = partition.and_then(|partition| PendingEnd::begin(partition, named_end, is_open, leadership));
+            let end = partition.and_then(|partition| match leader_logs.as_ref().filter(|_| is_open) {
+                Some(logs) => {
+                    let leader = logs.get(&partition.id);
+                    Some(PendingEnd::behind(partition, named_end, leader))
+                }
+                None => PendingEnd::begin(partition, named_end, is_open, leadership),
+            });
             pending.extend(end.map(|end| (id, end)));
             if number % PARTITIONS_PER_TURN == 0 {
                 yield_now().await;
@@ -172,6 +188,19 @@ impl LocalSearch {
         }
         logs
     }
+
+    /// On a read-only follower, returns the leader's state of the logs that are searched to their ends.
+    async fn ask_configured_leader(
+        &self,
+        share: &Cursor,
+        found: &[Option<Arc<Partition>>],
+        deadlines: Deadlines,
+    ) -> Option<BTreeMap<LogId, LogState>> {
+        let leader = self.leader.as_ref()?;
+        let open = share.ends().zip(found).filter(|((.., is_open), _)| *is_open);
+        let ids: Vec<LogId> = open.filter_map(|(_, partition)| Some(partition.as_ref()?.id)).collect();
+        Some(leader.states(&self.metadata.image(), &ids, deadlines.echoes).await)
+    }
 }
 
 impl Scan {
@@ -180,8 +209,9 @@ impl Scan {
         let is_late = || Instant::now() >= self.deadline || place.is_cancelled() || self.shutdown.is_stopping();
         let reader = Reader::new(&is_late);
         let mut open = |id: &PartitionId, _: [u8; 16]| {
-            let ReadyLog { partition, is_end_known } = self.logs.get(id).ok_or(Reason::Unavailable)?;
-            let start = partition.start_offset();
+            let ReadyLog { partition, is_end_known, start_offset_min } =
+                self.logs.get(id).ok_or(Reason::Unavailable)?;
+            let start = partition.start_offset().max(*start_offset_min);
             let source: Box<dyn Source> = Box::new(PartitionSource {
                 partition,
                 offsets: start..readable_end(partition, self.terms.reads_uncommitted).max(start),
@@ -190,7 +220,10 @@ impl Scan {
                 reader: &reader,
                 is_late: &is_late,
                 density: Cell::new(0),
-                decoder: self.index.decoder().and_then(|decoder| decoder.for_topic(partition.id.topic.0)),
+                decoder: self
+                    .index
+                    .decoder()
+                    .and_then(|decoder| decoder.for_reader(partition.id.topic.0, &*self.may_read_schemas)),
             });
             Ok(source)
         };

@@ -126,6 +126,10 @@ pub(crate) struct LogState {
     pub(crate) index_bytes: u64,
     #[prost(uint64, tag = "6")]
     pub(crate) log_bytes: u64,
+    #[prost(int64, tag = "7")]
+    pub(crate) high_watermark: i64,
+    #[prost(int64, tag = "8")]
+    pub(crate) end_offset: i64,
 }
 
 impl ScanRequest {
@@ -170,6 +174,10 @@ impl WatchedLog {
             partition: extent.partition.partition,
             offset: extent.offsets.start,
         }
+    }
+
+    pub(crate) fn of_log(id: LogId) -> Self {
+        WatchedLog { topic_id: id.topic.0.to_vec(), partition: id.partition, offset: 0 }
     }
 
     pub(crate) fn id(&self) -> Option<LogId> {

@@ -11,8 +11,9 @@ use chronik_controller::messages::Origin;
 use chronik_controller::metadata::Metadata;
 use chronik_kafka::search_policy::SearchPolicy;
 use chronik_log::Storage;
-use chronik_query::{Answer, Cursor, Extent, OPEN_END, Partial, PartitionId, Reason, Request};
+use chronik_query::{Answer, Cursor, Extent, Missing, OPEN_END, Partial, PartitionId, Reason, Request};
 use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_replica::replication::Replication;
 use chronik_runtime::metrics::{Counter, Histogram};
 use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::BrokerId;
@@ -25,6 +26,7 @@ use prost::Message;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::error::SearchError;
+use crate::follower::{self, ConfiguredLeader};
 use crate::index::{Index, IndexLag, Indexer, SharedDecoder};
 use crate::local::{LocalSearch, Refusal};
 use crate::messages::{Body, Kind, ScanRequest, StatusRequest, StatusResponse, Terms, WatchedLog};
@@ -47,6 +49,8 @@ pub struct SearchHandles {
     pub metadata: Arc<Metadata>,
     pub cluster_client: Arc<ClusterClient>,
     pub partitions: Arc<PartitionRegistry>,
+    /// Only for a read-only follower, which reaches its leader through it.
+    pub following: Option<Arc<Replication>>,
     pub policy: SearchPolicy,
 }
 
@@ -145,10 +149,12 @@ impl ReadableTopic {
 impl Search {
     /// Creates the part. It starts no thread and opens no file.
     pub fn new(handles: SearchHandles) -> Self {
-        let SearchHandles { node_id, storage, shutdown, metadata, cluster_client, partitions, policy } = handles;
+        let SearchHandles { node_id, storage, shutdown, metadata, cluster_client, partitions, following, policy } =
+            handles;
         let index = Arc::new(Index::default());
         let local = LocalSearch {
             has_elections: cluster_client.is_in_cluster(),
+            leader: following.map(ConfiguredLeader),
             shutdown: Arc::clone(&shutdown),
             metadata: Arc::clone(&metadata),
             partitions: Arc::clone(&partitions),
@@ -282,6 +288,14 @@ impl Search {
         })
     }
 
+    /// Tells a read-only follower of this node how far the logs reach. Returns `None` if the request is malformed.
+    pub fn serve_follower(self: Arc<Self>, frame: Bytes) -> BoxFuture<'static, Option<Bytes>> {
+        Box::pin(async move {
+            let request = StatusRequest { wait_ms: 0, ..follower::decode(&frame)? };
+            Some(follower::encode(&self.local.status(&Origin::of_node(), &request).await))
+        })
+    }
+
     async fn search_page(
         &self,
         origin: &Origin,
@@ -300,7 +314,8 @@ impl Search {
         let PageOptions { budget, store_bytes, reads_uncommitted } = options;
         let page = Page { origin, question, request, deadline: began + budget.min(BUDGET_MAX) };
         let terms = Terms { budget_ms: 0, store_bytes, scanned_bytes, reads_uncommitted, needs_all: true };
-        let answer = self.gather(&page, &cursor, terms).await?.finish(&page.request, &cursor);
+        let mut answer = self.gather(&page, &cursor, terms).await?.finish(&page.request, &cursor);
+        answer.warnings.extend(self.level_warning(&image, &answer));
         self.local.policy.charge(origin, answer.cost.scanned_bytes);
         self.metrics.duration.observe(began.elapsed());
         self.metrics.unindexed_bytes.add(answer.cost.unindexed_bytes);
@@ -308,6 +323,21 @@ impl Search {
             counter.add(answer.missing.iter().any(|missing| missing.reason == *reason).into());
         }
         Ok(answer)
+    }
+
+    /// Explains missing offsets that no retry can cover.
+    fn level_warning(&self, image: &Image, answer: &Answer) -> Option<String> {
+        let needs_other_node = |missing: &Missing| {
+            self.local.leader.is_some() || self.leader_of(image, &missing.partition) != self.node_id
+        };
+        let mut unavailable = answer.missing.iter().filter(|missing| missing.reason == Reason::Unavailable);
+        (!image.is_level_8() && unavailable.any(needs_other_node)).then(|| {
+            format!(
+                "this node can ask other nodes only from chronik.version 8 on, and the cluster is at {}. Upgrade all nodes, \
+                 then run: chronik-server cluster upgrade",
+                image.chronik_version()
+            )
+        })
     }
 
     async fn gather(&self, page: &Page<'_>, cursor: &Cursor, terms: Terms) -> Result<Partial, SearchError> {

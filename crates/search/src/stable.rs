@@ -1,8 +1,10 @@
 //! Waits until the leader of a partition can vouch for the end of its log, before a search takes a thread.
 //!
 //! A search must find every acknowledged record. A deposed leader lacks those of its successor, a new leader does not know the high
-//! watermark yet, and a record with `acks=1` may be acknowledged before it is committed.
+//! watermark yet, and a record with `acks=1` may be acknowledged before it is committed. A read-only follower may be
+//! behind its leader by any amount.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +14,15 @@ use chronik_state::ids::Offset;
 use chronik_state::partition::leader::Proof;
 use tokio::time::{Instant, timeout_at};
 
-/// The longest wait for the echoes of followers and for records in flight, also within a shorter budget.
+use crate::messages::LogState;
+
+/// The longest wait for the echoes of followers, for a configured leader and for records in flight, also within a shorter budget.
 const ECHO_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The times at which the waits of one search end.
 #[derive(Clone, Copy)]
 pub(crate) struct Deadlines {
-    echoes: Instant,
+    pub(crate) echoes: Instant,
     /// For offsets that the client has named. It leaves a third of the budget for reading.
     named: Instant,
 }
@@ -47,6 +51,8 @@ pub(crate) struct PendingEnd {
     /// The log end when the search arrived; 0 if the search has a fixed end.
     arrival_end: Offset,
     probe: Option<PendingProbe>,
+    /// On a read-only follower: from the start of the leader's log to its high watermark.
+    leader_offsets: Option<Range<Offset>>,
 }
 
 /// A partition that is ready to be read.
@@ -54,6 +60,8 @@ pub(crate) struct ReadyLog {
     pub(crate) partition: Arc<Partition>,
     /// False if committed records may follow the high watermark of this replica.
     pub(crate) is_end_known: bool,
+    /// The leader has deleted the records before this offset, which a read-only follower may still have.
+    pub(crate) start_offset_min: Offset,
 }
 
 impl PendingEnd {
@@ -72,12 +80,19 @@ impl PendingEnd {
         let arrival_end = leader_epoch.map_or(0, |_| partition.log.log_end_offset());
         let probed_epoch = leader_epoch.filter(|_| leadership == Leadership::Probed && partition.is_replicated());
         let probe = probed_epoch.map(|epoch| partition.probe(Proof::StillFollowed, epoch));
-        Some(PendingEnd { partition, named_end, arrival_end, probe })
+        Some(PendingEnd { partition, named_end, arrival_end, probe, leader_offsets: None })
+    }
+
+    /// Begins the wait of a read-only follower for a search up to the end of the log. `leader` is `None` if it has not answered.
+    pub(crate) fn behind(partition: Arc<Partition>, named_end: Offset, leader: Option<&LogState>) -> Self {
+        let arrival_end = leader.map_or(0, |leader| leader.end_offset);
+        let leader_offsets = leader.map_or(0..Offset::MAX, |leader| leader.start_offset..leader.high_watermark);
+        PendingEnd { partition, named_end, arrival_end, probe: None, leader_offsets: Some(leader_offsets) }
     }
 
     /// Returns `None` if the partition cannot be read at present.
     pub(crate) async fn ready(self, deadlines: Deadlines, reads_uncommitted: bool) -> Option<ReadyLog> {
-        let PendingEnd { partition, named_end, arrival_end, probe } = self;
+        let PendingEnd { partition, named_end, arrival_end, probe, leader_offsets } = self;
         if partition.settings().is_restoring || partition.rebuilds_transactions() {
             return None;
         }
@@ -88,7 +103,9 @@ impl PendingEnd {
         let has_committed = || partition.high_watermark_is_known() && partition.high_watermark() >= arrival_end;
         until(&partition, deadlines.echoes, has_committed).await;
         until(&partition, deadlines.named, || readable_end(&partition, reads_uncommitted) >= named_end).await;
-        Some(ReadyLog { is_end_known: is_leader && partition.high_watermark_is_known(), partition })
+        let Range { start, end } = leader_offsets.unwrap_or_default();
+        let is_end_known = is_leader && partition.high_watermark_is_known() && partition.high_watermark() >= end;
+        Some(ReadyLog { partition, is_end_known, start_offset_min: start })
     }
 }
 

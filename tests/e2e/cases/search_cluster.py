@@ -29,11 +29,13 @@ from harness.security import start_secured
 from kafka import KafkaAdminClient, TopicPartition
 
 from cases.cluster_moves import arrives
-from cases.one_leader import three
+from cases.dynamic_configs import change
+from cases.one_leader import Node, three
 from cases.search_agreement import seed
 from cases.security_http import basic
 
 PARTITIONS = 3
+THROTTLE = "leader.replication.throttled.rate"
 
 
 @case(nodes=3, only_chronik=True, timeout_s=200)
@@ -207,8 +209,37 @@ def a_read_only_follower_answers_from_its_copy(cx):
     eventually(lambda: until_indexed(follower, topic)["records"] == len(records), "the follower has all records")
     until_indexed(leader, topic)
     agree([leader, follower], orders, records, indexed=True)
-    leader.kill()
-    agree([follower], orders, records, indexed=True)
+    ends = [(log["partition"], log["end_offset"]) for log in page(leader, topic, coverage="partitions")["coverage"]["partitions"]]
+    as_of = [{"topic": topic, "partition": partition, "offset": end} for partition, end in ends]
+    for stop in (leader.pause, leader.kill):
+        stop()
+        found = page(follower, topic, limit=1000)
+        equal((sorted(hits(found)), missing(found)), (records, [(*end, None, "unavailable") for end in ends]))
+        equal(sorted(hits(*pages(follower, topic, limit=1000, as_of=as_of))), records)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_read_only_follower_that_is_behind_gives_no_complete_answer(cx):
+    leader, follower = Node(cx, "leader"), Node(cx, "follower")
+    cx.use(leader.leads(follower).start())
+    topic = cx.topic(configs={"leader.replication.throttled.replicas": "*"})
+    change(leader, {THROTTLE: "1"}, broker="")
+    Orders(topic, 1, seed()).send(cx.producer(batch_num_messages=500), 10_000)
+    deliver(cx.producer(), topic, key="k", value="last")
+    follower.follows().start()
+
+    def is_reported():
+        status, found = post(follower, {"topics": [topic], "query": "last"})
+        assert status != 200 or not found["complete"], found
+        return status == 200 and [entry[2:] for entry in missing(found)] == [(None, "unavailable")] and found
+
+    stale = eventually(is_reported, "the end of the log is missing")
+    change(leader, {THROTTLE: None}, broker="")
+    equal([hit.value for hit in hits(*pages(follower, topic, "last", cursor=stale["cursor"]))], ["last"])
+    producer = cx.producer(acks="1", linger_ms=0)
+    for word in ("one", "two", "three"):
+        deliver(producer, topic, key="k", value=word)
+        equal([hit.value for hit in hits(*pages(follower, topic, word))], [word])
 
 
 def placed(cx, replicas, configs=None, name=None):

@@ -257,7 +257,9 @@ impl Range {
     fn line(&self) -> String {
         let advice = match self.reason.as_str() {
             "budget" => "the time ran out; raise --timeout, or narrow the search with --from",
-            "unavailable" => "the leader or the object store does not answer; see chronik-server cluster status",
+            "unavailable" => {
+                "the leader or the object store does not answer, or this follower is behind; see chronik-server cluster status"
+            }
             "not_stable" => "a transaction is open there",
             "damaged" => "the stored batches are damaged; see the log of the leader",
             "too_large" => "a batch, or a value to which a pattern applies, is too large",

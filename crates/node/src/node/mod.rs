@@ -96,6 +96,7 @@ impl Node {
             metadata: Arc::clone(&controller.metadata),
             cluster_client: Arc::clone(&controller.cluster_client),
             partitions: Arc::clone(&replica.partitions),
+            following: runtime.config.follows().then(|| Arc::clone(&replica.replication)),
             policy: SearchPolicy { authorizer: Arc::clone(&kafka.authorizer), quotas: Arc::clone(&kafka.quotas) },
         }));
         let schemas = SchemaStore::new(SchemaStoreHandles {

@@ -158,6 +158,7 @@ impl Node {
             Box::new(ReplicaRequests {
                 dispatcher: Dispatcher::new(Arc::clone(&node.dispatcher_handles), Rc::clone(appender)),
                 schemas: node.observed.schemas.clone(),
+                search: Arc::clone(&node.search),
                 is_leader,
             })
         });
@@ -211,7 +212,7 @@ impl Node {
                     thread,
                 }),
                 search: Box::new(LoginCheck::new(config, Searches(Arc::clone(&node.search)))),
-                local_connections: Rc::new(LoginCheck::new(config, relayed)),
+                local_connections: relayed,
                 snapshots: Box::new(Snapshots(Arc::clone(&node.replica.tier))),
                 requests: Rc::new(NodeRequests { schemas: node.observed.schemas.clone(), kafka: requests }),
             }
