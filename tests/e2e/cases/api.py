@@ -73,6 +73,7 @@ def long_lists_are_whole_and_search_no_log(cx):
         for _ in range(records):
             producer.produce(topic, "old", partition=partition, timestamp=1)
     equal(producer.flush(60), 0)
+    admin.do("FindCoordinator", {"CoordinatorKeys": ["group-0000"]})
     for number in range(groups):
         offsets = [{"PartitionIndex": index, "CommittedOffset": int(number != 1500)} for index in (2600, partitions - 1)]
         admin.do("OffsetCommit", {"GroupId": f"group-{number:04}", "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": topic, "Partitions": offsets}]}, 8)
@@ -358,7 +359,9 @@ def check_a_lost_node(cx, client, lost):
     assert status["verdict"] == "UNAVAILABLE" and all(problem["fix"] for problem in status["problems"]), status
 
     def advice(status):
-        return status["verdict"], [node["state"] for node in status["nodes"]], {problem["code"]: problem["fix"] for problem in status["problems"]}["NODE_DOWN"]
+        """The command adds its own options to the commands that it advises."""
+        fixes = [problem["fix"].partition("chronik-server")[0] for problem in status["problems"] if problem["code"].startswith("NODE_")]
+        return status["verdict"], [node["state"] for node in status["nodes"]], fixes
 
     eventually(lambda: "down" in [node["state"] for node in client.get("/cluster/status")["nodes"]], "the node is down")
     equal(advice(client.get("/cluster/status")), advice(commands.document(cx, "cluster", "status", code=None)))
