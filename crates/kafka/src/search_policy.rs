@@ -27,6 +27,16 @@ impl SearchPolicy {
         move |topic| self.authorizer.access(&connection).allows(Operation::Read, Resource::Topic(topic))
     }
 
+    /// The same for the schemas of a topic, which a producer may read too.
+    pub fn schema_rights(&self, origin: &Origin) -> impl Fn(&str) -> bool + Send + Sync + use<> {
+        let (authorizer, origin) = (Arc::clone(&self.authorizer), origin.clone());
+        move |topic| {
+            let connection = connection_of(&origin);
+            let allows = |operation| authorizer.access(&connection).allows(operation, Resource::Topic(topic));
+            allows(Operation::Read) || allows(Operation::Write)
+        }
+    }
+
     /// Returns the most bytes that the client's next search may read.
     ///
     /// # Errors

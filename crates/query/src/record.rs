@@ -79,6 +79,16 @@ pub trait Decoder {
         None
     }
 
+    /// As [`Decoder::for_topic`], for one client: it may also use the schemas of the topics for which `may_read` holds. A value
+    /// that the two walk differently must not be settled for the first.
+    fn for_reader<'a>(
+        &'a self,
+        topic_id: [u8; 16],
+        _may_read: &'a dyn Fn(&str) -> bool,
+    ) -> Option<Box<dyn Decoder + 'a>> {
+        self.for_topic(topic_id)
+    }
+
     /// Whether the value has the framing of a schema. Other values are searched as JSON or text. The scan asks this for
     /// every record.
     fn claims(&self, record: &Record<'_>) -> bool;

@@ -97,6 +97,13 @@ impl RuleSet {
         })
     }
 
+    pub(crate) fn remove(&mut self, names: &[String]) {
+        let names: BTreeSet<_> = names.iter().collect();
+        for rules in [&mut self.migration_rules, &mut self.domain_rules, &mut self.encoding_rules] {
+            rules.retain(|rule| !names.contains(&rule.name));
+        }
+    }
+
     pub(crate) fn rules(&self) -> impl Iterator<Item = &Rule> {
         self.migration_rules.iter().chain(&self.domain_rules).chain(&self.encoding_rules)
     }

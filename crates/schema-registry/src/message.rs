@@ -1,5 +1,7 @@
 //! A request to the REST API and its outcome, without HTTP.
 
+use std::borrow::Cow;
+
 use crate::error::{ApiError, Code};
 use crate::record::{Record, to_json};
 
@@ -39,15 +41,37 @@ pub enum Outcome {
 }
 
 impl Request<'_> {
-    /// Returns the first media type of `Accept` that the API has.
+    /// Returns whether a lookup asks for more than the stored text, which can take long.
+    pub fn needs_parsed_schema(&self) -> bool {
+        form_urlencoded::parse(self.query.as_bytes()).any(|(name, _)| name == "format" || name == "findTags")
+    }
+
+    /// Returns the media type of `Accept` with the highest weight that the API has, and of equal ones the first.
     pub(crate) fn response_type(&self) -> Result<&'static str, ApiError> {
-        let mut wanted =
-            self.accept.filter(|accept| !accept.trim().is_empty()).unwrap_or("*/*").split(',').map(essence);
-        let found = wanted.find_map(|wanted| match wanted {
-            "*/*" | "application/*" => Some(MEDIA_TYPES[0]),
-            _ => MEDIA_TYPES.into_iter().find(|known| known.eq_ignore_ascii_case(wanted)),
+        let wanted = self.accept.filter(|accept| !accept.trim().is_empty()).unwrap_or("*/*").split(',');
+        let offers = wanted.filter_map(|wanted| {
+            let known = match essence(wanted) {
+                name if name.starts_with('*') || name == "application/*" => MEDIA_TYPES[0],
+                name => MEDIA_TYPES.into_iter().find(|known| known.eq_ignore_ascii_case(name))?,
+            };
+            let weight: f32 = parameter(wanted, "q").and_then(|weight| weight.parse().ok()).unwrap_or(1.0);
+            (weight > 0.0).then_some((weight, known))
         });
-        found.ok_or_else(|| Code::NotAcceptable.because(format!("The answer is JSON; accept {}.", MEDIA_TYPES[0])))
+        let best = offers.min_by(|a, b| b.0.total_cmp(&a.0));
+        best.map(|(_, known)| known).ok_or_else(|| Code::NotAcceptable.because("HTTP 406 Not Acceptable"))
+    }
+
+    /// Returns the body in UTF-8, without a byte order mark. Confluent's registry also takes UTF-16 with that mark.
+    pub(crate) fn text(&self) -> Result<Cow<'_, [u8]>, ApiError> {
+        let (rest, unit): (_, fn([u8; 2]) -> u16) = match self.body {
+            [0xFF, 0xFE, rest @ ..] => (rest, u16::from_le_bytes),
+            [0xFE, 0xFF, rest @ ..] => (rest, u16::from_be_bytes),
+            [0xEF, 0xBB, 0xBF, rest @ ..] | rest => return Ok(Cow::Borrowed(rest)),
+        };
+        let (pairs, odd) = rest.as_chunks();
+        let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+        let text = text.ok().filter(|_| odd.is_empty()).map(|text| Cow::Owned(text.into_bytes()));
+        text.ok_or_else(|| Code::BadRequest.because("The body begins like UTF-16, and is not valid UTF-16."))
     }
 
     pub(crate) fn check_content_type(&self) -> Result<(), ApiError> {
@@ -55,8 +79,7 @@ impl Request<'_> {
         if MEDIA_TYPES.into_iter().chain(["application/octet-stream"]).any(|known| known.eq_ignore_ascii_case(sent)) {
             return Ok(());
         }
-        Err(Code::UnsupportedMediaType
-            .because(format!("The body must be JSON; send Content-Type: {}.", MEDIA_TYPES[0])))
+        Err(Code::UnsupportedMediaType.because("HTTP 415 Unsupported Media Type"))
     }
 
     /// Returns the response for an error, also for one of the node such as [`Code::Timeout`].
@@ -69,4 +92,9 @@ impl Request<'_> {
 /// Returns a media type without its parameters.
 fn essence(media_type: &str) -> &str {
     media_type.split(';').next().unwrap_or_default().trim()
+}
+
+fn parameter<'a>(media_type: &'a str, name: &str) -> Option<&'a str> {
+    let mut parameters = media_type.split(';').skip(1).filter_map(|parameter| parameter.split_once('='));
+    parameters.find(|(found, _)| found.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }

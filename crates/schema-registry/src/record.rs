@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use chronik_schema::{Format, Guid};
+use chronik_schema::{EntityTags, Format, Guid};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -100,6 +100,9 @@ pub(crate) struct VersionJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rule_set: Option<Cow<'a, RuleSet>>,
     pub(crate) schema: Cow<'a, str>,
+    /// Only in an answer.
+    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) schema_tags: Vec<EntityTags>,
     #[serde(default)]
     pub(crate) ts: i64,
     #[serde(default)]
@@ -183,6 +186,7 @@ impl<'a> VersionJson<'a> {
             metadata: content.metadata.as_deref().map(Cow::Borrowed),
             rule_set: content.rule_set.as_deref().map(Cow::Borrowed),
             schema: Cow::Borrowed(&content.text),
+            schema_tags: Vec::new(),
             ts: version.created_ms,
             deleted: version.is_deleted,
         }

@@ -9,11 +9,11 @@ use crate::decide::Decider;
 use crate::error::{ApiError, Code};
 use crate::message::{Outcome, Request, Response};
 use crate::options::Options;
-use crate::parsed::Cache;
+use crate::parsed::{Cache, reach};
 use crate::record::{Change, InvalidRecord, Record};
 use crate::resolve::Holders;
 use crate::rights::Rights;
-use crate::state::{State, Wanted};
+use crate::state::{Entry, State, Wanted};
 use crate::subject::Subject;
 
 /// The keys and values of one [`Outcome::Append`]. The topic must accept a batch of this size, with its framing.
@@ -91,9 +91,24 @@ impl Registry {
     }
 
     /// Returns the schema of a record. `subject` is that of the record's key or value, and chooses between contexts.
-    pub fn schema(&self, id: SchemaId, subject: &Subject) -> Result<Arc<Schema>, ApiError> {
+    ///
+    /// A producer can put any id into a record. So the schema is not found unless a subject of the same topic has it, or
+    /// `may_read` holds for the topic of one of its subjects and for those of its references.
+    pub fn schema(
+        &self,
+        id: SchemaId,
+        subject: &Subject,
+        may_read: &dyn Fn(&str) -> bool,
+    ) -> Result<Arc<Schema>, ApiError> {
+        let is_readable = |entry: &Entry| {
+            let content = &entry.version.content;
+            may_read(entry.subject.topic())
+                && reach(&self.state, &entry.subject.context, content.format, &content.references)
+                    .is_ok_and(|reached| reached.iter().all(|(_, entry)| may_read(entry.subject.topic())))
+        };
+        let is_usable = |entry: &Entry| entry.subject.topic() == subject.topic() || is_readable(entry);
         let holders = Holders::find(&self.state, id, subject);
-        let entry = holders.and_then(|holders| holders.named.or_else(|| holders.all().next()));
+        let entry = holders.and_then(|holders| holders.named.or_else(|| holders.all().find(is_usable)));
         Ok(self.cache.parse(&self.state, entry.ok_or_else(|| ApiError::schema_not_found(Some(&id)))?)?.schema)
     }
 

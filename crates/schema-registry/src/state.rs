@@ -1,6 +1,6 @@
 //! The last value of each key of the topic, with indexes. Loading it parses no schema.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
@@ -23,6 +23,8 @@ pub(crate) struct State {
     pub(crate) contexts: BTreeSet<Arc<str>>,
     highest_ids: BTreeMap<Arc<str>, i32>,
     by_id: Index<(Arc<str>, i64)>,
+    /// The ids that only one version has. Their lookup costs the same among any number of versions.
+    by_unshared_id: HashMap<(Arc<str>, i32), (VersionKey, Version)>,
     by_guid: Index<Guid>,
     by_digest: Index<Guid>,
     by_reference: Index<VersionKey>,
@@ -116,11 +118,17 @@ impl State {
     }
 
     pub(crate) fn with_id<'a>(&'a self, context: &str, id: i32) -> impl Iterator<Item = Entry<'a>> + use<'a> {
-        self.by_id.find((context.into(), id.into())).filter_map(|key| self.entry(key))
+        let key = (context.into(), id);
+        let only = self.by_unshared_id.get(&key).map(|(key, version)| self.entry_of((key, version)));
+        let shared = only.is_none().then(|| self.by_id.find((key.0, id.into())).filter_map(|key| self.entry(key)));
+        only.into_iter().chain(shared.into_iter().flatten())
     }
 
     /// Returns the newest version of the subject that has this id.
     pub(crate) fn in_subject(&self, subject: &Subject, id: i32) -> Option<Entry<'_>> {
+        if let Some((key, version)) = self.by_unshared_id.get(&(subject.context.clone(), id)) {
+            return (key.0 == *subject).then(|| self.entry_of((key, version)));
+        }
         let keys = self.by_id.find_from((subject.context.clone(), id.into()), Some((subject.clone(), i32::MIN)));
         self.entry(keys.take_while(|(found, _)| found == subject).last()?)
     }
@@ -164,12 +172,18 @@ impl State {
         Entry { subject, number: *number, version, is_deleted }
     }
 
-    fn set_version(&mut self, (subject, number): VersionKey, version: Option<Version>) {
-        // The versions of a subject share its name, and equal versions their content.
+    fn set_version(&mut self, (mut subject, number): VersionKey, version: Option<Version>) {
+        // The subjects of a context share its name, the versions of a subject its name, and equal versions their content.
+        if let Some((context, _)) = self.by_id.last_below((subject.context.clone(), i64::MAX))
+            && *context == subject.context
+        {
+            subject.context = context.clone();
+        }
         let known = self.versions(&subject).next().map(|entry| entry.subject.clone());
         let key = (known.unwrap_or(subject), number);
         if let Some(old) = self.versions.remove(&key) {
             self.index(&key, &old, old.content.digest(), false);
+            self.index_unshared(&key.0.context, old.id);
         }
         let Some(mut version) = version else { return };
         let digest = version.content.digest();
@@ -178,7 +192,18 @@ impl State {
             version.content = twin.content.clone();
         }
         self.index(&key, &version, digest, true);
+        let (context, id) = (key.0.context.clone(), version.id);
         self.versions.insert(key, version);
+        self.index_unshared(&context, id);
+    }
+
+    fn index_unshared(&mut self, context: &Arc<str>, id: i32) {
+        let mut holders = self.by_id.find((context.clone(), id.into()));
+        let only = holders.next().filter(|_| holders.next().is_none());
+        match only.and_then(|key| self.versions.get_key_value(key)) {
+            Some((key, version)) => self.by_unshared_id.insert((context.clone(), id), (key.clone(), version.clone())),
+            None => self.by_unshared_id.remove(&(context.clone(), id)),
+        };
     }
 
     fn index(&mut self, key: &VersionKey, version: &Version, digest: Guid, is_present: bool) {

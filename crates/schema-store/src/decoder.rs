@@ -1,4 +1,7 @@
 //! Gives search the fields of values that were written with a schema.
+//!
+//! All readers of a topic share its index, so the index has only the fields of the topic's own schemas. It leaves a value with
+//! another schema to the scan, which has the rights of one client.
 
 use std::cell::{OnceCell, RefCell};
 use std::ops::ControlFlow;
@@ -19,27 +22,38 @@ const CACHED_MAX: usize = 32;
 /// The buffer for JSON that one thread keeps.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 /// The rules of decoding. Another number makes the nodes build their search indexes again.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 thread_local!(static BUFFERS: RefCell<(String, ValueWalker)> = RefCell::default());
+
+/// Whether a client may read the schemas of a topic.
+type MayRead<'a> = Box<dyn Fn(&str) -> bool + 'a>;
 
 /// Decodes the values that one topic had when the decoder was created.
 pub struct TopicDecoder<'a> {
     store: &'a SchemaStore,
     /// Its subject chooses between the contexts that have an id.
     topic: Arc<str>,
+    may_read: Option<MayRead<'a>>,
     /// The last ticket before the creation. A round with a later one has the ids of all these values.
     last_ticket: u64,
     caught_up: OnceCell<Result<(), SchemaUnavailable>>,
-    /// `None` for an id that the registry lacks.
+    /// `None` for an id that the registry lacks, or that the client may not read.
     schemas: RefCell<FxHashMap<SchemaId, Option<Arc<Schema>>>>,
 }
 
 impl SchemaStore {
-    /// Returns a decoder for the values that `topic` has at present.
-    pub fn decoder(&self, topic: Arc<str>) -> TopicDecoder<'_> {
+    /// Returns a decoder for the values that `topic` has at present. Without `may_read`, it uses only the schemas of that topic.
+    pub fn decoder<'a>(&'a self, topic: Arc<str>, may_read: Option<MayRead<'a>>) -> TopicDecoder<'a> {
         let last_ticket = self.0.follower.last_ticket();
-        TopicDecoder { store: self, topic, last_ticket, caught_up: OnceCell::new(), schemas: RefCell::default() }
+        TopicDecoder {
+            store: self,
+            topic,
+            may_read,
+            last_ticket,
+            caught_up: OnceCell::new(),
+            schemas: RefCell::default(),
+        }
     }
 }
 
@@ -52,10 +66,11 @@ impl TopicDecoder<'_> {
         let mut schema = None;
         if topic::exists(&self.store.0.handles.metadata.image()) {
             let subject = format!("{}-value", self.topic);
-            schema = self.store.find_schema(id, &subject);
+            let may_read = |topic: &str| self.may_read.as_ref().is_some_and(|may_read| may_read(topic));
+            schema = self.store.find_schema(id, &subject, &may_read);
             if schema.is_none() {
                 let caught_up = *self.caught_up.get_or_init(|| self.catch_up());
-                schema = self.store.find_schema(id, &subject);
+                schema = self.store.find_schema(id, &subject, &may_read);
                 if schema.is_none() {
                     caught_up?;
                 }
@@ -95,7 +110,7 @@ impl Decoder for TopicDecoder<'_> {
     }
 
     fn is_settled(&self, record: &Record<'_>) -> bool {
-        framed(record).is_none_or(|framed| matches!(self.schema(framed.id), Ok(Some(_))))
+        framed(record).is_none_or(|framed| self.may_read.is_none() && matches!(self.schema(framed.id), Ok(Some(_))))
     }
 
     /// A value with an unknown id, or one that does not fit its schema, is searched like a value without a schema.
@@ -119,7 +134,7 @@ impl Decoder for TopicDecoder<'_> {
     }
 }
 
-/// Without a topic, an id is that of the default context.
+/// Without a topic, no schema is used.
 impl Decoder for SchemaStore {
     fn version(&self) -> u32 {
         VERSION
@@ -127,7 +142,16 @@ impl Decoder for SchemaStore {
 
     fn for_topic(&self, topic_id: [u8; 16]) -> Option<Box<dyn Decoder + '_>> {
         let topic = Arc::clone(&self.0.handles.metadata.image().topic_by_id(TopicId(topic_id))?.name);
-        Some(Box::new(self.decoder(topic)))
+        Some(Box::new(self.decoder(topic, None)))
+    }
+
+    fn for_reader<'a>(
+        &'a self,
+        topic_id: [u8; 16],
+        may_read: &'a dyn Fn(&str) -> bool,
+    ) -> Option<Box<dyn Decoder + 'a>> {
+        let topic = Arc::clone(&self.0.handles.metadata.image().topic_by_id(TopicId(topic_id))?.name);
+        Some(Box::new(self.decoder(topic, Some(Box::new(may_read)))))
     }
 
     fn claims(&self, record: &Record<'_>) -> bool {
@@ -143,7 +167,7 @@ impl Decoder for SchemaStore {
         record: &Record<'_>,
         visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>,
     ) -> Result<(), SchemaUnavailable> {
-        self.decoder("".into()).walk(record, visit)
+        self.decoder("".into(), None).walk(record, visit)
     }
 }
 

@@ -15,7 +15,7 @@ use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::thread::spawn_event_loop;
 use chronik_schema_registry::Options;
 use chronik_state::ids::TopicId;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::{debug, error, warn};
@@ -50,6 +50,8 @@ pub(crate) struct Follower {
     /// For the metrics, which do not wait for the copy.
     pub(crate) versions: AtomicU64,
     pub(crate) end_offset: AtomicI64,
+    /// The topic in which a record is not valid, and the error.
+    pub(crate) damage: Mutex<Option<(TopicId, StoreError)>>,
     options: Options,
     shutdown: Arc<Shutdown>,
     metadata: Arc<Metadata>,
@@ -78,6 +80,7 @@ impl Follower {
             generation: AtomicU64::default(),
             versions: AtomicU64::default(),
             end_offset: AtomicI64::default(),
+            damage: Mutex::default(),
             options,
             shutdown,
             partitions,
@@ -129,17 +132,16 @@ impl Follower {
     }
 
     async fn follow(&self) {
-        // The topic in which a record is not valid, and the error.
-        let mut damage: Option<(TopicId, StoreError)> = None;
         loop {
             let (ticket, generation) = (self.tickets.load(Ordering::SeqCst), self.generation.load(Ordering::Acquire));
             let found = topic::find(&self.metadata.image());
+            let damage = self.damage.lock().clone();
             let result = match (&found, &damage) {
                 (Ok(Some(topic)), Some((damaged, error))) if topic == damaged => Err(error.clone()),
                 _ => self.read_topic(found.clone()).await,
             };
             if let (Ok(Some(topic)), Err(error @ StoreError::Unusable(_))) = (&found, &result) {
-                damage = Some((*topic, error.clone()));
+                *self.damage.lock() = Some((*topic, error.clone()));
             }
             let has_changed = generation != self.generation.load(Ordering::Acquire);
             self.accepted.update(

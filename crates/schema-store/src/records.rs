@@ -82,24 +82,31 @@ impl SchemaStore {
     }
 
     /// Returns the JSON of a key or value of `topic`. `None` if it has no id, or the copy lacks the schema, or it does not fit.
+    /// The same if the schema belongs neither to `topic` nor to a topic for which `may_read` holds.
     pub fn decode<'a>(
         &self,
         topic: &str,
         part: Part,
         data: &'a [u8],
         headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+        may_read: &dyn Fn(&str) -> bool,
     ) -> Option<Decoded> {
         let (header, suffix) = if part == Part::Key { (KEY_HEADER, "key") } else { (VALUE_HEADER, "value") };
         let framed = Framed::read(data, last_header(headers, header))?;
-        let schema = self.find_schema(framed.id, &format!("{topic}-{suffix}"))?;
+        let schema = self.find_schema(framed.id, &format!("{topic}-{suffix}"), may_read)?;
         let mut json = String::new();
         schema.decode(&framed, &mut json).ok()?;
         Some(Decoded { id: framed.id, format: schema.format(), json })
     }
 
     /// `subject` chooses between the contexts that have the id.
-    pub(crate) fn find_schema(&self, id: SchemaId, subject: &str) -> Option<Arc<Schema>> {
-        self.0.follower.copy.read().as_ref()?.registry.schema(id, &Subject::parse(subject).ok()?).ok()
+    pub(crate) fn find_schema(
+        &self,
+        id: SchemaId,
+        subject: &str,
+        may_read: &dyn Fn(&str) -> bool,
+    ) -> Option<Arc<Schema>> {
+        self.0.follower.copy.read().as_ref()?.registry.schema(id, &Subject::parse(subject).ok()?, may_read).ok()
     }
 }
 

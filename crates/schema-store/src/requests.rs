@@ -75,8 +75,7 @@ impl SchemaStore {
             Ok(Access::Open) => match Registry::new(self.0.options.clone()).handle(&request, rights, 0) {
                 Outcome::Answer(response) | Outcome::Append { response, .. } => response,
             },
-            // Another format needs the parsed schema.
-            Ok(Access::ById) if !request.query.contains("format") && !request.query.contains("%66") => {
+            Ok(Access::ById) if !request.needs_parsed_schema() => {
                 let topic = topic::find(&self.0.handles.metadata.image()).ok()?;
                 let copy = self.0.follower.copy.try_read()?;
                 copy.as_ref().filter(|copy| copy.topic() == topic)?.registry.handle_known_id(&request, rights)?

@@ -31,6 +31,7 @@ use crate::follower::Follower;
 use crate::leader::LogServer;
 use crate::link::{Job, Link};
 use crate::messages::{self, Action, LogRequest};
+use crate::topic;
 
 /// The pause before another attempt to reach the leader.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -145,6 +146,12 @@ impl SchemaStore {
         self.0.follower.accepted.want(Demand::of(topic, settings));
         let follower = Arc::clone(&self.0.follower);
         async move { follower.catch_up(Instant::now() + timeout).await.is_ok() }
+    }
+
+    /// Describes the record of the topic in front of which this node's copy has stopped. Loads nothing.
+    pub fn invalid_record(&self) -> Option<String> {
+        let (damaged, error) = self.0.follower.damage.lock().clone()?;
+        (topic::find(&self.0.handles.metadata.image()) == Ok(Some(damaged))).then(|| error.to_string())
     }
 
     pub fn statistics(&self) -> Statistics {

@@ -8,7 +8,7 @@
 //! - `limits`, `source`, `framing`
 //! - `error`
 //! - `binary`, `comparison`, `json`
-//! - `calendar`
+//! - `calendar`, `tags`
 //! - `avro`, `json_schema`, `protobuf`
 //! - `schema`
 //! - `compatibility`
@@ -26,6 +26,7 @@ pub mod limits;
 mod protobuf;
 mod schema;
 mod source;
+mod tags;
 
 pub use comparison::{Incompatibility, TooComplex};
 pub use compatibility::{CompatibilityCheck, Level, UnknownLevel};
@@ -33,3 +34,4 @@ pub use error::{Place, RecordError, SchemaError};
 pub use framing::{Framed, Guid, InvalidGuid, KEY_HEADER, SchemaId, VALUE_HEADER};
 pub use schema::{Format, Schema, UnknownFormat};
 pub use source::{Dependency, Validation};
+pub use tags::{Entity, EntityKind, EntityTags};

@@ -12,6 +12,7 @@ use crate::json_schema::{self, JsonSchema};
 use crate::limits::{SCHEMA_BYTES_MAX, TOTAL_BYTES_MAX};
 use crate::protobuf::Protobuf;
 use crate::source::{Dependency, Validation};
+use crate::tags::{Editor, EntityTags};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Format {
@@ -104,6 +105,24 @@ impl Schema {
         if let Parsed::Protobuf(protobuf) = &self.parsed { Some(protobuf.serialized()) } else { None }
     }
 
+    /// Returns the text of a Protobuf schema without extensions and without custom options other than Confluent's.
+    pub fn without_extensions(&self) -> Option<String> {
+        if let Parsed::Protobuf(protobuf) = &self.parsed { Some(protobuf.without_extensions()) } else { None }
+    }
+
+    /// Returns the records and fields that have tags, without those of references.
+    pub fn tags(&self) -> Result<Vec<EntityTags>, SchemaError> {
+        let mut editor = Editor::default();
+        self.edit_tags(&mut editor).map(|_| editor.tagged)
+    }
+
+    /// Returns the text after tags were added, and then removed. A record or field that the schema lacks is an error.
+    pub fn with_tags(&self, added: &[EntityTags], removed: &[EntityTags]) -> Result<String, SchemaError> {
+        let mut editor = Editor::new(added, removed);
+        let text = self.edit_tags(&mut editor)?;
+        editor.finish().map(|()| text)
+    }
+
     pub fn has_top_level_field(&self, name: &str) -> bool {
         match &self.parsed {
             Parsed::Avro(avro) => avro.has_top_level_field(name),
@@ -159,6 +178,14 @@ impl Schema {
                 let description = format!("The {reader} schema is {format}, and the {writer} schema is {written}");
                 Ok(vec![comparison.reason("SCHEMA_TYPE_CHANGED", "", description)])
             }
+        }
+    }
+
+    fn edit_tags(&self, editor: &mut Editor) -> Result<String, SchemaError> {
+        match &self.parsed {
+            Parsed::Avro(_) => editor.edit_avro(&self.text),
+            Parsed::Json(_) => editor.edit_json_schema(&self.text),
+            Parsed::Protobuf(protobuf) => protobuf.edit_tags(editor),
         }
     }
 }

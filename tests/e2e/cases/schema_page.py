@@ -34,4 +34,4 @@ def a_newcomer_gets_from_a_record_to_a_refusal_and_a_search(cx):
         if code != DONE:
             assert shown and shown.strip() in done.stderr, done
         elif shown:
-            equal(done.stdout, shown, script)
+            equal(done.stdout.rstrip("\n"), shown.rstrip("\n"), script)

@@ -13,7 +13,7 @@ use hyper::header::HeaderValue;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use super::search::{Decoding, Searcher, blocking, now_ms, sample_fields};
+use super::search::{Decoding, SchemaReader, Searcher, blocking, now_ms, sample_fields};
 use super::{Answer, Problem, Request, Route, response, route};
 
 pub(super) const ROUTES: &[Route] = &[
@@ -154,7 +154,8 @@ impl Call<'_> {
             options.budget = Duration::from_millis(timeout_ms.unsigned_abs()).min(BUDGET_MAX);
         }
         let mut answer = self.searcher.page(&question, cursor, options).await?;
-        let mut decoding = Decoding::prepare(self.request.gateway().schemas(), &answer.hits, DECODED_BYTES_MAX).await;
+        let schemas = SchemaReader::of(self.request);
+        let mut decoding = Decoding::prepare(&schemas, &answer.hits, DECODED_BYTES_MAX).await;
         let response = blocking(move || {
             // As JSON, a value with a schema keeps its nesting in `_source`.
             for hit in &mut answer.hits {

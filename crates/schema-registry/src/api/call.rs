@@ -1,6 +1,7 @@
 //! A request as its handler sees it, and the handler's reply.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use chronik_schema::Format;
@@ -69,8 +70,9 @@ impl<'a> Call<'a> {
             Ok(number @ 1..) => Ok(Wanted::Number(number)),
             Ok(-1) => Ok(Wanted::Latest),
             _ if text.eq_ignore_ascii_case("latest") => Ok(Wanted::Latest),
+            // Confluent's wording: the tests of clients compare it.
             _ => Err(Code::InvalidVersion.because(format!(
-                "The specified version '{text}' is not a valid version id. A version is a number from 1 to 2147483647, or \"latest\"."
+                "The specified version '{text}' is not a valid version id. Allowed values are between [1, 2^31-1] and the string \"latest\""
             ))),
         }
     }
@@ -114,7 +116,7 @@ impl<'a> Call<'a> {
         found.flatten().unwrap_or_else(|| self.subject.clone())
     }
 
-    /// Returns a version in the forms that `format` and `referenceFormat` ask for.
+    /// Returns a version in the forms that `format`, `referenceFormat` and `findTags` ask for.
     pub(super) fn describe<'e>(&self, entry: Entry<'e>) -> Result<VersionJson<'e>, ApiError> {
         self.describe_with(self.decider.cache, entry)
     }
@@ -126,6 +128,7 @@ impl<'a> Call<'a> {
         let parse = || cache.parse(self.state(), entry).map(|parsed| parsed.schema);
         let converted = match (entry.version.content.format, format.as_deref()) {
             (Format::Protobuf, Some("serialized")) => parse()?.serialized(),
+            (Format::Protobuf, Some("ignore_extensions")) => parse()?.without_extensions(),
             (Format::Avro, Some("resolved")) if !json.references.is_empty() => {
                 let reached = reach(self.state(), &entry.subject.context, Format::Avro, &json.references)?;
                 reached.iter().try_for_each(|(_, entry)| self.decider.rights.check_read(entry.subject))?;
@@ -134,6 +137,12 @@ impl<'a> Call<'a> {
             _ => None,
         };
         json.schema = converted.map_or(json.schema, Cow::Owned);
+        let wanted: HashSet<&str> = self.values("findTags").collect();
+        if !wanted.is_empty() {
+            json.schema_tags = parse()?.tags()?;
+            json.schema_tags
+                .retain(|found| wanted.contains("*") || found.tags.iter().any(|tag| wanted.contains(&**tag)));
+        }
         if self.value("referenceFormat") == Some("qualified") {
             for reference in json.references.to_mut() {
                 reference.subject = reference.target(&entry.subject.context)?.0.to_string();

@@ -56,7 +56,10 @@ fn listed<'a>(call: &Call<'a>) -> Result<impl Iterator<Item = Entry<'a>>, ApiErr
 /// Returns the versions that have the id, and one of them that the caller may read.
 fn find<'a>(call: &Call<'a>) -> Result<(Holders<'a>, Entry<'a>), ApiError> {
     let (text, id) = match (call.parameter("{id}"), call.parameter("{guid}").unwrap_or_default()) {
-        (Some(text), _) => (text, text.parse().ok().map(SchemaId::Id)),
+        (Some(text), _) => {
+            let number = text.parse().map_err(|_| Code::UnknownPath.because("HTTP 404 Not Found"))?;
+            (text, Some(SchemaId::Id(number)))
+        }
         (None, text) => (text, text.parse().ok().map(SchemaId::Guid)),
     };
     let hint = Subject::parse_in(&call.subject.context, call.value("subject").unwrap_or_default())?;

@@ -36,6 +36,10 @@ pub(super) fn server_version(call: &Call) -> Result<Reply, ApiError> {
     Ok(Reply::json(&json!({ "version": call.options.server_version, "commitId": "" })))
 }
 
+pub(super) fn deployment(_: &Call) -> Result<Reply, ApiError> {
+    Ok(Reply::json(&json!({ "attributes": [] })))
+}
+
 pub(super) fn formats(_: &Call) -> Result<Reply, ApiError> {
     Ok(Reply::json(&Format::ALL.map(Format::name)))
 }

@@ -68,7 +68,8 @@ pub(crate) fn handle(decider: Decider, options: &Options, request: &Request) -> 
     let parameters = route.segments().zip(segments.iter().map(String::as_str)).collect();
     let subject = authorize(&decider, route.access, subject)?;
     let query = form_urlencoded::parse(request.query.as_bytes()).collect();
-    (route.handler)(&Call { decider, options, context, subject, parameters, query, body: request.body })
+    let body = request.text()?;
+    (route.handler)(&Call { decider, options, context, subject, parameters, query, body: &body })
 }
 
 /// Checks the right before anything is looked up. Returns the subject that the request is about, which for an alias is

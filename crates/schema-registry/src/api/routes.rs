@@ -16,7 +16,7 @@ pub enum Access {
     /// Read or Write on the subject, and on each subject that a submitted schema refers to.
     Read,
     /// Write on the subject, and Read or Write on each subject that the schema refers to. A registration that brings
-    /// its id also needs AlterConfigs on the cluster.
+    /// its id also needs AlterConfigs on the cluster, and a forced one AlterConfigs on the subject.
     Write,
     Delete,
     /// Read, Write or AlterConfigs on the subject; none for a context.
@@ -38,6 +38,7 @@ pub const ROUTES: &[Route] = &[
     route("POST", "/", Access::Open, listings::root),
     route("GET", "/v1/metadata/id", Access::Open, listings::cluster),
     route("GET", "/v1/metadata/version", Access::Open, listings::server_version),
+    route("GET", "/v1/metadata/deployment", Access::Open, listings::deployment),
     route("GET", "/schemas/types", Access::Open, listings::formats),
     route("GET", "/schemas", Access::Listed, listings::schemas),
     route("GET", "/schemas/ids/{id}", Access::ById, ids::schema),
@@ -56,6 +57,7 @@ pub const ROUTES: &[Route] = &[
     route("DELETE", "/subjects/{subject}/versions/{version}", Access::Delete, versions::delete),
     route("GET", "/subjects/{subject}/versions/{version}/schema", Access::Read, versions::text),
     route("GET", "/subjects/{subject}/versions/{version}/referencedby", Access::Read, versions::referrers),
+    route("POST", "/subjects/{subject}/versions/{version}/tags", Access::Write, versions::tag),
     route("POST", "/compatibility/subjects/{subject}/versions", Access::Read, compatibility::with_subject),
     route("POST", "/compatibility/subjects/{subject}/versions/{version}", Access::Read, compatibility::with_version),
     route("GET", "/config", Access::ReadSettings, settings::config),

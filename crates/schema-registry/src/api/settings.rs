@@ -23,8 +23,12 @@ pub(super) fn update_config(call: &Call) -> Result<Reply, ApiError> {
         update.insert("compatibilityLevel".to_owned(), level);
     }
     let level = update.get("compatibilityLevel").filter(|level| !level.is_null());
-    if let Some(Err(levels)) = level.map(|level| level.as_str().unwrap_or_default().parse::<Level>()) {
-        return Err(Code::InvalidLevel.because(format!("Invalid compatibility level: {levels}.")));
+    if let Some(Err(_)) = level.map(|level| level.as_str().unwrap_or_default().parse::<Level>()) {
+        // Confluent's wording: the tests of clients compare it.
+        return Err(Code::InvalidLevel.because(
+            "Invalid compatibility level. Valid values are none, backward, forward, full, backward_transitive, \
+             forward_transitive, and full_transitive",
+        ));
     }
     let changes = call.decider.update_config(&call.subject, update.clone())?;
     let mut accepted = json!(serde_json::from_value::<Config>(Value::Object(update)).unwrap_or_default());

@@ -3,11 +3,20 @@
 use std::collections::BTreeSet;
 
 use super::call::{Call, Reply};
+use crate::decide::Registration;
 use crate::error::ApiError;
 use crate::state::Entry;
 
 pub(super) fn register(call: &Call) -> Result<Reply, ApiError> {
-    let done = call.decider.register(&call.subject, &call.body()?, call.flag("normalize"))?;
+    registered(call, call.decider.register(&call.subject, &call.body()?, call.flag("normalize"), call.flag("force"))?)
+}
+
+pub(super) fn tag(call: &Call) -> Result<Reply, ApiError> {
+    let entry = call.state().find(&call.subject, call.version()?, false)?;
+    registered(call, call.decider.tag(entry, call.body()?)?)
+}
+
+fn registered(call: &Call, done: Registration) -> Result<Reply, ApiError> {
     let (number, version) = (done.number, &done.version);
     let entry = Entry { subject: &call.subject, number, version, is_deleted: version.is_deleted };
     // The version is not committed yet, so its parsed schema must not enter the shared cache.

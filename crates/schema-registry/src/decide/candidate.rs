@@ -1,13 +1,12 @@
 //! Parses the schema of a request, and finds the version of a subject that already has it.
 
-use chronik_schema::{Format, Schema, Validation};
+use chronik_schema::{EntityTags, Format, Schema, Validation};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::Decider;
 use crate::content::{Content, Reference};
 use crate::contract::{Metadata, RuleSet, VERSION_PROPERTY, or_default};
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
 use crate::parsed::{REFERENCES_MAX, Reached, dependencies, reach};
 use crate::settings::Config;
 use crate::state::{Entry, Wanted};
@@ -20,12 +19,12 @@ const EXPANSIONS_MAX: usize = 200;
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Submission {
-    schema: Option<String>,
-    schema_type: Option<String>,
+    pub(super) schema: Option<String>,
+    pub(super) schema_type: Option<String>,
     #[serde(deserialize_with = "or_default")]
-    references: Vec<Reference>,
-    metadata: Option<Metadata>,
-    rule_set: Option<RuleSet>,
+    pub(super) references: Vec<Reference>,
+    pub(super) metadata: Option<Metadata>,
+    pub(super) rule_set: Option<RuleSet>,
     /// 0 for none, -1 for the next one.
     #[serde(deserialize_with = "or_default")]
     pub(super) version: i32,
@@ -35,9 +34,12 @@ pub(crate) struct Submission {
     pub(super) ts: Option<i64>,
     pub(super) deleted: Option<bool>,
     #[serde(deserialize_with = "or_default")]
-    schema_tags_to_add: Vec<Value>,
+    pub(super) schema_tags_to_add: Vec<EntityTags>,
     #[serde(deserialize_with = "or_default")]
-    schema_tags_to_remove: Vec<Value>,
+    pub(super) schema_tags_to_remove: Vec<EntityTags>,
+    /// The schema gets the tags of the latest version.
+    #[serde(deserialize_with = "or_default")]
+    pub(super) propagate_schema_tags: bool,
 }
 
 /// The schema of a request, parsed.
@@ -81,7 +83,16 @@ impl<'a> Decider<'a> {
         // The printed schema and the reasons of a refusal can show parts of a reference.
         reached.iter().try_for_each(|(_, entry)| self.rights.check_read(entry.subject))?;
         let is_strict = config.validate_new_schemas != Some(false);
-        let (schema, flaw) = parse(format, text, &reached, is_strict)?;
+        let (mut schema, mut flaw) = parse(format, text, &reached, is_strict)?;
+        if submission.edits_tags() {
+            let text = schema.with_tags(&submission.schema_tags_to_add, &submission.schema_tags_to_remove)?;
+            (schema, flaw) = parse(format, &text, &reached, is_strict)?;
+        }
+        if let Some(latest) = self.state.live_versions(subject).next_back().filter(|_| submission.propagate_schema_tags)
+        {
+            let text = schema.with_tags(&self.cache.parse(self.state, latest)?.schema.tags()?, &[])?;
+            (schema, flaw) = parse(format, &text, &reached, is_strict)?;
+        }
         let mut content = Content {
             format,
             text: schema.text().to_owned(),
@@ -133,20 +144,18 @@ impl<'a> Decider<'a> {
         Content { metadata: metadata.map(Box::new), rule_set: rule_set.map(Box::new), ..content.clone() }
     }
 
-    /// A request without a schema changes the metadata or the rules of the latest version.
+    /// A request without a schema changes the metadata, the rules or the tags of the latest version.
     fn source<'s>(
         &'s self,
         subject: &Subject,
         submission: &'s Submission,
     ) -> Result<(Format, &'s str, Vec<Reference>), ApiError> {
-        if !submission.schema_tags_to_add.is_empty() || !submission.schema_tags_to_remove.is_empty() {
-            return Err(ApiError::invalid_schema("this registry does not edit tags; write them into the schema"));
-        }
         submission.rule_set.iter().try_for_each(RuleSet::check)?;
         let Some(text) = submission.schema.as_deref().filter(|text| !text.trim().is_empty()) else {
-            let has_contract = submission.metadata.is_some() || submission.rule_set.is_some();
+            let has_contract =
+                submission.metadata.is_some() || submission.rule_set.is_some() || submission.edits_tags();
             let latest = self.state.live_versions(subject).next_back().filter(|_| has_contract);
-            let content = &latest.ok_or_else(|| ApiError::invalid_schema("Empty schema"))?.version.content;
+            let content = &latest.ok_or_else(|| Code::InvalidSchema.because("Empty schema"))?.version.content;
             return Ok((content.format, &content.text, content.references.clone()));
         };
         let name = submission.schema_type.as_deref().filter(|name| !name.is_empty());
@@ -207,6 +216,12 @@ impl<'a> Decider<'a> {
         versions.filter(may_be_equivalent).take(EXPANSIONS_MAX).find(|&entry| {
             self.cache.parse(self.state, entry).is_ok_and(|parsed| parsed.schema.expanded().as_ref() == Some(&expanded))
         })
+    }
+}
+
+impl Submission {
+    fn edits_tags(&self) -> bool {
+        !self.schema_tags_to_add.is_empty() || !self.schema_tags_to_remove.is_empty()
     }
 }
 

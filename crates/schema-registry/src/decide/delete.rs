@@ -44,7 +44,9 @@ impl Decider<'_> {
         }
         let (name, is_live) = (format!("Subject '{subject}'"), self.state.has_subject(subject, false));
         if !is_live && !is_permanent {
-            return Err(Code::SubjectSoftDeleted.because(already_deleted(&name)));
+            // Confluent's wording, without a space after the full stop: the tests of clients compare it.
+            let message = format!("{name} was soft deleted.Set permanent=true to delete permanently");
+            return Err(Code::SubjectSoftDeleted.because(message));
         }
         self.check_writable(subject)?;
         let mut numbers = Vec::new();

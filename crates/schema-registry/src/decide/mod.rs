@@ -5,6 +5,7 @@ mod check;
 mod configure;
 mod delete;
 mod register;
+mod tags;
 
 use chronik_schema::Level;
 
@@ -15,6 +16,7 @@ use crate::settings::{Config, Mode};
 use crate::state::State;
 use crate::subject::Subject;
 pub(crate) use candidate::Submission;
+pub(crate) use register::Registration;
 
 /// The inputs of the decisions for one request.
 #[derive(Clone, Copy)]

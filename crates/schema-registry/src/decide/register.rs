@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_schema::Guid;
+use chronik_schema::{Guid, Level};
 
 use super::candidate::Candidate;
 use super::{Decider, Submission};
@@ -10,6 +10,7 @@ use crate::content::{Content, Version};
 use crate::contract::VERSION_PROPERTY;
 use crate::error::{ApiError, Code};
 use crate::record::Change;
+use crate::rights::Operation;
 use crate::settings::{Config, Mode};
 use crate::state::Entry;
 use crate::subject::{DEFAULT_CONTEXT, Subject};
@@ -22,14 +23,21 @@ pub(crate) struct Registration {
 }
 
 impl Decider<'_> {
+    /// With `is_forced`, the schema is not compared with earlier versions.
     pub(crate) fn register(
         &self,
         subject: &Subject,
         submission: &Submission,
         normalize: bool,
+        is_forced: bool,
     ) -> Result<Registration, ApiError> {
         subject.check_takes_versions()?;
-        let config = self.config(subject);
+        let mut config = self.config(subject);
+        if is_forced {
+            // The same right could set the level to NONE.
+            self.rights.check(Operation::AlterConfigs, subject)?;
+            (config.compatibility_level, config.validate_fields) = (Some(Level::None), None);
+        }
         let is_import = self.state.mode_in_effect(subject) == Mode::Import;
         // Clients whose id is a plain integer send 0 or -1 for none.
         let id = submission.id.filter(|&id| id > 0 || (id == 0 && is_import && submission.version > 0));

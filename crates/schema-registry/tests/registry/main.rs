@@ -7,6 +7,7 @@ mod modes;
 mod references;
 mod requests;
 mod rights;
+mod tags;
 mod versions;
 mod writers;
 

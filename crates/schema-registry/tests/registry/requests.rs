@@ -25,10 +25,33 @@ fn media_types_are_negotiated() {
     assert_eq!(accepting(None).content_type, "application/vnd.schemaregistry.v1+json");
     assert_eq!(accepting(Some("text/html, application/json; q=0.9")).content_type, "application/json");
     assert_eq!(accepting(Some("text/html")).status, 406);
+    assert_eq!(accepting(Some("application/json; q=0")).status, 406);
+    assert_eq!(accepting(Some("*/*; q=.2, application/json")).content_type, "application/json");
+    assert_eq!(accepting(Some("*")).status, 200);
+    let utf16: Vec<u8> = "\u{feff}{\"compatibility\":\"NONE\"}".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let sending_bytes = |body| answer(Request { body, ..request("PUT /config", "") });
+    assert_eq!(sending_bytes(&utf16).body, r#"{"compatibility":"NONE"}"#);
+    assert_eq!(sending_bytes(&utf16[..5]).status, 400);
     let sending = |content_type, body| answer(Request { content_type, ..request("PUT /config", body) });
     assert_eq!(sending(Some("application/json; charset=utf-8"), "{}").status, 200);
     assert_eq!(sending(Some("text/plain"), "{}").status, 415);
     assert_eq!(["", "{", "[]"].map(|body| error_code(&sending(None, body))), [Some(422), Some(400), Some(400)]);
+}
+
+#[test]
+fn the_messages_that_clients_compare_are_those_of_confluent() {
+    let mut node = Node::new();
+    node.register("a", crate::avro(0));
+    node.delete("/subjects/a");
+    for (line, body, code, end) in [
+        ("GET /schemas/ids/x", NO_BODY, 404, "HTTP 404 Not Found"),
+        ("GET /subjects/a/versions/0", NO_BODY, 42202, "[1, 2^31-1] and the string \"latest\""),
+        ("DELETE /subjects/a", NO_BODY, 40404, "deleted.Set permanent=true to delete permanently"),
+        ("PUT /config", json!({ "compatibility": "x" }), 42203, "forward_transitive, and full_transitive"),
+    ] {
+        let answer: Value = serde_json::from_str(&node.send(Rights::ALL, line, &body).body).unwrap();
+        assert!(answer["error_code"] == code && answer["message"].as_str().unwrap().ends_with(end), "{answer}");
+    }
 }
 
 #[test]

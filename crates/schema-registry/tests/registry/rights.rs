@@ -1,3 +1,4 @@
+use chronik_schema::SchemaId;
 use chronik_schema_registry::Operation::{self, AlterConfigs, Delete, Read, Write};
 use chronik_schema_registry::Resource::{self, Cluster, Topic};
 use chronik_schema_registry::{ROUTES, Response, Rights, Subject};
@@ -16,6 +17,7 @@ fn needed(line: &str) -> Vec<Grant> {
     let on_topic = |operations: &[Operation]| operations.iter().map(|&operation| (operation, Topic("t"))).collect();
     match line {
         "GET /" | "POST /" | "GET /v1/metadata/id" | "GET /v1/metadata/version" | "GET /schemas/types" => vec![],
+        "GET /v1/metadata/deployment" => vec![],
         "GET /schemas" | "GET /subjects" | "GET /contexts" | "GET /config" | "GET /mode" => vec![],
         "PUT /config" | "DELETE /config" | "PUT /mode" | "DELETE /mode" | "DELETE /contexts/{context}" => {
             vec![(AlterConfigs, Cluster)]
@@ -24,7 +26,7 @@ fn needed(line: &str) -> Vec<Grant> {
         "PUT /config/{subject}" | "DELETE /config/{subject}" | "PUT /mode/{subject}" | "DELETE /mode/{subject}" => {
             on_topic(&[AlterConfigs])
         }
-        "POST /subjects/{subject}/versions" => on_topic(&[Write]),
+        "POST /subjects/{subject}/versions" | "POST /subjects/{subject}/versions/{version}/tags" => on_topic(&[Write]),
         "DELETE /subjects/{subject}" | "DELETE /subjects/{subject}/versions/{version}" => on_topic(&[Delete]),
         "POST /subjects/{subject}" => on_topic(&[Read, Write]),
         _ if ["GET /schemas/", "GET /subjects/", "POST /compatibility/"]
@@ -131,4 +133,33 @@ fn references_aliases_and_imports_do_not_widen_a_right() {
             "{line}"
         );
     }
+}
+
+#[test]
+fn a_record_is_decoded_only_by_a_schema_of_its_topic_or_a_readable_one() {
+    let mut node = Node::new();
+    node.register("secret", avro(1));
+    node.register("shared", referring("secret", 1));
+    let guid = node.get("/schemas/ids/1")["guid"].as_str().unwrap().parse().unwrap();
+    let ids = [SchemaId::Id(1), SchemaId::Guid(guid), SchemaId::Id(2)];
+    let found = |node: &Node, topics: &[&str]| {
+        let subject = Subject::parse("t-value").unwrap();
+        ids.map(|id| node.registry.schema(id, &subject, &|topic| topics.contains(&topic)).is_ok())
+    };
+    assert_eq!(found(&node, &["t"]), [false; 3]);
+    assert_eq!(found(&node, &["shared"]), [false; 3]);
+    assert_eq!(found(&node, &["secret"]), [true, true, false]);
+    assert_eq!(found(&node, &["secret", "shared"]), [true; 3]);
+    node.register("t-key", referring("secret", 1));
+    assert_eq!(found(&node, &[]), [false, false, true]);
+}
+
+#[test]
+fn a_forced_registration_is_not_compared_and_needs_the_right_to_configure() {
+    let mut node = Node::new();
+    node.register("t-value", avro(0));
+    let (line, other) = ("POST /subjects/t-value/versions?force=true", json!({ "schema": "\"int\"" }));
+    assert_eq!(node.refused("POST /subjects/t-value/versions", other.clone()), 409);
+    assert_eq!(send(&mut node, &[(Write, Topic("t"))], line, other.clone()).status, 403);
+    assert_eq!(send(&mut node, &[(Write, Topic("t")), (AlterConfigs, Topic("t"))], line, other).status, 200);
 }

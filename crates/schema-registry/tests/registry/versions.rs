@@ -249,9 +249,9 @@ fn the_node_gets_the_schemas_and_ids_of_a_subject() {
     assert_eq!(node.registry.ids(&subject), [SchemaId::Id(2), SchemaId::Guid(guid)]);
     let (id, schema) = node.registry.version(&subject, None).unwrap();
     assert_eq!(schema.encode(SchemaId::Id(id), r#"{"f0":1}"#, None).unwrap(), [0, 0, 0, 0, 2, 2]);
-    assert_eq!(node.registry.schema(SchemaId::Id(1), &subject).unwrap().text(), avro(0)["schema"]);
-    assert_eq!(node.registry.schema(SchemaId::Guid(guid), &subject).unwrap().text(), schema.text());
-    assert_eq!(node.registry.schema(SchemaId::Id(3), &subject).unwrap_err().error_code, 40403);
+    assert_eq!(node.registry.schema(SchemaId::Id(1), &subject, &|_| false).unwrap().text(), avro(0)["schema"]);
+    assert_eq!(node.registry.schema(SchemaId::Guid(guid), &subject, &|_| false).unwrap().text(), schema.text());
+    assert_eq!(node.registry.schema(SchemaId::Id(3), &subject, &|_| true).unwrap_err().error_code, 40403);
 }
 
 #[test]
@@ -262,4 +262,21 @@ fn a_normalized_protobuf_text_finds_its_own_version() {
     let stored = node.ok("POST /subjects/a/versions?normalize=true", body.clone())["schema"].clone();
     assert_eq!(node.register("a", json!({ "schemaType": "PROTOBUF", "schema": stored })), (1, 1));
     assert_eq!(node.refused("POST /subjects/a", body), 40403);
+}
+
+#[test]
+fn an_id_resolves_while_it_gains_and_loses_subjects() {
+    let mut node = Node::new();
+    let subjects = |node: &mut Node| node.get("/schemas/ids/1/subjects?deleted=true");
+    for name in ["a", "b"] {
+        node.register(name, avro(0));
+    }
+    assert_eq!(subjects(&mut node), json!(["a", "b"]));
+    node.delete("/subjects/a");
+    node.delete("/subjects/a?permanent=true");
+    assert_eq!(subjects(&mut node), json!(["b"]));
+    node.delete("/subjects/b/versions/1");
+    assert_eq!(node.get("/schemas/ids/1?subject=b")["deleted"], true);
+    node.delete("/subjects/b?permanent=true");
+    assert_eq!(node.refused("GET /schemas/ids/1", NO_BODY), 40403);
 }

@@ -4,7 +4,7 @@
 //! some of the writer's values, and a reader that removes a property from a closed object does too.
 
 use super::compare::{Checker, Verdict};
-use super::model::{ArrayRules, JsonSchema, NodeId, ObjectRules, Rest, Rule};
+use super::model::{ANY, ArrayRules, JsonSchema, NodeId, ObjectRules, Rest, Rule};
 use crate::comparison::{Reasons, TooComplex, add};
 use crate::error::shorten;
 
@@ -199,6 +199,9 @@ impl Checker<'_> {
         let step = format!("items/{index}");
         let (listed, written) = (reader.prefix.get(index).copied(), writer.prefix.get(index).copied());
         let (node, written_node) = (listed.unwrap_or(reader.rest.node), written.unwrap_or(writer.rest.node));
+        // For Confluent's registry, an array with one schema for all items has an open list of positions.
+        let is_uniform = writer.prefix.is_empty() && writer.rest.keyword == "items";
+        let written_node = if is_uniform { ANY } else { written_node };
         let reasons = self.pair(&step, node, written_node)?;
         let kind = match (listed, written) {
             _ if reasons.is_empty() => return Ok(reasons),

@@ -11,13 +11,17 @@ use prost_reflect::{DescriptorError, DescriptorPool, FileDescriptor};
 
 use super::builtin::{self, CONFLUENT_META};
 use super::screen::screen;
+use super::undefined::{UndefinedOptions, take_undefined};
 use crate::error::{SchemaError, TextError, shorten};
 use crate::source::Dependency;
 
 /// The field `dependency` of `FileDescriptorProto`.
 const IMPORTS: i32 = 3;
 
-pub(super) fn compile(text: &str, dependencies: &[Dependency]) -> Result<FileDescriptor, SchemaError> {
+pub(super) fn compile(
+    text: &str,
+    dependencies: &[Dependency],
+) -> Result<(FileDescriptor, UndefinedOptions), SchemaError> {
     // The name that Confluent's registry gives the file.
     let mut name = "default".to_owned();
     while dependencies.iter().any(|dependency| dependency.name == name) {
@@ -28,21 +32,23 @@ pub(super) fn compile(text: &str, dependencies: &[Dependency]) -> Result<FileDes
         for Dependency { name, text } in dependencies {
             add(&mut pool, name, text).map_err(|error| error.in_reference(name))?;
         }
-        add(&mut pool, &name, text)?;
-        Ok(pool.get_file_by_name(&name).expect("the file was added"))
+        let undefined = add(&mut pool, &name, text)?;
+        Ok((pool.get_file_by_name(&name).expect("the file was added"), undefined))
     };
     // `prost-reflect` trusts parts of a descriptor, and a client can send any.
     catch_unwind(AssertUnwindSafe(compile)).unwrap_or_else(|_| Err(SchemaError::new("the descriptor is malformed")))
 }
 
-fn add(pool: &mut DescriptorPool, name: &str, text: &str) -> Result<(), SchemaError> {
+fn add(pool: &mut DescriptorPool, name: &str, text: &str) -> Result<UndefinedOptions, SchemaError> {
     match BASE64_STANDARD.decode(text.trim()) {
-        Ok(descriptor) if !descriptor.is_empty() => add_descriptor(pool, name, descriptor),
+        Ok(descriptor) if !descriptor.is_empty() => {
+            add_descriptor(pool, name, descriptor).map(|()| UndefinedOptions::new())
+        }
         _ => add_source(pool, name, text),
     }
 }
 
-fn add_source(pool: &mut DescriptorPool, name: &str, text: &str) -> Result<(), SchemaError> {
+fn add_source(pool: &mut DescriptorPool, name: &str, text: &str) -> Result<UndefinedOptions, SchemaError> {
     let mut file = protox_parse::parse(name, text).map_err(|error| {
         TextError { offset: error.span().map_or(text.len(), |span| span.start), cause: error.to_string() }.locate(text)
     })?;
@@ -53,7 +59,8 @@ fn add_source(pool: &mut DescriptorPool, name: &str, text: &str) -> Result<(), S
         file.dependency.push(CONFLUENT_META.to_owned());
     }
     add_imports(pool, &file, &positions)?;
-    pool.add_file_descriptor_proto(file).map_err(|error| located(&error, &positions))
+    let undefined = take_undefined(&mut file, pool);
+    pool.add_file_descriptor_proto(file).map(|()| undefined).map_err(|error| located(&error, &positions))
 }
 
 fn add_descriptor(pool: &mut DescriptorPool, name: &str, mut descriptor: Vec<u8>) -> Result<(), SchemaError> {
@@ -88,9 +95,9 @@ fn add_imports(
 }
 
 /// Returns false if no built-in file has this name.
-fn add_builtin(pool: &mut DescriptorPool, name: &str) -> Result<bool, SchemaError> {
+pub(super) fn add_builtin(pool: &mut DescriptorPool, name: &str) -> Result<bool, SchemaError> {
     if let Some(source) = builtin::source(name) {
-        return add_source(pool, name, &source).map(|()| true);
+        return add_source(pool, name, &source).map(|_| true);
     }
     let known = DescriptorPool::global().get_file_by_name(name).filter(|_| name.starts_with("google/protobuf/"));
     let Some(known) = known else { return Ok(false) };

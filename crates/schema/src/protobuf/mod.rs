@@ -12,7 +12,10 @@ mod options;
 mod print;
 mod screen;
 mod symbols;
+mod tags;
+mod undefined;
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 
 use base64::Engine;
@@ -26,11 +29,15 @@ use crate::framing::Framed;
 use crate::json::Json;
 use crate::limits::SCHEMA_BYTES_MAX;
 use crate::source::Dependency;
+use crate::tags::Editor;
 use layout::Layout;
+use print::Form;
+use undefined::UndefinedOptions;
 
 #[derive(Debug)]
 pub(crate) struct Protobuf {
     file: FileDescriptor,
+    undefined: UndefinedOptions,
     /// Built for the first record.
     layout: OnceLock<Layout>,
 }
@@ -38,24 +45,36 @@ pub(crate) struct Protobuf {
 impl Protobuf {
     /// Takes the text of a `.proto` file or a `FileDescriptorProto` in base64. Returns the schema and its printed text.
     pub(crate) fn parse(text: &str, dependencies: &[Dependency]) -> Result<(Self, String), SchemaError> {
-        let mut file = compile::compile(text, dependencies)?;
-        let mut printed = print::print(&file, false);
+        let (mut file, mut undefined) = compile::compile(text, dependencies)?;
+        let mut printed = print::print(&file, &undefined, Form::Plain);
         if printed.len() > SCHEMA_BYTES_MAX {
             return Err(SchemaError::TooLarge { bytes: printed.len() });
         }
         // The stored text must compile. This also applies the parser's rules to a descriptor.
         if printed != text {
-            file = compile::compile(&printed, dependencies).map_err(|error| match error {
+            (file, undefined) = compile::compile(&printed, dependencies).map_err(|error| match error {
                 SchemaError::Invalid { cause, .. } => SchemaError::new(cause),
                 other => other,
             })?;
-            printed = print::print(&file, false);
+            printed = print::print(&file, &undefined, Form::Plain);
         }
-        Ok((Self { file, layout: OnceLock::new() }, printed))
+        Ok((Self { file, undefined, layout: OnceLock::new() }, printed))
     }
 
     pub(crate) fn normalized(&self) -> String {
-        print::print(&self.file, true)
+        print::print(&self.file, &self.undefined, Form::Normalized)
+    }
+
+    pub(crate) fn without_extensions(&self) -> String {
+        print::print(&self.file, &self.undefined, Form::WithoutExtensions)
+    }
+
+    /// Passes the messages and fields to `editor`, and returns the text with its changes.
+    pub(crate) fn edit_tags(&self, editor: &mut Editor) -> Result<String, SchemaError> {
+        // A reference can replace the files that `prost-reflect` relies on.
+        let edited = catch_unwind(AssertUnwindSafe(|| tags::edit(&self.file, editor)));
+        let file = edited.unwrap_or_else(|_| Err(SchemaError::new("the descriptor is malformed")))?;
+        Ok(print::print(&file, &self.undefined, Form::Plain))
     }
 
     pub(crate) fn serialized(&self) -> String {

@@ -14,18 +14,30 @@ use prost_reflect::{
 
 use super::options::{assignments, bracketed, quoted};
 use super::symbols::Symbols;
+use super::undefined::UndefinedOptions;
 
 const FIELD_NUMBER_MAX: i64 = (1 << 29) - 1;
 
-/// The normalized form sorts imports, options, fields and enum values, and qualifies all names.
-pub(super) fn print(file: &FileDescriptor, is_normalized: bool) -> String {
-    Printer { file, symbols: Symbols::of(file.parent_pool()), is_normalized }.file()
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Plain,
+    /// Sorts imports, options, fields and enum values, and qualifies all names.
+    Normalized,
+    /// Leaves out extensions, their ranges, and the custom options that are not Confluent's.
+    WithoutExtensions,
+}
+
+pub(super) fn print(file: &FileDescriptor, undefined: &UndefinedOptions, form: Form) -> String {
+    let (is_normalized, has_extensions) = (form == Form::Normalized, form != Form::WithoutExtensions);
+    Printer { file, undefined, symbols: Symbols::of(file.parent_pool()), is_normalized, has_extensions }.file()
 }
 
 struct Printer<'a> {
     file: &'a FileDescriptor,
+    undefined: &'a UndefinedOptions,
     symbols: Symbols,
     is_normalized: bool,
+    has_extensions: bool,
 }
 
 /// A file or a message, with its messages that are not printed yet.
@@ -39,6 +51,7 @@ struct Scope {
 /// A field or an extension.
 struct Member<'a> {
     proto: &'a FieldDescriptorProto,
+    path: &'a [i32],
     kind: Kind,
     options: Option<DynamicMessage>,
 }
@@ -54,14 +67,15 @@ impl Printer<'_> {
         if !package.is_empty() {
             out += &format!("package {package};\n");
         }
-        let extensions: Vec<_> = file.extensions().collect();
+        let extensions: Vec<_> = file.extensions().filter(|_| self.has_extensions).collect();
         let mut scope = Scope::new(package, file.messages(), extensions.iter().map(Member::extension));
         let has_groups = !scope.implicit.is_empty();
         let extends = self.extends(&extensions, &mut scope);
         let types = self.types(&mut scope, file.enums());
         let (first, second) = if has_groups { (extends, types) } else { (types, extends) };
         let services = file.services().map(|service| self.service(&service)).collect();
-        let options = self.statements(file.file_descriptor_proto().options.as_ref().map(|_| file.options()), package);
+        let options =
+            self.statements(file.file_descriptor_proto().options.as_ref().map(|_| file.options()), package, &[]);
         out + &sections([self.imports(), options, first, second, services], "")
     }
 
@@ -102,7 +116,7 @@ impl Printer<'_> {
         if !self.is_normalized {
             fields.sort_by_key(|field| field.path().last().copied());
         }
-        let extensions: Vec<_> = message.child_extensions().collect();
+        let extensions: Vec<_> = message.child_extensions().filter(|_| self.has_extensions).collect();
         let members = fields.iter().map(Member::field).chain(extensions.iter().map(Member::extension));
         let mut scope = Scope::new(name, message.child_messages(), members);
         let plain = fields.iter().filter(|field| field.containing_oneof().is_none_or(|oneof| oneof.is_synthetic()));
@@ -115,8 +129,8 @@ impl Printer<'_> {
         let reserved = proto.reserved_range.iter().map(|range| (range.start().into(), i64::from(range.end()) - 1));
         let reserved = self.reserved(reserved.collect(), &proto.reserved_name, FIELD_NUMBER_MAX);
         let ranges = proto.extension_range.iter().map(|range| (range.start().into(), i64::from(range.end()) - 1));
-        let ranges = self.ranges("extensions", ranges.collect(), FIELD_NUMBER_MAX);
-        let options = self.statements(proto.options.as_ref().map(|_| message.options()), name);
+        let ranges = self.ranges("extensions", ranges.filter(|_| self.has_extensions).collect(), FIELD_NUMBER_MAX);
+        let options = self.statements(proto.options.as_ref().map(|_| message.options()), name, message.path());
         let extends = self.extends(&extensions, &mut scope);
         block([reserved, options, plain, oneofs, ranges, extends, self.types(&mut scope, message.child_enums())])
     }
@@ -128,7 +142,7 @@ impl Printer<'_> {
         }
         let members: Vec<_> = fields.iter().map(Member::field).collect();
         let options = oneof.oneof_descriptor_proto().options.as_ref().map(|_| oneof.options());
-        let options = self.statements(options, &scope.name);
+        let options = self.statements(options, &scope.name, oneof.path());
         let (before, fields) = self.enclosed(&members, scope);
         format!("{before}oneof {} {}\n", oneof.name(), block([options, fields]))
     }
@@ -191,7 +205,7 @@ impl Printer<'_> {
         let json_name = proto.json_name.as_ref().filter(|name| **name != camel_case(proto.name()));
         let json_name = json_name.map(|name| format!("json_name = {}", quoted(name.as_bytes())));
         let mut all: Vec<_> = default.into_iter().chain(json_name).collect();
-        all.extend(self.assignments(member.options.clone(), scope));
+        all.extend(self.assignments(member.options.clone(), scope, member.path));
         self.in_brackets(all)
     }
 
@@ -206,14 +220,14 @@ impl Printer<'_> {
         }
         let reserved = proto.reserved_range.iter().map(|range| (range.start().into(), range.end().into()));
         let mut out = self.reserved(reserved.collect(), &proto.reserved_name, i32::MAX.into());
-        out += &self.statements(proto.options.as_ref().map(|_| enumeration.options()), scope);
+        out += &self.statements(proto.options.as_ref().map(|_| enumeration.options()), scope, enumeration.path());
         for value in values {
             let options = value.enum_value_descriptor_proto().options.as_ref().map(|_| value.options());
             out += &format!(
                 "{} = {}{};\n",
                 value.name(),
                 value.number(),
-                self.in_brackets(self.assignments(options, scope))
+                self.in_brackets(self.assignments(options, scope, value.path()))
             );
         }
         format!("enum {} {}\n", enumeration.name(), block([out]))
@@ -227,13 +241,19 @@ impl Printer<'_> {
         let methods = service.methods().map(|method| {
             let input = side(method.is_client_streaming(), method.input());
             let output = side(method.is_server_streaming(), method.output());
-            let options =
-                self.statements(method.method_descriptor_proto().options.as_ref().map(|_| method.options()), scope);
+            let options = self.statements(
+                method.method_descriptor_proto().options.as_ref().map(|_| method.options()),
+                scope,
+                method.path(),
+            );
             let options = if options.is_empty() { options } else { format!(" {}", block([options])) };
             format!("rpc {} {input} returns {output}{options};\n", method.name())
         });
-        let options =
-            self.statements(service.service_descriptor_proto().options.as_ref().map(|_| service.options()), scope);
+        let options = self.statements(
+            service.service_descriptor_proto().options.as_ref().map(|_| service.options()),
+            scope,
+            service.path(),
+        );
         format!("service {} {}\n", service.name(), block([options, methods.collect()]))
     }
 
@@ -263,8 +283,8 @@ impl Printer<'_> {
         statements.map(|items| format!("{keyword} {};\n", items.join(", "))).collect()
     }
 
-    fn statements(&self, options: Option<DynamicMessage>, scope: &str) -> String {
-        self.sorted(self.assignments(options, scope)).iter().map(|option| format!("option {option};\n")).collect()
+    fn statements(&self, options: Option<DynamicMessage>, scope: &str, path: &[i32]) -> String {
+        self.sorted(self.assignments(options, scope, path)).iter().map(|option| format!("option {option};\n")).collect()
     }
 
     fn in_brackets(&self, assignments: Vec<String>) -> String {
@@ -275,8 +295,11 @@ impl Printer<'_> {
         }
     }
 
-    fn assignments(&self, options: Option<DynamicMessage>, scope: &str) -> Vec<String> {
-        options.map_or_else(Vec::new, |options| assignments(&options, &self.symbols, scope))
+    fn assignments(&self, options: Option<DynamicMessage>, scope: &str, path: &[i32]) -> Vec<String> {
+        let mut all = options.map_or_else(Vec::new, |options| assignments(&options, &self.symbols, scope));
+        all.extend(self.undefined.get(path).into_iter().flatten().cloned());
+        all.retain(|option| self.has_extensions || !option.starts_with('(') || option.starts_with("(confluent."));
+        all
     }
 
     /// Sorts by name alone: the values of a repeated option keep their order.
@@ -315,12 +338,12 @@ impl Scope {
 impl<'a> Member<'a> {
     fn field(field: &'a FieldDescriptor) -> Self {
         let proto = field.field_descriptor_proto();
-        Self { proto, kind: field.kind(), options: proto.options.as_ref().map(|_| field.options()) }
+        Self { proto, path: field.path(), kind: field.kind(), options: proto.options.as_ref().map(|_| field.options()) }
     }
 
     fn extension(field: &'a ExtensionDescriptor) -> Self {
         let proto = field.field_descriptor_proto();
-        Self { proto, kind: field.kind(), options: proto.options.as_ref().map(|_| field.options()) }
+        Self { proto, path: field.path(), kind: field.kind(), options: proto.options.as_ref().map(|_| field.options()) }
     }
 
     /// Returns the message that this group or map declares in `scope`. Its name follows from the field's, so no other

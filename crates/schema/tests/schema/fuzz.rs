@@ -28,7 +28,7 @@ const SAMPLES: [(Format, &str, &str); 3] = [
          message M { optional M next = 1 ; repeated sint32 list = 2 [ packed = true ] ; map < int32 , E > m = 3 ;
            optional group G = 4 { optional bytes b = 5 [ default = '\\377' ] ; } enum E { A = 0 ; B = -1 ; }
            oneof o { string s = 6 [ json_name = 'x' ] ; float f = 7 [ default = inf ] ; } reserved 20 to 30 ; extensions 100 to max ;
-           optional google.protobuf.Value v = 8 ; optional google.protobuf.Duration d = 9 [ deprecated = true ] ; }
+           optional google.protobuf.Value v = 8 ; optional google.protobuf.Duration d = 9 [ deprecated = true , ( x . y ) . z = { a : [ 'b' , - 1.5 ] } ] ; }
          extend M { optional M more = 100 ; } service S { rpc R ( M ) returns ( stream M ) ; }",
         "{ 'next' : { 'f' : 0.5 } , 'list' : [ 1 , -2 ] , 'm' : { '3' : 'B' } , 'g' : { 'b' : 'AP8=' } , 's' : 'text' ,
            'v' : { 'k' : [ null , 1 , true ] } , 'd' : '-1.5s' }",

@@ -132,6 +132,7 @@ fn arrays_and_combinations_are_compared_member_by_member() {
         "{'items':{'type':'number'}} => {'items':{'type':'integer'},'uniqueItems':true} => TYPE_NARROWED UNIQUE_ITEMS_ADDED
          {'items':[{}]} => {'items':[{},{'type':'string'}]} => ITEM_ADDED_TO_OPEN_CONTENT_MODEL
          {'items':[{}],'additionalItems':false} => {'prefixItems':[{},{'type':'string'}],'items':false} =>
+         {'items':{'type':'integer'}} => {'items':[{'type':'integer'}]} => ITEM_ADDED_TO_OPEN_CONTENT_MODEL
          {'prefixItems':[{},{}],'items':false} => {'prefixItems':[{}],'items':false} => ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL
          {'type':'string'} => {'type':['null','string']} =>
          {'type':['null','string']} => {'type':'string'} => TYPE_CHANGED

@@ -167,3 +167,40 @@ fn a_map_may_be_written_as_its_entry_and_an_enum_may_have_aliases() {
     let text = |fields: &str| parse(Protobuf, &proto3(&format!("message M {{ {fields} }} {rest}"))).text().to_owned();
     assert_eq!(text(entry), text("map<string, E> tags = 1;"));
 }
+
+#[test]
+fn options_that_no_import_defines_are_kept_as_text() {
+    let options = [
+        "(a.file) = \"x\\n\"",
+        "(message).inner = -1.5",
+        "(field) = { min : 1 all : [ A , B ] }",
+        "(oneof) = -3",
+        "(enum) = NAME",
+        "(value) = 7",
+        "(service) = true",
+        "(method) = 1e999",
+    ];
+    let [file, message, field, oneof, enumeration, value, service, method] = options;
+    let schema = parse(
+        Protobuf,
+        &proto3(&format!(
+            "option {file}; enum E {{ option {enumeration}; A = 0 [{value}]; }}
+             message M {{ option {message}; oneof o {{ option {oneof}; int32 a = 1; }} int32 b = 2 [{field}, deprecated = true]; }}
+             service S {{ option {service}; rpc R (M) returns (M) {{ option {method}; }} }}"
+        )),
+    );
+    for text in [schema.text(), &schema.normalized().unwrap()] {
+        assert!(options.iter().all(|option| text.contains(option)) && text.contains("int32 a = 1;"), "{text}");
+    }
+    assert_eq!(parse(Protobuf, schema.text()).text(), schema.text());
+    assert!(refusal(Protobuf, &proto3("option (confluent.file_meta).absent = 1;")).contains("absent"));
+}
+
+#[test]
+fn a_text_without_extensions_keeps_the_options_of_confluent() {
+    let kept = "optional int32 a = 1 [deprecated = true]; optional int32 b = 2 [(confluent.field_meta).doc = 'd'];";
+    let extended =
+        format!("option (x) = 1; message M {{ {kept} extensions 10 to 20; }} extend M {{ optional int32 e = 10; }}");
+    let plain = parse(Protobuf, &format!("message M {{ {kept} }}"));
+    assert_eq!(parse(Protobuf, &extended).without_extensions().unwrap(), plain.text());
+}

@@ -12,7 +12,7 @@ mod record;
 mod searcher;
 mod topic;
 
-pub(super) use self::decoding::Decoding;
+pub(super) use self::decoding::{Decoding, SchemaReader};
 use self::parameters::Parameters;
 pub(super) use self::record::blocking;
 pub(super) use self::searcher::{Searcher, now_ms};

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use chronik_query::{Decoder, Highlight, Hit, Location, Missing, OPEN_END, Query};
-use chronik_schema_store::{Decoded, Part, SchemaId, SchemaStore};
+use chronik_schema_store::{Decoded, Part, SchemaId};
 use hyper::StatusCode;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::decoding::Decoding;
+use super::decoding::{Decoding, SchemaReader};
 use crate::api::{Problem, Request};
 
 /// The JSON of the keys and values with a schema on one page.
@@ -26,7 +26,7 @@ const EXACT_MAX: u64 = 1 << 53;
 
 #[derive(Clone)]
 pub(super) struct RecordWriter {
-    schemas: SchemaStore,
+    schemas: SchemaReader,
     /// Without one, records have no `highlights`.
     query: Option<Arc<Query>>,
     bytes_max: usize,
@@ -34,9 +34,8 @@ pub(super) struct RecordWriter {
 
 impl RecordWriter {
     pub(super) fn new(request: &Request, query: Option<&Query>, bytes_max: Option<usize>) -> RecordWriter {
-        let gateway = request.gateway();
         RecordWriter {
-            schemas: gateway.schemas().clone(),
+            schemas: SchemaReader::of(request),
             query: query.cloned().map(Arc::new),
             bytes_max: bytes_max.unwrap_or(usize::MAX),
         }
