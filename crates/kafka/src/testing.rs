@@ -110,6 +110,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 group_configs: Arc::clone(&base.group_configs),
                 listeners: Arc::clone(&listeners),
                 protections: Arc::new(ProtectionMonitor::new(config, live, &base.storage, metadata, &audit)),
+                schema_failure: Arc::new(|| None),
             },
             consume: ConsumeApis {
                 config: Arc::clone(config),

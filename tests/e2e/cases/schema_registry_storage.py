@@ -329,5 +329,13 @@ def an_invalid_record_stops_all_changes(cx):
     equal(registry("GET", "/schemas/ids/9")["schema"], '"long"')
     equal(http.scrape(cx.broker)("chronik_schema_registry_stale"), 1)
     equal(cx.broker.log_path.read_text().count("accepts no changes"), 1)
+
+    def problems():
+        status = json.loads(commands.run(cx, "cluster", "status", "-o", "json", code=None).out)
+        return {problem["code"]: problem for problem in status["problems"]}
+
+    problem = problems()["INVALID_SCHEMA_RECORD"]
+    assert problem["severity"] == "UNAVAILABLE" and "offset 2 of __schemas" in problem["title"], problem
     commands.run(cx, "topic", "delete", TOPIC, "--yes")
+    assert "INVALID_SCHEMA_RECORD" not in problems()
     equal(registry.register("c", '"int"'), 1)

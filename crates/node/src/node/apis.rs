@@ -78,6 +78,10 @@ fn families(
             group_configs: Arc::clone(&coordinator.group_configs),
             listeners: Arc::clone(&kafka.listeners),
             protections: Arc::clone(&kafka.protections),
+            schema_failure: {
+                let schemas = schemas.clone();
+                Arc::new(move || schemas.invalid_record())
+            },
         },
         consume: ConsumeApis {
             config: Arc::clone(&runtime.config),

@@ -64,7 +64,9 @@ pub fn examine(found: &Found) -> Health {
             under_replicated_partitions: hidden.under_replicated_partitions as usize,
         });
     }
-    examination.finish()
+    let mut health = examination.finish();
+    super::schemas::add_invalid_record(&mut health, found);
+    health
 }
 
 fn add_observations(examination: &mut Examination, id: i32, report: &MemberReport) {
@@ -91,18 +93,16 @@ fn nodes(found: &Found) -> Vec<NodeFacts> {
         if let Some(silent_ms) = found.quorum.as_ref().and_then(|quorum| quorum.members.get(&id)?.disk_silent_ms) {
             return (id, NodeFacts { silent_ms: Some(silent_ms), ..NodeFacts::new(id, NodeState::DiskHangs) });
         }
-        let state = match (found.own.get(&id), broker.is_fenced) {
-            (Some(Err(Silence::NoAnswer)), true) => NodeState::Waiting,
-            (Some(Err(_)) | None, true) => NodeState::Down,
-            (Some(Err(_)) | None, false) => NodeState::Unreachable,
-            (Some(Ok(_)), true) => NodeState::Fenced,
-            (Some(Ok(_)), false) if !serves(id) => NodeState::Stopping,
-            (Some(Ok(_)), false) => NodeState::Up,
-        };
         let own = found.own.get(&id);
-        let runs = match own {
-            Some(Err(Silence::NoAnswer) | Ok(_)) => Some(true),
-            _ => None,
+        let answers = matches!(own, Some(Ok(_) | Err(Silence::Declined(_))));
+        let runs = (answers || matches!(own, Some(Err(Silence::NoAnswer)))).then_some(true);
+        let state = match (answers, broker.is_fenced) {
+            (false, true) if runs.is_some() => NodeState::Waiting,
+            (false, true) => NodeState::Down,
+            (false, false) => NodeState::Unreachable,
+            (true, true) => NodeState::Fenced,
+            (true, false) if !serves(id) => NodeState::Stopping,
+            (true, false) => NodeState::Up,
         };
         let shortage = own.and_then(|own| own.as_ref().ok()).and_then(shortage);
         (id, NodeFacts { silent_ms: heard(id), runs, shortage, ..NodeFacts::new(id, state) })

@@ -41,6 +41,8 @@ pub const BROKER: i8 = 4;
 const WAL_DISK_FREE: &str = "chronik.wal.disk.free.bytes";
 /// The name of `disk_reserve` there.
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
+/// The name of an invalid record of the schema registry there.
+const SCHEMA_FAILURE: &str = "chronik.schema.registry.failure";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 const COMMIT: &str = "chronik.commit";
 
@@ -121,6 +123,8 @@ pub struct Own {
     pub transaction_ages_ms: BTreeMap<(String, i32), u64>,
     pub tiered: BTreeMap<(String, i32), TierStatus>,
     pub tier_failure: Option<String>,
+    /// The invalid record at which its schema registry has stopped.
+    pub schema_failure: Option<String>,
     /// Its observations of the connections between nodes.
     pub report: MemberReport,
 }
@@ -525,7 +529,8 @@ async fn ask_own(
     own.disk_reserve_bytes = config_bytes(&mut speaker, id, DISK_RESERVE).await;
     own.wal_disk_free_bytes = config_bytes(&mut speaker, id, WAL_DISK_FREE).await;
     own.take_ends(&mut speaker, led).await;
-    own.tier_failure = super::tier_failure::ask(&mut speaker, id).await;
+    own.tier_failure = super::broker_config::ask(&mut speaker, id, chronik_state::tier::FAILURE_CONFIG).await;
+    own.schema_failure = super::broker_config::ask(&mut speaker, id, SCHEMA_FAILURE).await;
     own.version = versions::ask(&mut speaker, id).await;
     own.open_ports = open_ports::ask(&mut speaker, id).await;
     Ok((speaker, own))

@@ -1,10 +1,11 @@
 //! The status of a cluster: asks every node, and derives the verdict from their answers.
 
+mod broker_config;
 pub mod document;
 pub mod examine;
 pub mod gather;
 pub mod moving;
 pub mod open_ports;
+mod schemas;
 pub mod speaker;
-mod tier_failure;
 pub mod versions;

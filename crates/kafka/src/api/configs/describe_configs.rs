@@ -57,6 +57,7 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
                     configs.extend(wal_disk_free(&request.apis.storage, resource));
                     configs.extend(super::describe_open_ports::configs(request.apis, resource));
                     configs.extend(super::describe_tier_failure::config(&request.apis.tier, resource));
+                    configs.extend(super::describe_schema_failure::config(&*request.apis.schema_failure, resource));
                     let mut result = described(&body, request.version(), resource, configs);
                     result.configs.extend(configs_of_listeners(&body, request.version(), &image, resource));
                     result

@@ -5,6 +5,7 @@ pub(crate) mod alter_configs;
 pub(crate) mod describe_client_quotas;
 pub(crate) mod describe_configs;
 mod describe_open_ports;
+mod describe_schema_failure;
 mod describe_tier_failure;
 pub(crate) mod incremental_alter_configs;
 pub(crate) mod list_config_resources;
@@ -41,4 +42,6 @@ pub struct ConfigApis {
     pub listeners: Arc<ClientListeners>,
     /// Has the security warnings for DescribeConfigs.
     pub protections: Arc<ProtectionMonitor>,
+    /// Describes an invalid record that the schema registry has met.
+    pub schema_failure: Arc<dyn Fn() -> Option<String> + Send + Sync>,
 }
