@@ -68,7 +68,8 @@ impl Registry {
             (404, None | Some(404)) => {
                 (Code::Broken, Exit::Failed, "check that a schema registry is served at this address")
             }
-            (422, Some(42205 | 42206)) => (Code::SafetyCheck, Exit::Refused, ""),
+            (422, Some(42205)) => (Code::SafetyCheck, Exit::Refused, ""),
+            (422, Some(42206)) => (Code::SafetyCheck, Exit::Refused, "delete the schemas that refer to it first"),
             (413 | 422, _) => (Code::Data, Exit::Failed, ""),
             (500.., _) => (Code::NoLeader, Exit::Unhealthy, "look at the cluster of the registry, then try again"),
             _ => (failure.problem.code, failure.exit, ""),

@@ -96,10 +96,13 @@ impl Decider<'_> {
     }
 
     pub(super) fn check_unreferenced(&self, entry: Entry, counts: impl Fn(&Entry) -> bool) -> Result<(), ApiError> {
-        let Some(referrer) = self.state.referrers(entry.key()).find(counts) else { return Ok(()) };
+        if !self.state.referrers(entry.key()).any(|referrer| counts(&referrer)) {
+            return Ok(());
+        }
+        // Confluent's wording: the tests of clients compare it.
         Err(Code::ReferenceExists.because(format!(
-            "One or more references exist to the schema {{subject={},version={}}}; delete the schema with id {} first.",
-            entry.subject, entry.number, referrer.version.id
+            "One or more references exist to the schema {{magic=1,keytype=SCHEMA,subject={},version={}}}.",
+            entry.subject, entry.number
         )))
     }
 }

@@ -41,12 +41,15 @@ fn media_types_are_negotiated() {
 #[test]
 fn the_messages_that_clients_compare_are_those_of_confluent() {
     let mut node = Node::new();
-    node.register("a", crate::avro(0));
+    node.register("a", avro(0));
     node.delete("/subjects/a");
+    node.register("b", avro(0));
+    node.register("c", referring("b", 1));
     for (line, body, code, end) in [
         ("GET /schemas/ids/x", NO_BODY, 404, "HTTP 404 Not Found"),
         ("GET /subjects/a/versions/0", NO_BODY, 42202, "[1, 2^31-1] and the string \"latest\""),
         ("DELETE /subjects/a", NO_BODY, 40404, "deleted.Set permanent=true to delete permanently"),
+        ("DELETE /subjects/b", NO_BODY, 42206, "{magic=1,keytype=SCHEMA,subject=b,version=1}."),
         ("PUT /config", json!({ "compatibility": "x" }), 42203, "forward_transitive, and full_transitive"),
     ] {
         let answer: Value = serde_json::from_str(&node.send(Rights::ALL, line, &body).body).unwrap();
