@@ -47,8 +47,13 @@ def an_isolated_leader_fails_only_records_that_it_cannot_commit(cx):
         return produce(wire.Connection(leader.port, timeout_s=120))
 
     # Without a metadata leader, records are still replicated, and their connection stays open.
+    # The nodes stand still meanwhile: two that still reach each other would fence a leader that refuses their connections.
+    for node in cluster.nodes:
+        node.pause()
     for a, b in network.pairs():
         network.between[frozenset((a.node_id, b.node_id))].enable(link(a, b, "raft"), False)
+    for node in cluster.nodes:
+        node.resume()
     connection = wire.Connection(leader.port, timeout_s=120)
 
     def commits_while_isolated():

@@ -1,7 +1,5 @@
 """A failover brings back no old state: neither deleted records, nor the answers of a replaced coordinator."""
 
-import os
-
 from harness import transactions, wire
 from harness.acls import anonymous
 from harness.context import equal, eventually
@@ -24,8 +22,6 @@ def deleted_records_stay_deleted_after_all_nodes_are_killed(cx):
 
     for node in followers:
         node.pause()
-        # Its threads run on until one of them has taken the signal.
-        os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
     equal(errors(client.callers[0].call("DeleteRecords", {**deletion, "TimeoutMs": 300})), {REQUEST_TIMED_OUT})
     for node in followers:
         node.resume()

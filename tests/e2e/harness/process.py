@@ -1,5 +1,6 @@
 """What is done to a process, whatever it is."""
 
+import os
 import signal
 
 
@@ -17,6 +18,9 @@ class Process:
     def pause(self):
         """Stops the process in its tracks; the system goes on accepting connections for it."""
         self.process.send_signal(signal.SIGSTOP)
+        if self.running():
+            # Its threads run on until one of them has taken the signal.
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
