@@ -252,6 +252,10 @@ def an_export_has_all_hits_and_no_formula(cx):
         lines = exported(limit=limit)
         equal((len(lines), lines[-1]), (limit + 1, {"missing": {"reason": "limit"}}), limit)
 
+    # Some spreadsheets drop control characters.
+    write(cx, topic, [{"key": "control", "value": "v", "headers": {"\x01=h": "v"}}])
+    assert "\x01'=h=v" in api.send("GET", "/api/v1/search/export", q="key:control", format="csv").text
+
 
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=300, settings={"message.max.bytes": "100000000"})

@@ -14,6 +14,8 @@ from harness.registry import breadth, case
 from harness.search_api import INCOMPLETE, START_MS, command, orders, write
 from harness.security import password_of, start_secured
 
+from cases.commands_operations import STILL_RUNNING
+
 
 def configured(cx, *arguments, **options):
     """Runs a command that finds the node by its configuration file."""
@@ -131,3 +133,7 @@ def a_partition_without_a_leader_makes_the_answer_incomplete(cx):
     equal(sorted(map(int, ended.out.split())), [partition for partition in range(3) if partition not in gone])
     assert f"single/{gone[0]}, 0 to the end: the leader" in ended.error, ended
     equal(command(cx, "single", "needle", "--count", node=asked, code=INCOMPLETE).out, f"{3 - len(gone)}\n")
+
+    # The progress cannot reach its end either.
+    file, arguments = asked.directory / "chronik.toml", ("topic", "set", "single", "chronik.search.enable=true", "--wait", "--timeout", "3s")
+    commands.until_it_says(cx, "indexing: ", *arguments, "-c", file, code=STILL_RUNNING)

@@ -63,7 +63,8 @@ fn row(cells: [&str; 8]) -> String {
                 _ => {}
             }
             row.push(character);
-            let is_skipped = character == '"' || character == '\u{feff}' || character.is_whitespace();
+            let is_skipped =
+                matches!(character, '"' | '\u{feff}') || character.is_whitespace() || character.is_control();
             may_begin_cell = CELL_BREAKS.contains(&character) || (may_begin_cell && is_skipped);
         }
         row.push('"');
