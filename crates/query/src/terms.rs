@@ -58,6 +58,25 @@ const PREFIX_SEED: u64 = 1;
 const KEY_SEED: u64 = 2;
 const HEADER_SEED: u64 = 3;
 
+const DIGIT: u8 = 1;
+const SMALL: u8 = 2;
+const CAPITAL: u8 = 4;
+
+/// The kind of each ASCII character of a word, and 0 for the other bytes.
+static KINDS: [u8; 256] = {
+    let (mut kinds, mut byte) = ([0; 256], 0);
+    while byte < 128 {
+        kinds[byte] = match byte as u8 {
+            b'0'..=b'9' => DIGIT,
+            b'a'..=b'z' => SMALL,
+            b'A'..=b'Z' => CAPITAL,
+            _ => 0,
+        };
+        byte += 1;
+    }
+    kinds
+};
+
 fn top(hash: u64) -> u32 {
     (hash >> 32) as u32
 }
@@ -77,6 +96,12 @@ pub(crate) fn for_each_hash(place: Place<'_>, scalar: Scalar<'_>, buffer: &mut V
         Place::Header(_) => add(top(XxHash3_64::oneshot_with_seed(HEADER_SEED, text))),
         Place::Value(_) => {}
     }
+    if text.is_ascii() { ascii_words(text, buffer, add) } else { any_words(text, buffer, add) }
+}
+
+/// Passes the terms of the words of `text`.
+#[inline(never)]
+fn any_words(text: &[u8], buffer: &mut Vec<u8>, mut add: impl FnMut(u32)) {
     let mut letters_before = None;
     for word in Words::of(text) {
         let word = fold(&text[word], buffer);
@@ -89,6 +114,39 @@ pub(crate) fn for_each_hash(place: Place<'_>, scalar: Scalar<'_>, buffer: &mut V
         }
         letters_before = starts_pair(word).then_some(hash);
         if let Some(prefix) = prefix_of(word).filter(|prefix| prefix.len() < word.len()) {
+            add(top(XxHash3_64::oneshot_with_seed(PREFIX_SEED, prefix)));
+        }
+    }
+}
+
+/// Passes the same terms as [`any_words`], and looks at each byte once.
+#[inline(always)]
+fn ascii_words(text: &[u8], buffer: &mut Vec<u8>, mut add: impl FnMut(u32)) {
+    let (mut at, mut letters_before) = (0, None);
+    while at < text.len() {
+        let (start, mut kinds) = (at, 0);
+        while let Some(kind @ 1..) = text.get(at).map(|byte| KINDS[usize::from(*byte)]) {
+            (at, kinds) = (at + 1, kinds | kind);
+        }
+        let mut word = &text[start..at];
+        at += 1;
+        if kinds == 0 {
+            continue;
+        }
+        if kinds & CAPITAL != 0 {
+            buffer.clear();
+            buffer.extend(word.iter().map(u8::to_ascii_lowercase));
+            word = buffer;
+        }
+        let hash = XxHash3_64::oneshot(word);
+        add(top(hash));
+        if let Some(seed) = letters_before.filter(|_| kinds == DIGIT && word.len() <= PAIR_DIGITS_MAX) {
+            add(top(XxHash3_64::oneshot_with_seed(seed, word)));
+        }
+        letters_before = (kinds & DIGIT == 0).then_some(hash);
+        if let Some((prefix, [_, ..])) = word.split_first_chunk::<PREFIX_LETTERS>()
+            && prefix.iter().fold(0, |kinds, byte| kinds | KINDS[usize::from(*byte)]) == SMALL
+        {
             add(top(XxHash3_64::oneshot_with_seed(PREFIX_SEED, prefix)));
         }
     }

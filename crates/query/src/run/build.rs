@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::ops::{ControlFlow, Range};
 
-use super::bucket::{Posting, count_terms, posting};
+use super::bucket::count_terms;
 use super::layout::{self, Block, COLUMNS_MAX, HASH_BITS, NO_TIMES, RunOwner};
+use super::postings::{Postings, RecentTexts};
 use super::write::{Column, Contents, NO_NUMBERS, widen};
 use crate::fields::Types;
 use crate::json::{Scalar, Walker};
@@ -16,9 +17,6 @@ use crate::{number, terms};
 /// A builder is full at this many bytes of records, or at this many postings (24 MiB).
 const RUN_BYTES: u64 = 64 << 20;
 const RUN_POSTINGS: usize = 3 << 20;
-/// The postings of one block, which may be a single huge batch. A block with more is always read.
-const BLOCK_POSTINGS_MAX: usize = 1 << 20;
-const RECENT_POSTINGS: usize = 1 << 13;
 
 /// The shape of runs. Other values than the default serve tests.
 #[derive(Debug, Clone, Copy)]
@@ -42,11 +40,8 @@ pub struct RunBuilder<'a> {
     /// Its offsets end after the latest batch.
     contents: Contents,
     record_bytes: u64,
-    postings: Vec<Posting>,
-    /// The first posting of the last block.
-    block_start: usize,
-    /// Postings by the low bits of their hashes. Most repetitions within a block end here, the others at the sort.
-    recent: Box<[Posting; RECENT_POSTINGS]>,
+    postings: Postings,
+    texts: RecentTexts,
     paths: Paths,
     walker: Walker,
     buffer: Vec<u8>,
@@ -62,15 +57,14 @@ impl<'a> RunBuilder<'a> {
         options: RunOptions,
     ) -> Self {
         let owner = RunOwner { topic_id, partition, decoder_version: decoder.map_or(0, Decoder::version) };
-        let (postings, paths, walker, buffer) = Default::default();
+        let (paths, walker, buffer) = Default::default();
         Self {
             options,
             decoder,
             contents: Contents::new(owner, start..start, -1),
             record_bytes: 0,
-            postings,
-            block_start: 0,
-            recent: Box::new([Posting::MAX; RECENT_POSTINGS]),
+            postings: Postings::new(),
+            texts: RecentTexts::new(),
             paths,
             walker,
             buffer,
@@ -79,7 +73,7 @@ impl<'a> RunBuilder<'a> {
 
     /// Whether the run should be finished before the next batch.
     pub fn is_full(&self) -> bool {
-        self.record_bytes >= RUN_BYTES || self.postings.len() >= RUN_POSTINGS
+        self.record_bytes >= RUN_BYTES || self.postings.count() >= RUN_POSTINGS
     }
 
     /// Adds the next batch. Records before the start of the run are left out.
@@ -120,11 +114,11 @@ impl<'a> RunBuilder<'a> {
         assert!(end > self.contents.offsets.start && end >= self.contents.offsets.end, "the run cannot end at {end}");
         (self.contents.offsets.end, self.contents.last_epoch) = (end, last_epoch);
         self.paths.seen.iter().for_each(|seen| self.contents.fields.add(&seen.path, seen.types));
-        self.postings.sort_unstable();
-        let terms = count_terms(&self.postings);
+        let parts = self.postings.sorted();
+        let terms = parts.iter().map(|part| count_terms(part)).sum();
         let hash_bits = self.options.hash_bits.clamp(*HASH_BITS.start(), *HASH_BITS.end());
         let Ok(file) = self.contents.write(hash_bits, terms, |buckets| {
-            self.postings.iter().for_each(|&posting| buckets.add((posting >> 32) as u32, posting as u32));
+            parts.iter().flatten().for_each(|&posting| buckets.add((posting >> 32) as u32, posting as u32));
             Ok::<(), Infallible>(())
         });
         file
@@ -140,35 +134,31 @@ impl<'a> RunBuilder<'a> {
             Some(last) if last.bytes < self.options.block_bytes => last.absorb(&added),
             _ => {
                 self.contents.blocks.push(added);
-                self.block_start = self.postings.len();
+                self.postings.end_block();
+                self.texts.clear();
             }
         }
         Some(self.contents.blocks.len() as u32 - 1)
     }
 
     fn add_record(&mut self, record: &Record<'_>, block: u32) {
-        let Self { contents, postings, recent, paths, walker, buffer, .. } = self;
+        let Self { contents, postings, texts, paths, walker, buffer, .. } = self;
         if contents.always_read.last() == Some(&block) {
             return;
         }
         if self.decoder.is_some_and(|decoder| decoder.claims(record) && !decoder.is_settled(record)) {
             return self.always_read(block, false);
         }
-        let postings_max = self.block_start + BLOCK_POSTINGS_MAX;
         let walked = record::walk(record, walker, self.decoder, |place, scalar| {
-            terms::for_each_hash(place, scalar, buffer, |hash| {
-                let (posting, slot) = (posting(hash, block), &mut recent[hash as usize % RECENT_POSTINGS]);
-                if *slot != posting && postings.len() < postings_max {
-                    *slot = posting;
-                    postings.push(posting);
-                }
-            });
+            if !matches!((place, scalar), (Place::Value(_), Scalar::Text(text)) if texts.repeats(text)) {
+                terms::for_each_hash(place, scalar, buffer, |hash| postings.add(hash, block));
+            }
             if let Place::Value(path) = place {
                 paths.note(path, scalar, block, contents);
             }
             ControlFlow::Continue(())
         });
-        if walked.is_err() || self.postings.len() == postings_max {
+        if walked.is_err() || self.postings.is_block_full() {
             self.always_read(block, false);
         }
     }
@@ -176,7 +166,7 @@ impl<'a> RunBuilder<'a> {
     fn always_read(&mut self, block: u32, lacks_times: bool) {
         self.contents.always_read.push(block);
         self.contents.fields.is_partial = true;
-        self.postings.truncate(self.block_start);
+        self.postings.clear_block();
         if lacks_times {
             self.contents.blocks[block as usize].timestamps = i64::MIN..=i64::MAX;
         }

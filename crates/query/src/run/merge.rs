@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::build::RunOptions;
 use super::layout::{COLUMNS_MAX, RunError, RunInfo};
-use super::read::Run;
+use super::read::{BucketReader, Run};
 use super::write::{Buckets, Column, Contents, NO_NUMBERS, widen};
 
 const MERGE_WIDTH: usize = 4;
@@ -27,7 +27,7 @@ pub fn runs_to_merge(runs: &[&RunInfo]) -> Option<Range<usize>> {
 
 /// Returns the file of the run that replaces `runs`. Small neighbouring blocks become one.
 ///
-/// It holds the new file in memory, and one bucket of each run.
+/// It holds the new file in memory, and 256 KiB of each run.
 ///
 /// # Errors
 ///
@@ -97,8 +97,10 @@ fn merge_columns(contents: &mut Contents, runs: &[&Run], new_numbers: &[Vec<u32>
 }
 
 fn merge_terms(runs: &[&Run], new_numbers: &[Vec<u32>], buckets: &mut Buckets) -> Result<(), RunError> {
-    let mut inputs: Vec<Postings<'_>> =
-        runs.iter().map(|run| Postings { run, next_bucket: 0, loaded: Vec::new(), taken: 0 }).collect();
+    let mut inputs: Vec<Postings<'_>> = runs
+        .iter()
+        .map(|run| Postings { run, reader: BucketReader::sequential(), next_bucket: 0, loaded: Vec::new(), taken: 0 })
+        .collect();
     for last in buckets.last_hashes() {
         for (input, numbers) in inputs.iter_mut().zip(new_numbers) {
             input.take_until(last, |hash, block| buckets.add(hash, numbers[block as usize]))?;
@@ -110,6 +112,7 @@ fn merge_terms(runs: &[&Run], new_numbers: &[Vec<u32>], buckets: &mut Buckets) -
 /// The hashes and blocks of a run, in order.
 struct Postings<'a> {
     run: &'a Run,
+    reader: BucketReader,
     next_bucket: u32,
     loaded: Vec<(u32, u32)>,
     taken: usize,
@@ -128,7 +131,8 @@ impl Postings<'_> {
             }
             self.loaded.clear();
             self.taken = 0;
-            self.run.bucket(self.next_bucket, u32::MAX, &mut 0, |hash, block| self.loaded.push((hash, block)))?;
+            let load = |hash, block| self.loaded.push((hash, block));
+            self.run.bucket(&mut self.reader, self.next_bucket, u32::MAX, &mut 0, load)?;
             self.next_bucket += 1;
         }
     }

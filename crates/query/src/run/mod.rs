@@ -10,6 +10,7 @@ mod bucket;
 mod build;
 mod layout;
 mod merge;
+mod postings;
 mod read;
 mod write;
 

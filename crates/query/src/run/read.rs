@@ -32,6 +32,40 @@ impl RunFile for Vec<u8> {
     }
 }
 
+/// Reads the buckets of a run. With `ahead_bytes`, buckets that are read in order share their reads of the file.
+#[derive(Default)]
+pub(super) struct BucketReader {
+    ahead_bytes: u64,
+    directory: Window,
+    buckets: Window,
+}
+
+/// The bytes of a file from `start` on.
+#[derive(Default)]
+struct Window {
+    start: u64,
+    bytes: Vec<u8>,
+}
+
+impl BucketReader {
+    /// Returns a reader for all buckets in order.
+    pub(super) fn sequential() -> Self {
+        Self { ahead_bytes: 128 << 10, ..Self::default() }
+    }
+}
+
+impl Window {
+    /// Returns `range`. If it has to read the file, it reads on to `ahead_end`.
+    fn read(&mut self, file: &dyn RunFile, range: Range<u64>, ahead_end: u64) -> io::Result<&[u8]> {
+        if range.start < self.start || range.end > self.start + self.bytes.len() as u64 {
+            self.start = range.start;
+            self.bytes.resize((ahead_end.max(range.end) - range.start) as usize, 0);
+            file.read_at(range.start, &mut self.bytes).inspect_err(|_| self.bytes.clear())?;
+        }
+        Ok(&self.bytes[(range.start - self.start) as usize..(range.end - self.start) as usize])
+    }
+}
+
 /// An open run. It keeps its header, the names of its columns and a bit per block in memory.
 pub struct Run {
     file: Box<dyn RunFile>,
@@ -98,7 +132,9 @@ impl Run {
         self.fields()?;
         self.blocks()?;
         (0..self.columns.len()).try_for_each(|column| self.column(column, &mut 0).map(drop))?;
-        (0..1 << self.header.bucket_bits).try_for_each(|bucket| self.bucket(bucket, u32::MAX, &mut 0, |_, _| {}))
+        let mut reader = BucketReader::sequential();
+        (0..1 << self.header.bucket_bits)
+            .try_for_each(|bucket| self.bucket(&mut reader, bucket, u32::MAX, &mut 0, |_, _| {}))
     }
 
     /// Returns the blocks that may have a hit. Like the methods below, it adds the bytes that it reads to `read_bytes`.
@@ -129,11 +165,17 @@ impl Run {
             Tree::Clue(Lookup::Term(term)) => {
                 let code = self.header.code();
                 let wanted = code.cut(term.hash());
-                self.bucket(code.bucket_of(wanted), wanted, read_bytes, |hash, block| {
-                    if hash == wanted {
-                        set.insert(block);
-                    }
-                })?;
+                self.bucket(
+                    &mut BucketReader::default(),
+                    code.bucket_of(wanted),
+                    wanted,
+                    read_bytes,
+                    |hash, block| {
+                        if hash == wanted {
+                            set.insert(block);
+                        }
+                    },
+                )?;
             }
             Tree::Clue(Lookup::Numbers { path, low, high }) => match self.column_of(path.as_bytes()) {
                 Some(column) => {
@@ -182,20 +224,23 @@ impl Run {
     /// Visits the hash and the block of each posting of a bucket, up to the hash `last`.
     pub(super) fn bucket(
         &self,
+        reader: &mut BucketReader,
         bucket: u32,
         last: u32,
         read_bytes: &mut u64,
         visit: impl FnMut(u32, u32),
     ) -> Result<(), RunError> {
-        let mut entries = [0; 8];
-        self.file.read_at(self.header.directory().start + 4 * u64::from(bucket), &mut entries)?;
-        let all = self.header.buckets();
-        let [start, end] = [0, 4].map(|at| all.start + u64::from(u32::from_le_bytes(layout::field(&entries, at))));
+        let (file, directory, all) = (self.file.as_ref(), self.header.directory(), self.header.buckets());
+        let entry = directory.start + 4 * u64::from(bucket);
+        let entries = reader.directory.read(file, entry..entry + 8, directory.end.min(entry + reader.ahead_bytes))?;
+        let [start, end] = [0, 4].map(|at| all.start + u64::from(u32::from_le_bytes(layout::field(entries, at))));
         if start > end || end > all.end {
             return Err(RunError::Damaged("directory"));
         }
-        let bytes = self.numbered_section("terms", start..end, bucket.into(), read_bytes)?;
-        self.header.code().read(bucket, &bytes, last, visit).ok_or(RunError::Damaged("terms"))
+        let bytes = reader.buckets.read(file, start..end, all.end.min(start + reader.ahead_bytes))?;
+        *read_bytes += bytes.len() as u64;
+        let code = self.contents_of(bytes, bucket.into());
+        code.and_then(|code| self.header.code().read(bucket, code, last, visit)).ok_or(RunError::Damaged("terms"))
     }
 
     fn load_summary(&mut self, mut rest: &[u8]) -> Option<()> {
@@ -210,28 +255,19 @@ impl Run {
         rest.is_empty().then_some(())
     }
 
-    fn section(&self, name: &'static str, range: Range<u64>, read_bytes: &mut u64) -> Result<Vec<u8>, RunError> {
-        self.numbered_section(name, range.clone(), !range.start, read_bytes)
-    }
-
     /// Returns a section without its checksum.
-    fn numbered_section(
-        &self,
-        name: &'static str,
-        range: Range<u64>,
-        number: u64,
-        read_bytes: &mut u64,
-    ) -> Result<Vec<u8>, RunError> {
+    fn section(&self, name: &'static str, range: Range<u64>, read_bytes: &mut u64) -> Result<Vec<u8>, RunError> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
         self.file.read_at(range.start, &mut bytes)?;
         *read_bytes += bytes.len() as u64;
-        match bytes.split_last_chunk::<CHECKSUM_BYTES>() {
-            Some((contents, checksum)) if *checksum == layout::checksum(self.seed, number, contents) => {
-                bytes.truncate(contents.len());
-                Ok(bytes)
-            }
-            _ => Err(RunError::Damaged(name)),
-        }
+        bytes.truncate(self.contents_of(&bytes, !range.start).ok_or(RunError::Damaged(name))?.len());
+        Ok(bytes)
+    }
+
+    /// Returns the bytes before the checksum, if it is that of the section with this number.
+    fn contents_of<'a>(&self, section: &'a [u8], number: u64) -> Option<&'a [u8]> {
+        let (contents, checksum) = section.split_last_chunk::<CHECKSUM_BYTES>()?;
+        (*checksum == layout::checksum(self.seed, number, contents)).then_some(contents)
     }
 }
 

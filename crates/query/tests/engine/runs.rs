@@ -1,6 +1,9 @@
 //! The files of the index: their size, what they exclude, merging, and damage.
 
-use chronik_query::{Request, Run, RunError, RunInfo, RunOptions, merge_runs, runs_to_merge};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use chronik_query::{Request, Run, RunError, RunFile, RunInfo, RunOptions, merge_runs, runs_to_merge};
 
 use crate::support::log::{Log, Produced, open};
 use crate::support::random::Random;
@@ -65,6 +68,30 @@ fn a_merge_of_small_runs_is_the_run_of_all_their_records() {
     let direct = open(log.run_file(log.offsets.clone(), RunOptions::default()));
     assert_eq!((merged.info(), merged.fields().unwrap()), (direct.info(), direct.fields().unwrap()));
     assert!(matches!(merge_runs(&[runs[0], runs[2]], RunOptions::default()), Err(RunError::Mismatch(_))));
+}
+
+#[test]
+fn a_large_run_finds_its_records_and_a_merge_reads_many_buckets_at_once() {
+    struct Counted(Vec<u8>, Arc<AtomicUsize>);
+    impl RunFile for Counted {
+        fn size_bytes(&self) -> u64 {
+            self.0.size_bytes()
+        }
+        fn read_at(&self, position: u64, buffer: &mut [u8]) -> std::io::Result<()> {
+            self.1.fetch_add(1, Ordering::Relaxed);
+            self.0.read_at(position, buffer)
+        }
+    }
+    let (log, reads) = (filled(3 << 20, 40, order), Arc::default());
+    let file = log.run_file(log.offsets.clone(), RunOptions::default());
+    assert!(file.len() > 128 << 10, "the buckets take more than one read");
+    let run = Run::open(Box::new(Counted(file.clone(), Arc::clone(&reads)))).unwrap();
+    assert!(merge_runs(&[&run], RunOptions::default()).unwrap() == file);
+    assert!(reads.load(Ordering::Relaxed) < 20, "{reads:?} reads");
+    let logs = [Log { runs: vec![Arc::new(run)], ..log }];
+    for offset in (0..logs[0].offsets.end).step_by(97) {
+        assert_eq!(offsets_of(&answer(&request(&format!("number:{}", 1_000_000 + offset)), &logs)), [offset]);
+    }
 }
 
 #[test]
