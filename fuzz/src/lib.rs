@@ -14,6 +14,7 @@ mod random;
 pub mod replay;
 mod seeds;
 pub mod requests;
+pub mod runs;
 pub mod sasl;
 pub mod schemas;
 pub mod segments;
@@ -46,6 +47,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "principals", limits: principals::LIMITS, run: principals::run, seeds: principals::seeds },
     Target { name: "schemas", limits: schemas::LIMITS, run: schemas::run, seeds: schemas::seeds },
     Target { name: "queries", limits: queries::LIMITS, run: queries::run, seeds: queries::seeds },
+    Target { name: "runs", limits: runs::LIMITS, run: runs::run, seeds: runs::seeds },
 ];
 
 /// The engine's own mutation of `size` bytes in a buffer of `size_max`: the new size is returned.

@@ -15,7 +15,7 @@ use crate::memory::Limits;
 /// A histogram of a short request may have 10,000 buckets.
 pub const LIMITS: Limits = Limits { fixed_bytes: 64 << 20, bytes_per_byte: 16 << 10 };
 
-const NOW_MS: i64 = 1_797_760_800_000;
+pub(crate) const NOW_MS: i64 = 1_797_760_800_000;
 const RECORDS_MAX: usize = 32;
 const TOPIC_ID: [u8; 16] = [7; 16];
 
@@ -76,13 +76,13 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
 
 /// A partition with one record in each batch.
 #[derive(Clone)]
-struct Log {
+pub(crate) struct Log {
     records: Vec<Vec<u8>>,
     runs: Vec<Arc<Run>>,
 }
 
 impl Log {
-    fn of<'a>(values: impl Iterator<Item = &'a [u8]>) -> Self {
+    pub(crate) fn of<'a>(values: impl Iterator<Item = &'a [u8]>) -> Self {
         let encode = |(number, value): (usize, &[u8])| {
             let mut builder = BatchBuilder::new();
             builder.record(0, Some(format!("k{number}").as_bytes()), Some(value), &[]);
@@ -106,13 +106,22 @@ impl Log {
     /// Returns the same records with a block for each.
     fn indexed(&self) -> Self {
         let end = self.records.len() as i64;
-        let mut builder = RunBuilder::new(TOPIC_ID, 0, 0, None, RunOptions { block_bytes: 1, hash_bits: 32 });
-        (0..end).for_each(|offset| builder.add(&self.batch(offset)));
-        let run = (end > 0).then(|| Run::open(Box::new(builder.finish(end, 0))).expect("a run that was just built"));
-        Log { runs: run.into_iter().map(Arc::new).collect(), ..self.clone() }
+        let file = (end > 0).then(|| self.run_file(0..end, RunOptions { block_bytes: 1, hash_bits: 32 }));
+        let run = file.map(|file| Run::open(Box::new(file)).expect("a run that was just built"));
+        self.with_runs(run.into_iter().map(Arc::new).collect())
     }
 
-    fn answer(&self, request: &Request) -> Answer {
+    pub(crate) fn run_file(&self, offsets: Range<i64>, options: RunOptions) -> Vec<u8> {
+        let mut builder = RunBuilder::new(TOPIC_ID, 0, offsets.start, None, options);
+        offsets.clone().for_each(|offset| builder.add(&self.batch(offset)));
+        builder.finish(offsets.end, 0)
+    }
+
+    pub(crate) fn with_runs(&self, runs: Vec<Arc<Run>>) -> Self {
+        Log { runs, ..self.clone() }
+    }
+
+    pub(crate) fn answer(&self, request: &Request) -> Answer {
         let partition = PartitionId { topic: "t".into(), partition: 0 };
         let extent = Extent { partition, topic_id: TOPIC_ID, offsets: 0..OPEN_END, at_least: 0 };
         let cursor = Cursor::start(request, NOW_MS, [extent]);

@@ -11,10 +11,10 @@ use anyhow::{Context, Result, bail};
 
 use crate::process::{self, cache, cargo, root};
 
-const TARGETS: &[&str] = &["requests", "batches", "wal", "segments", "config", "logins", "sasl", "schemas", "principals", "queries"];
+const TARGETS: &[&str] = &["requests", "batches", "wal", "segments", "config", "logins", "sasl", "schemas", "principals", "queries", "runs"];
 /// Longest input of each target, in bytes: a data directory is larger than a batch.
 const INPUT_BYTES_MAX: &[(&str, usize)] =
-    &[("requests", 16 << 10), ("batches", 16 << 10), ("wal", 96 << 10), ("segments", 96 << 10), ("config", 4096)];
+    &[("requests", 16 << 10), ("batches", 16 << 10), ("wal", 96 << 10), ("segments", 96 << 10), ("config", 4096), ("runs", 16 << 10)];
 /// Seconds after which an input counts as one that never ends.
 const INPUT_SECONDS_MAX: u32 = 25;
 /// Memory of the whole process, in MiB; what one input may take is checked far more tightly by the targets themselves.
