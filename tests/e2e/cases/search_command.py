@@ -135,5 +135,5 @@ def a_partition_without_a_leader_makes_the_answer_incomplete(cx):
     equal(command(cx, "single", "needle", "--count", node=asked, code=INCOMPLETE).out, f"{3 - len(gone)}\n")
 
     # The progress cannot reach its end either.
-    file, arguments = asked.directory / "chronik.toml", ("topic", "set", "single", "chronik.search.enable=true", "--wait", "--timeout", "3s")
-    commands.until_it_says(cx, "indexing: ", *arguments, "-c", file, code=STILL_RUNNING)
+    arguments = ("topic", "set", "single", "chronik.search.enable=true", "--wait", "--timeout", "3s")
+    commands.until_it_says(cx, "indexing: ", *arguments, "--http", f"127.0.0.1:{asked.http_port}", code=STILL_RUNNING)
