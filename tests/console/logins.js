@@ -118,19 +118,21 @@ export async function foreignPage(ui) {
     }, target),
   ]);
   assert.equal(response.status(), 403);
+  await page.close();
 
   // A page that opens the console loses its hold on that window.
-  await page.goto(`${foreign}/livez`);
+  const opener = await ui.page.context().newPage();
+  await opener.goto(`${foreign}/livez`);
   const [opened] = await Promise.all([
-    page.waitForEvent("popup"),
-    page.evaluate((address) => Reflect.set(window, "opened", open(address)), `${ui.origin}/console/#/topics`),
+    opener.waitForEvent("popup"),
+    opener.evaluate((address) => Reflect.set(window, "opened", open(address)), `${ui.origin}/console/#/topics`),
   ]);
   await opened.getByText("payments").waitFor();
   await assert.rejects(
-    page.evaluate((address) => Reflect.get(window, "opened").location.replace(address), `${ui.origin}/console/#/records`),
+    opener.evaluate((address) => Reflect.get(window, "opened").location.replace(address), `${ui.origin}/console/#/records`),
   );
   await opened.close();
-  await page.close();
+  await opener.close();
 
   await ui.visit(`records?topic=zz*&topic=${encodeURIComponent("-x;echo injected")}`, "chronik-server produce greetings");
 }
