@@ -18,7 +18,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `backoff`, `error`, `local`, `records`
+//! - `backoff`, `local`, `records`
+//! - `error`
 //! - `response`, `stream`
 //! - `login`
 //! - `security`
