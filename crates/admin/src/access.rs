@@ -77,9 +77,7 @@ impl Access {
         }
         self.check_tls(peer)?;
         if !self.authenticates {
-            // The metrics name topics and groups. Scrapers and probes may use any host name.
-            let is_exempt = peer.has_tls || PROBES.contains(&head.uri.path()) || !browser::may_be_page(&head.headers);
-            return if is_exempt { Ok(()) } else { browser::check_host(&self.config, &head.headers) };
+            return Ok(());
         }
         // A browser would keep the credentials in a foreign page's link, and send them with the console's requests.
         browser::check_origin(&head.method, &head.headers, false)?;

@@ -40,12 +40,6 @@ fn looks_like_browser(headers: &HeaderMap) -> bool {
         && headers.contains_key("accept-language")
 }
 
-/// Tells whether a page of the same origin may have sent a request over plain HTTP. Such a page can replace `User-Agent`. Node's
-/// `fetch` asks for a language too, but adds a header that a browser sends only to localhost and over TLS.
-pub(crate) fn may_be_page(headers: &HeaderMap) -> bool {
-    headers.contains_key("accept-language") && !headers.contains_key("sec-fetch-mode")
-}
-
 /// Tells whether a browser has sent a request that may change something.
 pub(crate) fn is_from_browser(headers: &HeaderMap) -> bool {
     headers.contains_key(FETCH_SITE) || headers.contains_key(ORIGIN)

@@ -241,9 +241,8 @@ def foreign_pages_cannot_use_the_api(cx):
             equal([browser.get(path, headers).outcome for path in (TOPICS, SESSION, "/console/")], [UNKNOWN_HOST] * 3, headers)
     assert "http.allowed_hosts" in browser.get(TOPICS, {"Host": "foreign.example"}).json["fix"]
     equal([browser.get(path, {"Host": "foreign.example"}).outcome for path in ("/livez", "/metrics", "/api/v1/cluster")], [200] * 3)
-    rebound = {"Host": "foreign.example", "Accept-Language": "en"}
-    equal([browser.get(path, rebound).outcome for path in ("/livez", "/metrics", "/api/v1/cluster")], [200, UNKNOWN_HOST, UNKNOWN_HOST])
-    equal(browser.get("/metrics", {**rebound, "Sec-Fetch-Mode": "cors"}).outcome, 200, "Node's fetch")
+    by_any_name = {"Host": "foreign.example", "Accept-Language": "en"}
+    equal([browser.get(path, by_any_name).outcome for path in ("/livez", "/metrics", "/api/v1/cluster")], [200] * 3)
     policies = [browser.get("/console/", headers).headers["Cross-Origin-Opener-Policy"] for headers in ({"Sec-Fetch-Site": "cross-site"}, {})]
     equal(policies, ["same-origin", None])
 
