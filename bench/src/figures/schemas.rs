@@ -25,8 +25,8 @@ pub(crate) const FIGURE: Figure = Figure {
     name: "schemas",
     about: "single nodes with 100 and with 100,000 versions of Avro schemas of about 400 bytes, ten in each subject: \
             lookups of random ids over four connections, and registrations one after the other, beside Apicurio \
-            Registry with 1,000 versions and a server that sends one fixed response; starts after a clean stop; and batches of 100 KiB to topics with and without \
-            chronik.schema.validate. Only the node of the timed registrations syncs its commits",
+            Registry with 1,000 versions and a server that sends one fixed response; starts after a clean stop; and \
+            batches of 100 KiB to topics with and without chronik.schema.validate, with sync = interval",
     run,
 };
 
