@@ -106,9 +106,11 @@ impl Registry {
                 && reach(&self.state, &entry.subject.context, content.format, &content.references)
                     .is_ok_and(|reached| reached.iter().all(|(_, entry)| may_read(entry.subject.topic())))
         };
-        let is_usable = |entry: &Entry| entry.subject.topic() == subject.topic() || is_readable(entry);
-        let holders = Holders::find(&self.state, id, subject);
-        let entry = holders.and_then(|holders| holders.named.or_else(|| holders.all().find(is_usable)));
+        // The topic's own holder comes first, so that all readers and the index decode a record alike.
+        let is_own = |entry: &Entry| entry.subject.topic() == subject.topic();
+        let entry = Holders::find(&self.state, id, subject).and_then(|holders| {
+            holders.named.or_else(|| holders.all().find(is_own)).or_else(|| holders.all().find(is_readable))
+        });
         Ok(self.cache.parse(&self.state, entry.ok_or_else(|| ApiError::schema_not_found(Some(&id)))?)?.schema)
     }
 

@@ -155,6 +155,22 @@ fn a_record_is_decoded_only_by_a_schema_of_its_topic_or_a_readable_one() {
 }
 
 #[test]
+fn a_guid_of_two_contexts_is_decoded_with_the_references_of_its_own_topic() {
+    let mut node = Node::new();
+    for (context, subject, fields) in [("a", "other-value", 1), ("b", "t-value", 2)] {
+        node.register(&format!(":.{context}:common"), avro(fields));
+        node.register(&format!(":.{context}:{subject}"), referring("common", 1));
+    }
+    let guid = node.get("/subjects/:.b:t-value/versions/1")["guid"].clone();
+    assert_eq!(node.get("/subjects/:.a:other-value/versions/1")["guid"], guid);
+    let (id, subject) = (SchemaId::Guid(guid.as_str().unwrap().parse().unwrap()), Subject::parse("t-value").unwrap());
+    for may_read in [false, true] {
+        let schema = node.registry.schema(id, &subject, &|_| may_read).unwrap();
+        assert_eq!(schema.encode(SchemaId::Id(1), r#"[{"f0":1,"f1":2}]"#, None).unwrap()[5..], [2, 2, 4, 0]);
+    }
+}
+
+#[test]
 fn a_forced_registration_is_not_compared_and_needs_the_right_to_configure() {
     let mut node = Node::new();
     node.register("t-value", avro(0));
