@@ -18,14 +18,15 @@ SECTIONS
       .text._RINvMNtCs*_4core3stre* .text.unlikely._RINvMNtCs*_4core3stre*
       .text._RINvMNtCs*_4core5sliceSINtNtCs*_5alloc4sync3ArcINtNtB?_3v* .text.unlikely._RINvMNtCs*_4core5sliceSINtNtCs*_5alloc4sync3ArcINtNtB?_3v*
       .text._RINvMNtCs*_4core5sliceSNtNtNtCs*_11toml_parser6parser5event5Event3getjE* .text.unlikely._RINvMNtCs*_4core5sliceSNtNtNtCs*_11toml_parser6parser5event5Event3getjE*
-      .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_1* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_1*
+      .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6source4SpanE18get_or_insert_withNCNvB* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6source4SpanE18get_or_insert_withNCNvB*
+      .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_15kafka_wire_core3api12Vers* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_15kafka_wire_core3api12Vers*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringE3zipB?_ECs*_14chronik_config* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringE3zipB?_ECs*_14chronik_config*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtNtNtCs*_15kafka_wire_core6decode7decoder5array12BoundedCountE3mapINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9gene* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtNtNtCs*_15kafka_wire_core6decode7decoder5array12BoundedCountE3mapINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9gene*
-      .text._RINvMNtCs*_4core6optionINtB?_6OptionQNtNtCs*_15chronik_runtime6config1* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionQNtNtCs*_15chronik_runtime6config1*
-      .text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value5Val* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value5Val*
-      .text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_15chronik_runtime6config13C* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_15chronik_runtime6config13C*
+      .text._RINvMNtCs*_4core6optionINtB?_6OptionQNtNtCs*_15chronik_runtime6config13* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionQNtNtCs*_15chronik_runtime6config13*
+      .text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value5ValueE* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value5ValueE*
+      .text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_15chronik_runtime6config13* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_15chronik_runtime6config13*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtNtCs*_11toml_parser6parser5event5EventE3map* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtNtCs*_11toml_parser6parser5event5EventE3map*
-      .text._RINvMNtCs*_4core6optionINtB?_6OptionReE11map_or_elseNtNtCs*_5alloc6string6StringNCNvNtB??_3fmt6format0NvYeNtNtB??_6borrow7ToOwned8to_ownedECs*_1* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionReE11map_or_elseNtNtCs*_5alloc6string6StringNCNvNtB??_3fmt6format0NvYeNtNtB??_6borrow7ToOwned8to_ownedECs*_1*
+      .text._RINvMNtCs*_4core6optionINtB?_6OptionReE11map_or_elseNtNtCs*_5alloc6string6StringNCNvNtB??_3fmt6format0NvYeNtNtB??_6borrow7ToOwned8to_ownedECs*_6miette* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionReE11map_or_elseNtNtCs*_5alloc6string6StringNCNvNtB??_3fmt6format0NvYeNtNtB??_6borrow7ToOwned8to_ownedECs*_6miette*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionReE3mapNtNtCs*_11toml_parser6source3RawNC* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionReE3mapNtNtCs*_11toml_parser6source3RawNC*
       .text._RINvMNtCs*_4core6optionINtB?_6OptionjE14unwrap_or_elseNCNvNtCs*_11toml_parser5lexer8lex_atoms_0EB??_* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionjE14unwrap_or_elseNCNvNtCs*_11toml_parser5lexer8lex_atoms_0EB??_*
       .text._RINvMNtCs*_4toml3mapINtB?_3MapINtNtCs* .text.unlikely._RINvMNtCs*_4toml3mapINtB?_3MapINtNtCs*
@@ -46,13 +47,14 @@ SECTIONS
       .text._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsi_NtNtNtCs*_10kafka_wire9* .text.unlikely._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsi_NtNtNtCs*_10kafka_wire9*
       .text._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsz_NtNtNtCs*_10kafka_wire9* .text.unlikely._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsz_NtNtNtCs*_10kafka_wire9*
       .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedINtNtB?_4sync3ArceENtNtB?_7set_va*
-      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringB??_NtB??_14LeafOrInterna* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringB??_NtB??_14LeafOrInterna*
+      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringB??_NtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterB??_B??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEENtNtB?_5alloc6GlobalECs*_13chronik_state* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringB??_NtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterB??_B??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEENtNtB?_5alloc6GlobalECs*_13chronik_state*
       .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringINtNtB?_3vec3VechENtB??_14LeafOrInternalE* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringINtNtB?_3vec3VechENtB??_14LeafOrInternalE*
       .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringsNtB??_14LeafOrInternalE9* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringsNtB??_14LeafOrInternalE9*
-      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedRNtNtCs*_14chronik_config8sett* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedRNtNtCs*_14chronik_config8sett*
-      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedRe* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedRe*
+      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedRNtNtCs*_14chronik_config8settings6*
+      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedReNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterB??_B??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterB??_ENCINvMse_NtB?_3setINtB??_8BTreeSetB??_E16from_sorted_iterB??_E0EENtNtB?_5alloc6GlobalECs*_13chronik_state* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedReNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterB??_B??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterB??_ENCINvMse_NtB?_3setINtB??_8BTreeSetB??_E16from_sorted_iterB??_E0EENtNtB?_5alloc6GlobalECs*_13chronik_state*
+      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedReRShNtB??_14LeafOrInternalE* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedReRShNtB??_14LeafOrInternalE*
       .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co*
-      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterlB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterl* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterlB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterl*
+      .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterlB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterlENCINvMse_NtB?_3setINtB??_8BTreeSetlE16from_sorted_iterB??_E0EENtNtB?_5alloc6GlobalECs*_13chronik_state* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterlB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterlENCINvMse_NtB?_3setINtB??_8BTreeSetlE16from_sorted_iterB??_E0EENtNtB?_5alloc6GlobalECs*_13chronik_state*
       .text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtNtCs*_13chronik_state9partition6leader8Standin* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtNtCs*_13chronik_state9partition6leader8Standin*
       .text._RINvMNtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNt*
       .text._RINvMNtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
@@ -72,7 +74,8 @@ SECTIONS
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??*
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
-      .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNt* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNt*
+      .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNtB?_6string6String* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNtB?_6string6String*
+      .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??*
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutRe* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutRe*
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutTReB??_ENtNtCs*_14chronik_co*
       .text._RINvMs0_NtNtNtCs*_5tokio7runtime2io6driverNtB?_6Handle17deregister_sourceNtNtNtNtCs*_3mio3net3* .text.unlikely._RINvMs0_NtNtNtCs*_5tokio7runtime2io6driverNtB?_6Handle17deregister_sourceNtNtNtNtCs*_3mio3net3*
@@ -84,7 +87,7 @@ SECTIONS
       .text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcNtNtCs*_1* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcNtNtCs*_1*
       .text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy*
       .text._RINvMs1_NtNtCs*_12clap_builder7builder* .text.unlikely._RINvMs1_NtNtCs*_12clap_builder7builder*
-      .text._RINvMs1_NtNtCs*_13chronik_state8metadata6t* .text.unlikely._RINvMs1_NtNtCs*_13chronik_state8metadata6t*
+      .text._RINvMs1_NtNtCs*_13chronik_state8metadata6to* .text.unlikely._RINvMs1_NtNtCs*_13chronik_state8metadata6to*
       .text._RINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group*
       .text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9*
       .text._RINvMs1_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches16try_remove_arg_tNtNtCs*_* .text.unlikely._RINvMs1_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches16try_remove_arg_tNtNtCs*_*
@@ -95,10 +98,12 @@ SECTIONS
       .text._RINvMs2_NtCs*_3std2fsNtB?_4File4openReECs*_15chronik_command* .text.unlikely._RINvMs2_NtCs*_3std2fsNtB?_4File4openReECs*_15chronik_command*
       .text._RINvMs2_NtCs*_4core3fmtNtB?_9Arguments3newKj* .text.unlikely._RINvMs2_NtCs*_4core3fmtNtB?_9Arguments3newKj*
       .text._RINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6rwlock6RwLockINtNtCs*_5a* .text.unlikely._RINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6rwlock6RwLockINtNtCs*_5a*
-      .text._RINvMs2_NtNtCs*_1* .text.unlikely._RINvMs2_NtNtCs*_1*
-      .text._RINvMs2_NtNtCs*_3std6thread5localINtB?_8L* .text.unlikely._RINvMs2_NtNtCs*_3std6thread5localINtB?_8L*
-      .text._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_localINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEECs*_18chronik_cont* .text.unlikely._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_localINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEECs*_18chronik_cont*
-      .text._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle5spawnNCNvNtCs*_13chronik_admin6server6accept0EB??_* .text.unlikely._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle5spawnNCNvNtCs*_13chronik_admin6server6accept0EB??_*
+      .text._RINvMs2_NtNtCs*_12clap_builder7builder7commandNtB?_7Command15find_subcommandReEB?_* .text.unlikely._RINvMs2_NtNtCs*_12clap_builder7builder7commandNtB?_7Command15find_subcommandReEB?_*
+      .text._RINvMs2_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_8RequestsNtNtNtCs*_13chronik_state5group7message5ReplyE4sendINtNtCs*_5alloc3vec3VecTNtB??_6TicketB??_EEEB?_* .text.unlikely._RINvMs2_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_8RequestsNtNtNtCs*_13chronik_state5group7message5ReplyE4sendINtNtCs*_5alloc3vec3VecTNtB??_6TicketB??_EEEB?_*
+      .text._RINvMs2_NtNtCs*_3std6thread5localINtB?_8LocalKeyINtNtCs*_4core4cell4CellTyyEEE* .text.unlikely._RINvMs2_NtNtCs*_3std6thread5localINtB?_8LocalKeyINtNtCs*_4core4cell4CellTyyEEE*
+      .text._RINvMs2_NtNtCs*_3std6thread5localINtB?_8LocalKeyINtNtCs*_4core4cell7RefCellNtNtCs*_5alloc6string6StringE* .text.unlikely._RINvMs2_NtNtCs*_3std6thread5localINtB?_8LocalKeyINtNtCs*_4core4cell7RefCellNtNtCs*_5alloc6string6StringE*
+      .text._RINvMs2_NtNtCs*_3std6thread5localINtB?_8LocalKeyNtNtNtCs*_* .text.unlikely._RINvMs2_NtNtCs*_3std6thread5localINtB?_8LocalKeyNtNtNtCs*_*
+      .text._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_local* .text.unlikely._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_local*
       .text._RINvMs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RINvMs3_NtNtCs*_18tracing_subscriber*
       .text._RINvMs3_NtNtCs*_5alloc11collections9vec_de* .text.unlikely._RINvMs3_NtNtCs*_5alloc11collections9vec_de*
       .text._RINvMs4_NtCs*_12clap_builder7mkeymapNtB?_7MKeyMap8mut_argsNCNvNtCs*_11chro* .text.unlikely._RINvMs4_NtCs*_12clap_builder7mkeymapNtB?_7MKeyMap8mut_argsNCNvNtCs*_11chro*
@@ -106,11 +111,10 @@ SECTIONS
       .text._RINvMs4_NtNtNtNtCs*_5alloc11collections* .text.unlikely._RINvMs4_NtNtNtNtCs*_5alloc11collections*
       .text._RINvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10aliases_toRNtNtNtCs*_3std3ffi6os_str5OsStrEB?_* .text.unlikely._RINvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10aliases_toRNtNtNtCs*_3std3ffi6os_str5OsStrEB?_*
       .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogId* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogId*
-      .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTPNtNt* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTPNtNt*
       .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNC* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNC*
       .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtCs*_10rustc_hash13FxBuild* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtCs*_10rustc_hash13FxBuild*
       .text._RINvMs7_NtNtNtCs*_5tokio7runtime9sche* .text.unlikely._RINvMs7_NtNtNtCs*_5tokio7runtime9sche*
-      .text._RINvMs8_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivexE8containsxECs*_6chrono* .text.unlikely._RINvMs8_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivexE8containsxECs*_6chrono*
+      .text._RINvMs8_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivexE8containsxECs*_11prost_* .text.unlikely._RINvMs8_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivexE8containsxECs*_11prost_*
       .text._RINvMs8_NtNtNtCs*_5alloc11collections5btree4* .text.unlikely._RINvMs8_NtNtNtCs*_5alloc11collections5btree4*
       .text._RINvMs9_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs9_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co*
       .text._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S*
@@ -149,7 +153,7 @@ SECTIONS
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3vec3VechENtB??_4LeafENtB??_2KVE1* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3vec3VechENtB??_4LeafENtB??_2KVE1*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB??_4LeafENtB??_2KVE14remove_leaf_kvNCNvMs7_NtNtB?_3map5entryIN* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB??_4LeafENtB??_2KVE14remove_leaf_kvNCNvMs7_NtNtB?_3map5entryIN*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberNtB??_* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberNtB??_*
-      .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtCs*_13chronik_state3ids5LogIdNtNtNtCs*_11chronik_log9partiti* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtCs*_13chronik_state3ids5LogIdNtNtNtCs*_11chronik_log9partiti*
+      .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtCs*_13chronik_state3ids5LogIdNtNtNtCs*_11chronik_log9partition6sh* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtCs*_13chronik_state3ids5LogIdNtNtNtCs*_11chronik_log9partition6sh*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??_4Leaf* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??_4Leaf*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group7message6TicketINtNtNtCs*_5tokio4sync7oneshot6SenderINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtB??_5ReplyEENtB??_4LeafENtB??_2KVE14remove_leaf_kvNCNvMs7_NtNtB?_3map5entryINtB??_13OccupiedEntryB??_B??_E9remove_kv0NtNtB?_5alloc6GlobalEB??_* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group7message6TicketINtNtNtCs*_5tokio4sync7oneshot6SenderINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtB??_5ReplyEENtB??_4LeafENtB??_2KVE14remove_leaf_kvNCNvMs7_NtNtB?_3map5entryINtB??_13OccupiedEntryB??_B??_E9remove_kv0NtNtB?_5alloc6GlobalEB??_*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrmNtB??_4LeafENtB??_2KVE14* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrmNtB??_4LeafENtB??_2KVE14*
@@ -164,7 +168,7 @@ SECTIONS
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutRe* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutRe*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutTReB??_ENtNtCs*_14chronik_co*
       .text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner13drop_elementsTy* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner13drop_elementsTy*
-      .text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTINtNtCs*_5alloc3vec3VechENtNtCs*_4raft9r* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTINtNtCs*_5alloc3vec3VechENtNtCs*_4raft9r*
+      .text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTINtNtCs*_5alloc3vec3VechENtNtCs*_4raft9read_only* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTINtNtCs*_5alloc3vec3VechENtNtCs*_4raft9read_only*
       .text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTy* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTy*
       .text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner17new_uninitializedNtNtCs*_5alloc5alloc6GlobalECs*_4raft* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner17new_uninitializedNtNtCs*_5alloc5alloc6GlobalECs*_4raft*
       .text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner22fallible_with_capacityNtNtCs*_5alloc5alloc6GlobalECs*_11chronik_log* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner22fallible_with_capacityNtNtCs*_5alloc5alloc6GlobalECs*_11chronik_log*
@@ -175,10 +179,10 @@ SECTIONS
       .text._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingRNtNtCs*_14chronik_config8sett* .text.unlikely._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingRNtNtCs*_14chronik_config8sett*
       .text._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMsh_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingTReB??_ENtNtCs*_14chronik_co*
       .text._RINvMsi_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvMsi_NtCs*_21chronik_metadata_raft5c*
-      .text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTNtNtCs*_13chronik_state3ids5LogIdI* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTNtNtCs*_13chronik_state3ids5LogIdI*
+      .text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTNtNtCs*_13chronik_state3ids5LogIdIN* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTNtNtCs*_13chronik_state3ids5LogIdIN*
       .text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTy* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTy*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNt* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNt*
-      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E27bulk_build_from_sorted_* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E27bulk_build_from_sorted_*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E27bulk_build_from_sorted_iterINtNtB?_3vec3VecTB??_B??_EEECs*_13chronik_state* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E27bulk_build_from_sorted_iterINtNtB?_3vec3VecTB??_B??_EEECs*_13chronik_state*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E3get* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E3get*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringI* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringI*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE*
@@ -188,7 +192,7 @@ SECTIONS
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state13fetch_session14FetchPartitionmE3getB??_EB??_* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state13fetch_session14FetchPartitionmE3getB??_EB??_*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtB?_7set_val9SetValZSTE6removeB??_ECs*_15chronik* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtB?_7set_val9SetValZSTE6removeB??_ECs*_15chronik*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_*
-      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtCs*_14chronik_config8sett* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtCs*_14chronik_config8sett*
+      .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtCs*_14chronik_config8settings6*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtNtCs*_13chronik_state8metadata6topics8TopicKeyNtNtB?_7se* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtNtCs*_13chronik_state8metadata6topics8TopicKeyNtNtB?_7se*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRe* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRe*
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTReB??_ENtNtCs*_14chronik_co*
@@ -237,10 +241,25 @@ SECTIONS
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB??_5chain* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB??_5chain*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEEEC* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEEEC*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs*
-      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNt* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNt*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringINtNt* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringINtNt*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB?* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB?*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringsNtB??_4LeafENtB??_4EdgeE* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringsNtB??_4LeafENtB??_4EdgeE*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtCs*_13chronik_state* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtCs*_13chronik_state*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtNtNtCs*_13chronik_state5group7streams* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtNtNtCs*_13chronik_state5group7streams*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingR* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingR*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTR* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTR*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTj* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTj*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTx* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTx*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTyNtNtB?_6string6StringENtN* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingTyNtNtB?_6string6StringENtN*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5Dyingj* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5Dyingj*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5Dyingl* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5Dyingl*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingxNtNtB?_7set_val9SetValZSTNtB?* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingxNtNtB?_7set_val9SetValZSTNtB?*
       .text._RINvMsl_NtCs*_3std2fsNtB?_11OpenOptions4openRNtNtB?_4path4PathECs*_6chrono* .text.unlikely._RINvMsl_NtCs*_3std2fsNtB?_11OpenOptions4openRNtNtB?_4path4PathECs*_6chrono*
       .text._RINvMsm_NtCs*_4core5arrayARINtNtCs*_5alloc3vec3VecyEj4_7t* .text.unlikely._RINvMsm_NtCs*_4core5arrayARINtNtCs*_5alloc3vec3VecyEj4_7t*
       .text._RINvMsm_NtCs*_4core5arrayARej2_7try_mapINtNtNtB?_3ops9try_trait17NeverShortCircuitRNtNtCs*_14chronik_config* .text.unlikely._RINvMsm_NtCs*_4core5arrayARej2_7try_mapINtNtNtB?_3ops9try_trait17NeverShortCircuitRNtNtCs*_14chronik_config*
+      .text._RINvMsm_NtCs*_4core5arrayAjj2_7try_mapINtNtNtB?_3ops9try_trait17NeverShortCircuitINtNtCs*_5alloc4sync3ArcN* .text.unlikely._RINvMsm_NtCs*_4core5arrayAjj2_7try_mapINtNtNtB?_3ops9try_trait17NeverShortCircuitINtNtCs*_5alloc4sync3ArcN*
       .text._RINvMso_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RINvMso_NtCs*_5alloc4syncINtB?_3Arc*
       .text._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_config8settings5EntryNtB??_8InternalE30correct_childrens_parent_linksINtNtNtCs*_4core3ops5range14RangeInclusivejEEB??_* .text.unlikely._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_config8settings5EntryNtB??_8InternalE30correct_childrens_parent_linksINtNtNtCs*_4core3ops5range14RangeInclusivejEEB??_*
       .text._RINvMsr_NtCs*_3std4pathNtB?_7PathBuf4pushRNtB?_4PathECs*_11ch* .text.unlikely._RINvMsr_NtCs*_3std4pathNtB?_7PathBuf4pushRNtB?_4PathECs*_11ch*
@@ -268,17 +287,18 @@ SECTIONS
       .text._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s* .text.unlikely._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s*
       .text._RINvNtCs*_4core3ptr13drop_in_placeAINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeAINtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB??_3vec3VecINtNtB?_6option* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB??_3vec3VecINtNtB?_6option*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_12sync_wrapper11SyncWrapperINtNtCs*_5alloc5boxed3BoxDNtNtCs*_5tonic5codec7Deco* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_12sync_wrapper11SyncWrapperINtNtCs*_5alloc5boxed3BoxDNtNtCs*_5tonic5codec7Deco*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_4slog* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_4slog*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_8arc_swap5GuardINtNtCs*_5alloc4sync3ArcNtNtCs*_15chronik_runtime4live12LiveSettingsEEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_8arc_swap5GuardINtNtCs*_5alloc4sync3ArcNtNtCs*_15chronik_runtime4live12LiveSettingsEEECs*_12chronik_node*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionI* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionI*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNt*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionTNtNtCs*_5alloc6string6String* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionTNtNtCs*_5alloc6string6String*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtCs*_3std2fs* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtCs*_3std2fs*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtCs*_3std2fs8MetadataNtNtNtB??_2io5err* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtCs*_3std2fs8MetadataNtNtNtB??_2io5err*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNvNtNtCs*_5tokio4task4coop11with_budget10ResetGuardNtNtNtCs*_3std6thread5local11AccessErrorEECs*_11chronik_cli* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNvNtNtCs*_5tokio4task4coop11with_budget10ResetGuardNtNtNtCs*_3std6thread5local11AccessErrorEECs*_11chronik_cli*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultTNtNtNtNtCs*_3mio3net3tcp6stream9TcpStreamNtNtNtB?_3net11socket_addr10SocketAddrENtNtNtCs*_3std2io5error5ErrorEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultTNtNtNtNtCs*_3mio3net3tcp6stream9TcpStreamNtNtNtB?_3net11socket_addr10SocketAddrENtNtNtCs*_3std2io5error5ErrorEECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6Resultu* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6Resultu*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13chronik_kafka7request7RequestNtNtNtB?_3api10partitions* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13chronik_kafka7request7RequestNtNtNtB?_3api10partitions*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13serde_spanned7spanned7Spa* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13serde_spanned7spanned7Spa*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_19chronik_coordinator7runt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_19chronik_coordinator7runt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_3mio9io_source8IoSourceNtN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_3mio9io_source8IoSourceNtN*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_4raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_4raft*
@@ -286,11 +306,21 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecAhj10_EECs*_18chronik_controller* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecAhj10_EECs*_18chronik_controller*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecIB?_NtNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecIB?_NtNtNtCs*_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3Arc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3Arc*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_6option6OptionIB?_NtNtNtCs*_11chronik_lo* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_6option6OptionIB?_NtNtNtCs*_11chronik_lo*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_6option6OptionIB?_NtNtNtCs*_11chronik_log9p* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_6option6OptionIB?_NtNtNtCs*_11chronik_log9p*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEEEC*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtNtNtCs*_5tokio4sync4mpsc9unbounded15Unb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtNtNtCs*_5tokio4sync4mpsc9unbounded15Unb*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtNtNtCs*_5tokio4sync4mpsc9unbounded1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtNtNtCs*_5tokio4sync4mpsc9unbounded1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtB?_6string6StringEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtB?_6string6StringEECs*_1*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_10raft_proto7eraftpb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_10raft_proto7eraftpb*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_11chronik_log* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_11chronik_log*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_wire5fetch14FetchPartitionEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_wire5fetch14FetchPartitionEEC*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12clap_builder7mkeymap3KeyEECs*_11chronik_cli* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12clap_builder7mkeymap3KeyEECs*_11chronik_cli*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_admin4port4PortEECs*_11chronik_cli* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_admin4port4PortEECs*_11chronik_cli*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_kafka9listeners8ListenerEEB??_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_kafka9listeners8ListenerEEB??_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_state3ids5LogIdEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_state3ids5LogIdEECs*_12chronik_node*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_14chronik_config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_14chronik_config*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_16chronik_security4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_16chronik_security4*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_21chronik_metadata_raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_21chronik_metadata_raft*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_4raft9read_only9ReadStateEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_4raft9read_only9ReadStateEECs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtB?_3net11socket_addr10SocketAddr* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtB?_3net11socket_addr10SocketAddr*
@@ -323,6 +353,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDG_INtNtNtB?_3ops8function2FnTRL0_NtNtNtCs*_11chronik_c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDG_INtNtNtB?_3ops8function2FnTRL0_NtNtNtCs*_11chronik_c*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDINtNtCs*_6rustls12common_state5StateNtNtNtB??_6server11server_conn20Serv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDINtNtCs*_6rustls12common_state5StateNtNtNtB??_6server11server_conn20Serv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDNtNtB?_5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_EECs*_12clap_builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDNtNtB?_5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_EECs*_12clap_builder*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_EECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_EECs*_7reqwest*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxINtNtNtCs*_19chronik_coordinator7runtime5shard6ActiveNtNtCs*_13chronik_state5group6GroupsEEEB??_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxINtNtNtCs*_19chronik_coordinator7runtime5shard6ActiveNtNtCs*_13chronik_state5group6GroupsEEEB??_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinIB?_DNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB?_4sync3ArcNtNtNtB??_9scheduler14current_threa* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinIB?_DNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB?_4sync3ArcNtNtNtB??_9scheduler14current_threa*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxNtNtNtCs*_13chronik_state5group7classic12ClassicGroupEECs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxNtNtNtCs*_13chronik_state5group7classic12ClassicGroupEECs*_19chronik_coordinator*
@@ -335,11 +366,11 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTyuEEECs*_9quick_xml* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTyuEEECs*_9quick_xml*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_5tonic*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_7reqwest*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollNtNtNtCs*_5tokio4task4coop16Restore* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollNtNtNtCs*_5tokio4task4coop16Restore*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_5array4iter8IntoIter* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_5array4iter8IntoIter*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12clap_builder4util* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12clap_builder4util*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12futures_util6stream15futures_ordered14FuturesOrderedNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12futures_util6stream15futures_ordered14FuturesOrderedNCNCNvMNtNtNtCs*_13chronik_kafk*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12futures_util6stream15futures_ordered14FuturesOrderedNCNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12futures_util6stream15futures_ordered14FuturesOrderedNCNCNv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_15chronik_runtime7reactor7waiting7Waiting* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_15chronik_runtime7reactor7waiting7Waiting*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_19chronik_coordinator7runtime5shard5StateNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_19chronik_coordinator7runtime5shard5StateNtNtCs*_13chronik_state5group*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_19chronik_coordinator7runtime5shard8RequestsNtNtNtCs*_13chronik_state5group7message5ReplyEEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_19chronik_coordinator7runtime5shard8RequestsNtNtNtCs*_13chronik_state5group7message5ReplyEEB?_*
@@ -356,18 +387,18 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4task4coop4CoopNCINvNtNtB?_4sync5watch12changed_implINtNtB?_6option6OptionyEE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4task4coop4CoopNCINvNtNtB?_4sync5watch12changed_implINtNtB?_6option6OptionyEE*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutINtNtNtB?_4sync7oneshot8ReceiverbEEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutINtNtNtB?_4sync7oneshot8ReceiverbEEECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutNtNtNtB?_4sync6notify8NotifiedEECs*_15chronik_replica* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutNtNtNtB?_4sync6notify8NotifiedEECs*_15chronik_replica*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_5tonic*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util9cacheline11CachePaddedNtNtNtNtB?_4sync4task12atomic_waker11AtomicWakerEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util9cacheline11CachePaddedNtNtNtNtB?_4sync4task12atomic_waker11AtomicWakerEECs*_5tonic*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_7reqwest*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util9cacheline11CachePaddedNtNtNtNtB?_4sync4task12atomic_waker11AtomicWakerEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util9cacheline11CachePaddedNtNtNtNtB?_4sync4task12atomic_waker11AtomicWakerEECs*_7reqwest*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator5shar* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator5shar*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtB?_5chain5ChainINtNtNtCs*_5alloc3vec9into_iter8IntoIterTINtNtB?_6result6ResultRel* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtB?_5chain5ChainINtNtNtCs*_5alloc3vec9into_iter8IntoIterTINtNtB?_6result6ResultRel*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINt*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9F* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9F*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipIB?_INtNtNtCs*_5alloc3vec9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipIB?_INtNtNtCs*_5alloc3vec9*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6opti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6opti*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6option8IntoIterNtNtCs* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6option8IntoIterNtNtCs*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7Flat* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7Flat*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered4task4TaskINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered4task4TaskINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNv*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered4task4TaskINtNtB?_15futures_ordered12OrderWrapperNCNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered4task4TaskINtNtB?_15futures_ordered12OrderWrapperNCNCNv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_3std4sync6poison5mutex10MutexGuard* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_3std4sync6poison5mutex10MutexGuard*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6String* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6String*
@@ -377,32 +408,36 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringINtNtB?_4sync3ArcNtNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringINtNtB?_4sync3ArcNtNtNtCs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTEECs* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTEECs*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtCs*_15kafka_wire_core6string8S*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMaplNtNtCs*_15chronik_replica11re* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMaplNtNtCs*_15chronik_replica11re*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMaplNtNtCs*_15chronik_replica11replica* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMaplNtNtCs*_15chronik_replica11replica*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapxINtNtB?_3set8BTreeSetNtNtB?_6string6StringEEECs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapxINtNtB?_3set8BTreeSetNtNtB?_6string6StringEEECs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapyNtNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapyNtNtNtCs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterINtNtCs*_13serde_spanned7spann* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterINtNtCs*_13serde_spanned7spann*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6String* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6String*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetNtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetTINtNtB?_6option6OptionNtN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetTINtNtB?_6option6OptionNtN*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainNtNt*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainNtNtCs*_11chronik_log9partiti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainNtNtCs*_11chronik_log9partiti*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4loom3std11unsafe_cell10UnsafeCellINtNtB?_6option6OptionNtNtNtB?_4task4wake5WakerEEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4loom3std11unsafe_cell10UnsafeCellINtNtB?_6option6OptionNtNtNtB?_4task4wake5WakerEEEC*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtCs*_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinINtNtCs*_5allo* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinINtNtCs*_5allo*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core5StageINtNtB?_3pin3PinINtNtCs*_5allo* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core5StageINtNtB?_3pin3PinINtNtCs*_5allo*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_5tonic*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_7reqwest*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11colle* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11colle*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNt*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs5_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedpENtNtCs*_12futures_core6stream6Stream9poll_next4BombINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs5_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedpENtNtCs*_12futures_core6stream6Stream9poll_next4BombINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNtCs*_11chronik_log9partiti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNtCs*_11chronik_log9partiti*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs5_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedpENtNtCs*_12futures_core6stream6Stream9poll_next4BombINtNtB?_15futures_ordered12OrderWrapperNCNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs5_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedpENtNtCs*_12futures_core6stream6Stream9poll_next4BombINtNtB?_15futures_ordered12OrderWrapperNCNCNv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperINtNtB?_3vec3VechEEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperINtNtB?_3vec3VechEEECs*_7reqwest*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperNtNtNtNtCs*_5tokio7runtime8bloc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperNtNtNtNtCs*_5tokio7runtime8bloc*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterppENtNtNtB?_3ops4drop4Drop4drop9DropGuardTNtNtNtCs*_3std3ffi6os_str8OsStringB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterppENtNtNtB?_3ops4drop4Drop4drop9DropGuardTNtNtNtCs*_3std3ffi6os_str8OsStringB*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4r*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4ra* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4ra*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtNtCs*_5tokio7runtime7builderNtB?_7Builder11thread_nameReE0ECs*_15chronik_runtime* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtNtCs*_5tokio7runtime7builderNtB?_7Builder11thread_nameReE0ECs*_15chronik_runtime*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api6groups9GroupApisE11reply_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api6groups9GroupApisE11reply_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE4loadNCNCNvMB?_INtB?_18CoordinatorRuntimeB??_E4read00E0ECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE4loadNCNCNvMB?_INtB?_18CoordinatorRuntimeB??_E4read00E0ECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNtB?_6result6ResultNtNtNtCs*_13chronik_state8metadata12producer_ids15ProducerIdBlockNtB??_13MetadataErrorENCNCINvB?_6submitB??_NCNCNvMNtB?_12producer_idsB??_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNtB?_6result6ResultNtNtNtCs*_13chronik_state8metadata12producer_ids15ProducerIdBlockNtB??_13MetadataErrorENCNCINvB?_6submitB??_NCNCNvMNtB?_12producer_idsB??_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNtCs*_5alloc3vec3VecINtNtB?_6result6Result* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNtCs*_5alloc3vec3VecINtNtB?_6result6Result*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvNtNtCs*_5tokio4sync5watch12changed_implb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvNtNtCs*_5tokio4sync5watch12changed_implb*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtB?_6option8IntoIterB??_EE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtB?_6option8IntoIterB??_EE*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvNtNtCs*_5tokio4sync5watch12changed_implN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvNtNtCs*_5tokio4sync5watch12changed_implN*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvNvNtNtNtNtB?_4iter6traits8iterator8Iterator8for_each4callNtNtCs*_5alloc6string6StringNCINvMsj_NtB??_3vecINtB??_3VecB??_E14extend_trustedINtNtB?_6option8IntoIterB??_EE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvNvNtNtNtNtB?_4iter6traits8iterator8Iterator8for_each4callNtNtCs*_5alloc6string6StringNCINvMsj_NtB??_3vecINtB??_3VecB??_E14extend_trustedINtNtB?_6option8IntoIterB??_EE*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMNtCs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB?_16Share* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB?_16Share*
@@ -412,15 +447,20 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_13chronik_kafka5auditNtB?_5Audit23keep_re* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_13chronik_kafka5auditNtB?_5Audit23keep_re*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_15chronik_r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_15chronik_r*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_19chronik_coordinator*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore9serve_log0ECs*_12chronik* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore9serve_log0ECs*_12chronik*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_13chronik_kafka*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_search5index7indexerNtB?_7Indexer9supervise0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_search5index7indexerNtB?_7Indexer9supervise0EB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNt*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_13chronik_kafka3api* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_13chronik_kafka3api*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_5tokio3net3tcp8listenerNtB?_11TcpListener6accept0ECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_5tokio3net3tcp8listenerNtB?_11TcpListener6accept0ECs*_12chronik_node*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtNtCs*_13chronik_kafka3api7consume5fetch7waitingNtB?_7Reading4wai* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtNtCs*_13chronik_kafka3api7consume5fetch7waitingNtB?_7Reading4wai*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtCs*_15chronik_runtime7reactor12commit_qu* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtCs*_15chronik_runtime7reactor12commit_qu*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNtB?_7Reading4read0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNtB?_7Reading4read0EB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs2_NtNtCs*_13chronik_kafka3api7produc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs2_NtNtCs*_13chronik_kafka3api7produc*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4No* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4No*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Co* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Co*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0ECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0ECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtNtNtCs*_13chronik_kafka3api* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtNtNtCs*_13chronik_kafka3api*
@@ -429,20 +469,26 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_15chronik_replica6repair* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_15chronik_replica6repair*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_18chronik_controller10disk_watch5watch0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_18chronik_controller10disk_watch5watch0EB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_5tokio* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_5tokio*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_12chronik_node4node4apis8families0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_12chronik_node4node4apis8families0EB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_13chronik_kafka3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_13chronik_kafka3*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api10partitions22alter_replica_log_dirs6h* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api10partitions22alter_replica_log_dirs6h*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id6handle0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id6handle0EB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api6*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api7consume* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api7consume*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtNtCs*_13chronik_kafka3api7consume5fetch8sessions15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtNtCs*_13chronik_kafka3api7consume5fetch8sessions15*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtB?_4cell* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtB?_4cell*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12c*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_disk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_disk*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_node*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire5fetch13FetchResponseECs*_13chro* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire5fetch13FetchResponseECs*_13chro*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire7produce1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire7produce1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12clap_builder7mkeymap7MKeyMapE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12clap_builder7mkeymap7MKeyMapE*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerECs*_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_config*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_search* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_search*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security15principal_rules* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security15principal_rules*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security5scram8VerifierECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security5scram8VerifierECs*_13chronik_kafka*
@@ -450,8 +496,10 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus5store13SavedSnapshotECs*_18chronik_controller* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus5store13SavedSnapshotECs*_18chronik_controller*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_18chronik_controller10disk_watch11DiskMonitor* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_18chronik_controller10disk_watch11DiskMonitor*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_19chronik_coordinator*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_20chronik_schema_store* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_20chronik_schema_store*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft5codec* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft5codec*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_23chronik_schema_registry7options7OptionsECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_23chronik_schema_registry7options7OptionsECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5alloc6string6StringECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5alloc6string6StringECs*_*
@@ -465,8 +513,13 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_r*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_search5index7indexer7IndexerEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_search5index7indexer7IndexerEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_replica11replication12observations12ObservationsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_replica11replication12observations12ObservationsEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_replica6repair9inventory9InventoryEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_replica6repair9inventory9InventoryEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_replica7cleaner7reports7ReportsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_replica7cleaner7reports7ReportsEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_runtime6config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_runtime6config*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_18chronik_controller6client7forward16CreateTopicErrorECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_18chronik_controller6client7forward16CreateTopicErrorECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator11transaction7machine18TransactionContextEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator11transaction7machine18TransactionContextEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator6groups* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator6groups*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std*
@@ -492,7 +545,14 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSINtNt*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_10raft_proto7eraftpb5EntryE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_10raft_proto7eraftpb5EntryE*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_12chronik_wire7produce12NodeEndpointECs** .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_12chronik_wire7produce12NodeEndpointECs**
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_13chronik_admin4port4PortEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_13chronik_admin4port4PortEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_14chronik_config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_14chronik_config*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_15kafka_wire_core6tagged11TaggedFieldECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_15kafka_wire_core6tagged11TaggedFieldECs*_1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_17chronik_consensus5entry5*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_21chronik_metadata_raft5codec8EndpointEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_21chronik_metadata_raft5codec8EndpointEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_5alloc6string6StringECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_5alloc6string6StringECs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_12clap_builder7builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_12clap_builder7builder*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_13chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_13chronik_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_15chronik_runtime6config8security* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_15chronik_runtime6config8security*
@@ -507,16 +567,17 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtCs*_5alloc6string6StringB?_EECs*_12object_store* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtCs*_5alloc6string6StringB?_EECs*_12object_store*
       .text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4*
       .text._RINvNtCs*_4core3ptr13drop_in_placeTReNtNtCs*_5alloc6string6StringEECs*_12object_store* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTReNtNtCs*_5alloc6string6StringEECs*_12object_store*
-      .text._RINvNtCs*_4core5slice20copy_from_slice_implINtNtNtB?_3mem12maybe_uninit11MaybeUninithEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core5slice20copy_from_slice_implINtNtNtB?_3mem12maybe_uninit11MaybeUninithEECs*_7reqwest*
+      .text._RINvNtCs*_4core5slice20copy_from_slice_implINtNtNtB?_3mem12maybe_uninit11MaybeUninithEECs*_12clap_builder* .text.unlikely._RINvNtCs*_4core5slice20copy_from_slice_implINtNtNtB?_3mem12maybe_uninit11MaybeUninithEECs*_12clap_builder*
       .text._RINvNtCs*_4raft4util10limit_sizeNtNt* .text.unlikely._RINvNtCs*_4raft4util10limit_sizeNtNt*
-      .text._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_12object_store* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_12object_store*
+      .text._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_12clap_builder* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_12clap_builder*
+      .text._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_12regex_syntax* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_12regex_syntax*
       .text._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_13chronik_kafka*
-      .text._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12object_store* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12object_store*
+      .text._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12clap_builder* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12clap_builder*
       .text._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3VeclENCINvNtB?_6sint3214merge_repeatedQRShE0B??_ECs*_21chronik_m* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3VeclENCINvNtB?_6sint3214merge_repeatedQRShE0B??_ECs*_21chronik_m*
       .text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_21chronik_metadata_raft5c*
-      .text._RINvNtNtCs*_11* .text.unlikely._RINvNtNtCs*_11*
+      .text._RINvNtNtCs*_11toml_parser6parser8docume* .text.unlikely._RINvNtNtCs*_11toml_parser6parser8docume*
       .text._RINvNtNtCs*_13chronik_state8metadata10shared_map8position* .text.unlikely._RINvNtNtCs*_13chronik_state8metadata10shared_map8position*
-      .text._RINvNtNtCs*_18tracing_subscriber6filte* .text.unlikely._RINvNtNtCs*_18tracing_subscriber6filte*
+      .text._RINvNtNtCs*_18tracing_subscriber6filter* .text.unlikely._RINvNtNtCs*_18tracing_subscriber6filter*
       .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceFENtNtB?_7process8ExitCod* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceFENtNtB?_7process8ExitCod*
       .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCN* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCN*
       .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNvNtCs*_12chronik_node3run5close00uEB??_* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNvNtCs*_12chronik_node3run5close00uEB??_*
@@ -527,7 +588,7 @@ SECTIONS
       .text._RINvNtNtCs*_3std4sync6poison10map_resultNtB?_5GuardINtNtB?_5mutex10MutexGuard* .text.unlikely._RINvNtNtCs*_3std4sync6poison10map_resultNtB?_5GuardINtNtB?_5mutex10MutexGuard*
       .text._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_12chronik_node3run5close00* .text.unlikely._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_12chronik_node3run5close00*
       .text._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvCs*_13chronik_admin5spawn* .text.unlikely._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvCs*_13chronik_admin5spawn*
-      .text._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvMs_NtNtCs*_11chronik_cli5s* .text.unlikely._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvMs_NtNtCs*_11chronik_cli5s*
+      .text._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvMs_NtNtCs*_11chronik_cli5start* .text.unlikely._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvMs_NtNtCs*_11chronik_cli5start*
       .text._RINvNtNtCs*_4core3str11validations* .text.unlikely._RINvNtNtCs*_4core3str11validations*
       .text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp*
       .text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chronik_node* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chronik_node*
@@ -537,14 +598,20 @@ SECTIONS
       .text._RINvNtNtCs*_4core5slice5index5rangeNtNtNtB?_3ops5range9Range* .text.unlikely._RINvNtNtCs*_4core5slice5index5rangeNtNtNtB?_3ops5range9Range*
       .text._RINvNtNtCs*_4core6future7poll_fn7poll_fnuNvNtCs*_5tokio5trace10tr* .text.unlikely._RINvNtNtCs*_4core6future7poll_fn7poll_fnuNvNtCs*_5tokio5trace10tr*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_raft5c*
-      .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s*
-      .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_1* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_1*
+      .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6c* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6c*
+      .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENCNvNtCs* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENCNvNtCs*
+      .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterTj* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterTj*
-      .text._RINvNtNtCs*_5prost8encoding5bytes* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes*
-      .text._RINvNtNtCs*_5prost8encoding5int325mergeQRShECs*_21chronik_metadat* .text.unlikely._RINvNtNtCs*_5prost8encoding5int325mergeQRShECs*_21chronik_metadat*
-      .text._RINvNtNtCs*_5prost8encoding6s* .text.unlikely._RINvNtNtCs*_5prost8encoding6s*
-      .text._RINvNtNtCs*_5prost8encoding6uint32* .text.unlikely._RINvNtNtCs*_5prost8encoding6uint32*
+      .text._RINvNtNtCs*_5prost8encoding5bytes14merge_one_copyINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadat* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes14merge_one_copyINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadat*
+      .text._RINvNtNtCs*_5prost8encoding5bytes5mergeINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes5mergeINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadata_raft*
+      .text._RINvNtNtCs*_5prost8encoding5bytes6encodeINtNtCs*_5alloc3vec3VechEB?_ECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes6encodeINtNtCs*_5alloc3vec3VechEB?_ECs*_21chronik_metadata_raft*
+      .text._RINvNtNtCs*_5prost8encoding5int325mergeQRShECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding5int325mergeQRShECs*_21chronik_metadata_raft*
+      .text._RINvNtNtCs*_5prost8encoding6sint* .text.unlikely._RINvNtNtCs*_5prost8encoding6sint*
+      .text._RINvNtNtCs*_5prost8encoding6string5mergeQRShECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding6string5mergeQRShECs*_21chronik_metadata_raft*
+      .text._RINvNtNtCs*_5prost8encoding6string6encodeINtNtCs*_5alloc3vec3VechEECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding6string6encodeINtNtCs*_5alloc3vec3VechEECs*_21chronik_metadata_raft*
+      .text._RINvNtNtCs*_5prost8encoding6uint325mergeQRShECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding6uint325mergeQRShECs*_21chronik_metadata_raft*
+      .text._RINvNtNtCs*_5prost8encoding6uint326encodeINtNtCs*_5alloc3vec3VechEECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding6uint326encodeINtNtCs*_5alloc3vec3VechEECs*_21chronik_metadata_raft*
       .text._RINvNtNtCs*_5prost8encoding6varint13decode_varintQRShECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding6varint13decode_varintQRShECs*_21chronik_metadata_raft*
       .text._RINvNtNtCs*_5prost8encoding7message14merge_repeatedNtNtCs*_21chronik_metadata_raft5codec8EndpointQRShEB??_* .text.unlikely._RINvNtNtCs*_5prost8encoding7message14merge_repeatedNtNtCs*_21chronik_metadata_raft5codec8EndpointQRShEB??_*
       .text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_21chronik_metadata_raft5c*
@@ -552,13 +619,15 @@ SECTIONS
       .text._RINvNtNtCs*_5tokio4sync5watch* .text.unlikely._RINvNtNtCs*_5tokio4sync5watch*
       .text._RINvNtNtCs*_5tokio4sync7oneshot7channelINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtNtCs*_5tokio4sync7oneshot7channelINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state*
       .text._RINvNtNtCs*_5tokio4sync7oneshot7channelbECs*_18chronik_controlle* .text.unlikely._RINvNtNtCs*_5tokio4sync7oneshot7channelbECs*_18chronik_controlle*
-      .text._RINvNtNtCs*_5tokio4task5local1* .text.unlikely._RINvNtNtCs*_5tokio4task5local1*
-      .text._RINvNtNtCs*_5tokio4task5spawn11spawn_innerNCNvNtCs*_13chronik_admin6server6accept0EB?_* .text.unlikely._RINvNtNtCs*_5tokio4task5spawn11spawn_innerNCNvNtCs*_13chronik_admin6server6accept0EB?_*
+      .text._RINvNtNtCs*_5tokio4task5local11spawn_localINtNtCs*_4cor* .text.unlikely._RINvNtNtCs*_5tokio4task5local11spawn_localINtNtCs*_4cor*
+      .text._RINvNtNtCs*_5tokio4task5local17spawn_local_innerINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEECs*_18chronik_cont* .text.unlikely._RINvNtNtCs*_5tokio4task5local17spawn_local_innerINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEECs*_18chronik_cont*
+      .text._RINvNtNtCs*_5tokio4task5local17spawn_local_innerNCNvNtCs*_13chronik_admin6server6accept0EB??_* .text.unlikely._RINvNtNtCs*_5tokio4task5local17spawn_local_innerNCNvNtCs*_13chronik_admin6server6accept0EB??_*
       .text._RINvNtNtCs*_5tokio4util4wake1* .text.unlikely._RINvNtNtCs*_5tokio4util4wake1*
       .text._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intoNtNtCs*_* .text.unlikely._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intoNtNtCs*_*
       .text._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intobECs*_15chronik_command* .text.unlikely._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intobECs*_15chronik_command*
       .text._RINvNtNtNtCs*_3std2io5error14repr_bitpacked* .text.unlikely._RINvNtNtNtCs*_3std2io5error14repr_bitpacked*
-      .text._RINvNtNtNtCs*_4core3num7dec2flt6lemire13comp* .text.unlikely._RINvNtNtNtCs*_4core3num7dec2flt6lemire13comp*
+      .text._RINvNtNtNtCs*_4core3num7dec2flt6lemire13compute_floatdEB?_* .text.unlikely._RINvNtNtNtCs*_4core3num7dec2flt6lemire13compute_floatdEB?_*
+      .text._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtB?_3map3MapINtNtNtB?_3str4iter5SplitcENvMB??_e4* .text.unlikely._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtB?_3map3MapINtNtNtB?_3str4iter5SplitcENvMB??_e4*
       .text._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt* .text.unlikely._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt*
       .text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainNtNtCs*_12chronik_wire12api_versions13AdvertisedA* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainNtNtCs*_12chronik_wire12api_versions13AdvertisedA*
       .text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainRNtNtCs*_14chronik_config8settings6*
@@ -572,22 +641,23 @@ SECTIONS
       .text._RINvNtNtNtCs*_5tokio4sync4mpsc4chan7channelNtNt* .text.unlikely._RINvNtNtNtCs*_5tokio4sync4mpsc4chan7channelNtNt*
       .text._RINvNtNtNtCs*_5tokio4sync4mpsc4list18channel_from_indexNtNtCs*_10raft_proto7eraf* .text.unlikely._RINvNtNtNtCs*_5tokio4sync4mpsc4list18channel_from_indexNtNtCs*_10raft_proto7eraf*
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputINtNtCs*_4core3pin3PinINtNtCs** .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputINtNtCs*_4core3pin3PinINtNtCs**
-      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a*
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs** .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs**
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka*
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
-      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
-      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw7deallocINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw7deallocINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka*
+      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa*
+      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw7deallocINtNtCs*_4core3pin3PinINtNtCs** .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw7deallocINtNtCs*_4core3pin3PinINtNtCs**
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw8scheduleINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw8scheduleINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa*
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw8shutdownINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw8shutdownINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
       .text._RINvNtNtNtCs*_5tokio7runtime4task7harness11cancel_taskINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11cancel_taskINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt*
       .text._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
-      .text._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+      .text._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa*
       .text._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCN* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCN*
       .text._RINvNtNtNtNtCs*_3std3sys* .text.unlikely._RINvNtNtNtNtCs*_3std3sys*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtCs*_14chronik_config8settings6*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB??_ENtNtCs*_14chronik_co*
-      .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailR* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailR*
+      .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailRNtNtCs*_14chronik_config8settings6*
+      .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailReNvYB??_NtNtB?_3cmp10PartialOrd2ltECs*_13chronik_state* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailReNvYB??_NtNtB?_3cmp10PartialOrd2ltECs*_13chronik_state*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6StringB??_ENCINvMNtB??_5sliceSB??_7so* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6StringB??_ENCINvMNtB??_5sliceSB??_7so*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6StringINtNt* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6StringINtNt*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTTReB??_ENtNtCs*_14chronik_co*
@@ -601,7 +671,7 @@ SECTIONS
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runRNtNtCs*_14chronik_config8settings6*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runTTReB??_ENtNtCs*_14chronik_co*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortRNtNtCs*_14chronik_config8settings6*
-      .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_co*
+      .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortNtNtCs*_12chronik_wire12api_versions13AdvertisedA* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortNtNtCs*_12chronik_wire12api_versions13AdvertisedA*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortRNtNtCs*_14chronik_config8settings6*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt*
@@ -623,10 +693,11 @@ SECTIONS
       .text._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp* .text.unlikely._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp*
       .text._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chroni* .text.unlikely._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chroni*
       .text._RINvXNtNtCs*_5alloc3vec14spec_from_elemNtNtCs*_13chronik_state4disk9* .text.unlikely._RINvXNtNtCs*_5alloc3vec14spec_from_elemNtNtCs*_13chronik_state4disk9*
+      .text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtB?_6string6StringNtB?_10ConvertVec6to_vecNtNtB?_5alloc6GlobalECs*_7reqwest* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtB?_6string6StringNtB?_10ConvertVec6to_vecNtNtB?_5alloc6GlobalECs*_7reqwest*
       .text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10raft_proto7eraftpb5EntryN* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10raft_proto7eraftpb5EntryN*
-      .text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13chronik_state8metadata6r* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13chronik_state8metadata6r*
+      .text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13chronik_state8metadata6re* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13chronik_state8metadata6re*
       .text._RINvXs0_Cs*_13tracing_serdeNtB?_14Ser* .text.unlikely._RINvXs0_Cs*_13tracing_serdeNtB?_14Ser*
-      .text._RINvXs0_NtCs*_17chronik_consensus5s* .text.unlikely._RINvXs0_NtCs*_17chronik_consensus5s*
+      .text._RINvXs0_NtCs*_17chronik_consensus5store* .text.unlikely._RINvXs0_NtCs*_17chronik_consensus5store*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapIB?_NtNtCs*_3std3env6VarsOsNC* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapIB?_NtNtCs*_3std3env6VarsOsNC*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_10skip_while9SkipWhileINtNt* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_10skip_while9SkipWhileINtNt*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_3zip3ZipINtNtNtB?_5slice4iter7IterMutNtNtCs*_13chronik_state4disk9DiskWatchEINtNtB?_5chain5ChainINtNtNtB?_5array4iter8IntoIterINtNtB?_6option6OptionyEKj3_EIB??_B??_Kj1_EEENCNCNvNtCs*_18chronik_controller10disk_watch5watch0s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvXs_NtB?_* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_3zip3ZipINtNtNtB?_5slice4iter7IterMutNtNtCs*_13chronik_state4disk9DiskWatchEINtNtB?_5chain5ChainINtNtNtB?_5array4iter8IntoIterINtNtB?_6option6OptionyEKj3_EIB??_B??_Kj1_EEENCNCNvNtCs*_18chronik_controller10disk_watch5watch0s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvXs_NtB?_*
@@ -642,7 +713,8 @@ SECTIONS
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5RangejENCNv* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5RangejENCNv*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5RangelENCNvMNtCs*_19chronik_coordinator7runtimeINtB??_18CoordinatorRuntimeNtNtCs*_13chronik_state5group* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5RangelENCNvMNtCs*_19chronik_coordinator7runtimeINtB??_18CoordinatorRuntimeNtNtCs*_13chronik_state5group*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter5SplitcENvMB??_e4trimENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNtB?_6filter15filter_try_f* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter5SplitcENvMB??_e4trimENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNtB?_6filter15filter_try_f*
-      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIter* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIter*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterNtNtNtCs*_12clap_builder7buil* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterNtNtNtCs*_12clap_builder7buil*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterReKj* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterReKj*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowRIB??_NtNtB??_5image5TopicEENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_TRB??_RB??_EuB??_NCB??_s_0NCIB??_B??_B??_uB??_NCNvB??_6values0NCINvNvB??_8find_map5checkB??_B* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowRIB??_NtNtB??_5image5TopicEENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_TRB??_RB??_EuB??_NCB??_s_0NCIB??_B??_B??_uB??_NCNvB??_6values0NCINvNvB??_8find_map5checkB??_B*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTNtB??_5LogIdRNtNtB??_5image9PartitionEENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_TRB??_RB??_EuB??_NCB??_s_0NCIB??_B??_B??_uB??_NCNvB??_6values0NCINvNtB?_10filter_map19filter_map_try_foldB??_RIB??_NtB??_5TopicEuB??_NCNvMB??_NtB??_5Image6topics0NCIB??_B??_IB?_IB?_INtB??_7FlatMapIB?_IB??_IB??_TlB??_EEEEIB?_B??_ENCNvMB??_IB??_lB??_E4iter0ENCB??_s_0ENCNCNvMs_NtB??_7membersB??_10partitions00EuB??_NCB??_0NCIB??_B??_uB??_NCIB??_B??_uB??_NCINvNvB??_4find5checkB??_QNCNvB??_18convert_partitionss* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTNtB??_5LogIdRNtNtB??_5image9PartitionEENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_TRB??_RB??_EuB??_NCB??_s_0NCIB??_B??_B??_uB??_NCNvB??_6values0NCINvNtB?_10filter_map19filter_map_try_foldB??_RIB??_NtB??_5TopicEuB??_NCNvMB??_NtB??_5Image6topics0NCIB??_B??_IB?_IB?_INtB??_7FlatMapIB?_IB??_IB??_TlB??_EEEEIB?_B??_ENCNvMB??_IB??_lB??_E4iter0ENCB??_s_0ENCNCNvMs_NtB??_7membersB??_10partitions00EuB??_NCB??_0NCIB??_B??_uB??_NCIB??_B??_uB??_NCINvNvB??_4find5checkB??_QNCNvB??_18convert_partitionss*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTRlRB??_EENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_B??_uB??_NCB??_s_0NCINvNvB??_4find5checkB??_QNCNvM* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTRlRB??_EENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_B??_uB??_NCB??_s_0NCINvNvB??_4find5checkB??_QNCNvM*
@@ -668,10 +740,10 @@ SECTIONS
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvB??_20min_in_sync_replica* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvB??_20min_in_sync_replica*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvNtNtCs*_18chronik_controller8* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvNtNtCs*_18chronik_controller8*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6VarsOsNCNvNtCs*_* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6VarsOsNCNvNtCs*_*
-      .text._RINvXs1A_NtCs*_21chronik_metadat* .text.unlikely._RINvXs1A_NtCs*_21chronik_metadat*
+      .text._RINvXs1A_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXs1A_NtCs*_21chronik_metadata_raft5c*
       .text._RINvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc*
-      .text._RINvXs1g_NtCs*_21chronik_metadat* .text.unlikely._RINvXs1g_NtCs*_21chronik_metadat*
-      .text._RINvXs1n_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXs1n_NtCs*_21chronik_metadata_ra*
+      .text._RINvXs1g_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXs1g_NtCs*_21chronik_metadata_raft5c*
+      .text._RINvXs1n_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXs1n_NtCs*_21chronik_metadata_raft5c*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtB?_3vec3VechEEINtNtNtNtCs*_4core4ite* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtB?_3vec3VechEEINtNtNtNtCs*_4core4ite*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringmEINtNtNtNtCs*_4core4iter* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringmEINtNtNtNtCs*_4core4iter*
@@ -682,35 +754,36 @@ SECTIONS
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNt* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNt*
       .text._RINvXs1t_NtCs*_21chronik_metadat* .text.unlikely._RINvXs1t_NtCs*_21chronik_metadat*
       .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNvMs_B?_B?_16should_show_h* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNvMs_B?_B?_16should_show_h*
-      .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterReENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXsf_NtB?_3cmpB?_NtB* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterReENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXsf_NtB?_3cmpB?_NtB*
+      .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterReENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXsf_NtB?_3cmpB?_NtB??_13SliceContains14slice_contains0ECs*_4toml* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterReENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXsf_NtB?_3cmpB?_NtB??_13SliceContains14slice_contains0ECs*_4toml*
       .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator3allNCNvNvNtB?_5ascii8is_ascii7run* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator3allNCNvNvNtB?_5ascii8is_ascii7run*
       .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXs1n_NtCs*_6winnow6* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXs1n_NtCs*_6winnow6*
       .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8positionNCINvXs6_NtCs*_6winnow6streamRSh* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8positionNCINvXs6_NtCs*_6winnow6streamRSh*
       .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8positionNCNvNtCs*_6winnow6stream7memchr30ECs*_11toml_parser* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8positionNCNvNtCs*_6winnow6stream7memchr30ECs*_11toml_parser*
-      .text._RINvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut3putINtNtB?_4take4TakeQRShEECs*_17chronik_consen* .text.unlikely._RINvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut3putINtNtB?_4take4TakeQRShEECs*_17chronik_consen*
+      .text._RINvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut3putINtNtB?_4take4TakeQRShEECs*_17chronik_consensus* .text.unlikely._RINvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut3putINtNtB?_4take4TakeQRShEECs*_17chronik_consensus*
       .text._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5* .text.unlikely._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5*
       .text._RINvXs3_NtNtNtCs*_4core4iter6traits7collectT* .text.unlikely._RINvXs3_NtNtNtCs*_4core4iter6traits7collectT*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterINtNtNtCs*_3std6thread11join_han* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterINtNtNtCs*_3std6thread11join_han*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_10raft_proto7eraftpb7Messag* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_10raft_proto7eraftpb7Messag*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_14chronik_config8settings10AssignmentENtN* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_14chronik_config8settings10AssignmentENtN*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17chronik_consensus5entry5*
-      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5c*
+      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5co* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5co*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENtNtNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENtNtNtNt*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_13chronik_state8metadata6record6RecordENtNtNtNtCs*_4core* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_13chronik_state8metadata6record6RecordENtNtNtNtCs*_4core*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8security* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8security*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTReNtNtB?_6string6StringEENtNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTReNtNtB?_6string6StringEENtNtNt*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTjNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTjNtNt*
       .text._RINvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc*
-      .text._RINvXs9_NtCs*_4core5arrayAhj10_NtNtB?_4hash4* .text.unlikely._RINvXs9_NtCs*_4core5arrayAhj10_NtNtB?_4hash4*
+      .text._RINvXs9_NtCs*_4core5arrayAhj10_NtNtB?_4* .text.unlikely._RINvXs9_NtCs*_4core5arrayAhj10_NtNtB?_4*
       .text._RINvXsE_NtCs*_3std4pathNtB?_7PathBufINt* .text.unlikely._RINvXsE_NtCs*_3std4pathNtB?_7PathBufINt*
-      .text._RINvXsM_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXsM_NtCs*_21chronik_metadata_ra*
+      .text._RINvXsM_NtCs*_21chronik_metadat* .text.unlikely._RINvXsM_NtCs*_21chronik_metadat*
       .text._RINvXsS_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXsS_NtCs*_21chronik_metadata_ra*
       .text._RINvXsY_NtCs*_21chronik_metadat* .text.unlikely._RINvXsY_NtCs*_21chronik_metadat*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters3revINtB?_3RevINtNtNt* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters3revINtB?_3RevINtNtNt*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10S* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10S*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapIB?_INtNtNtCs*_5alloc3vec9into_iter8* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapIB?_INtNtNtCs*_5alloc3vec9into_iter8*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10Soc* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10Soc*
-      .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6*
+      .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterTReNtNtNtB?_3net11socket_* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterTReNtNtNtB?_3net11socket_*
+      .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6option8IntoItercEB??_ENtNtNtB?_6traits8i* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6option8IntoItercEB??_ENtNtNtB?_6traits8i*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtCs*_5alloc3vec9into_iter8* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtCs*_5alloc3vec9into_iter8*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtNtCs*_* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtNtCs*_*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5Entry* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5Entry*
@@ -721,15 +794,15 @@ SECTIONS
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterTReNtNtNtB?_3net11socket_a* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterTReNtNtNtB?_3net11socket_a*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3all5checkhNCNvNtCs*_14chronik_config5value7is_host0E0INtNtNtB* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3all5checkhNCNvNtCs*_14chronik_config5value7is_host0E0INtNtNtB*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4foldjNCINvNtB?_3map8map_foldljjNCINvNvXs1_NtB?_6filterINtB??_6FilterppEB??_5count8to_usizelNCNvMs1_NtNtCs*_13chronik_state* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4foldjNCINvNtB?_3map8map_foldljjNCINvNvXs1_NtB?_6filterINtB??_6FilterppEB??_5count8to_usizelNCNvMs1_NtNtCs*_13chronik_state*
-      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4folduNCINvNvB??_9partition6extendlINtNtCs* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4folduNCINvNvB??_9partition6extendlINtNtCs*
+      .text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4folduNCINvNvB??_9partition6extendlIN* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4folduNCINvNvB??_9partition6extendlIN*
       .text._RINvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checkTjRhEQNCNvNtNtCs*_11toml_parse* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checkTjRhEQNCNvNtNtCs*_11toml_parse*
-      .text._RINvXs_NvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_4core3net11socket_addr10So* .text.unlikely._RINvXs_NvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_4core3net11socket_addr10So*
+      .text._RINvXs_NvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_4core3net11socket_addr10S* .text.unlikely._RINvXs_NvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_4core3net11socket_addr10S*
       .text._RINvXs_NvMNtCs*_5alloc5sliceSp9to_vec_inhNtB?_10ConvertVec6to_vec* .text.unlikely._RINvXs_NvMNtCs*_5alloc5sliceSp9to_vec_inhNtB?_10ConvertVec6to_vec*
       .text._RINvXsc_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXsc_NtCs*_21chronik_metadata_ra*
       .text._RINvXsd_NtNtCs*_18tracing_subscriber3fmt9fm* .text.unlikely._RINvXsd_NtNtCs*_18tracing_subscriber3fmt9fm*
       .text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtB?_6string6StringEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters5chain5ChainINtNtB??_3map* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtB?_6string6StringEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters5chain5ChainINtNtB??_3map*
-      .text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8sett* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8sett*
-      .text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_13chronik_state5gro*
+      .text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8settings6*
+      .text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message8Proto* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message8Proto*
       .text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorlE9from_iterINtNtNtB??_8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEE* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorlE9from_iterINtNtNtB??_8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEE*
       .text._RINvXsi_NtCs*_5alloc3vecINtB?_3VecNtNt* .text.unlikely._RINvXsi_NtCs*_5alloc3vecINtB?_3VecNtNt*
       .text._RINvXsn_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXsn_NtCs*_21chronik_metadata_raft5c*
@@ -738,17 +811,17 @@ SECTIONS
       .text._RINvYINtNtCs*_10serde_json3ser8CompoundNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptorNtB?_16CompactFormatterENtNtCs*_10serde_core3ser12SerializeMap15serialize_entrye* .text.unlikely._RINvYINtNtCs*_10serde_json3ser8CompoundNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptorNtB?_16CompactFormatterENtNtCs*_10serde_core3ser12SerializeMap15serialize_entrye*
       .text._RINvYINtNtCs*_4core* .text.unlikely._RINvYINtNtCs*_4core*
       .text._RINvYINtNtNtCs*_4core3ops5range14RangeInclusive* .text.unlikely._RINvYINtNtNtCs*_4core3ops5range14RangeInclusive*
-      .text._RINvYINtNtNtCs*_4core3ops5range5RangejENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9try_rfolduNCINvNvB?_5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0INtNtB?_12control_flow11ControlFlowjEECs*_6chrono* .text.unlikely._RINvYINtNtNtCs*_4core3ops5range5RangejENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9try_rfolduNCINvNvB?_5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0INtNtB?_12control_flow11ControlFlowjEECs*_6chrono*
-      .text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12object_store* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12object_store*
+      .text._RINvYINtNtNtCs*_4core3ops5range5RangejENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9try_rfolduNCINvNvB?_5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0INtNtB?_12control_flow11ControlFlowjEECs*_11toml_parser* .text.unlikely._RINvYINtNtNtCs*_4core3ops5range5RangejENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9try_rfolduNCINvNvB?_5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0INtNtB?_12control_flow11ControlFlowjEECs*_11toml_parser*
+      .text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12regex_syntax* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12regex_syntax*
       .text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtNtNtCs*_11chronik_log9partition6sh* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtNtNtCs*_11chronik_log9partition6sh*
       .text._RINvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvXs_NtNtB?_8adapters9enumerateINtB??_9EnumeratepEB?_8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB?_4find5checkB??_QNCNvNtNtCs*_11toml_parse* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvXs_NtNtB?_8adapters9enumerateINtB??_9EnumeratepEB?_8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB?_4find5checkB??_QNCNvNtNtCs*_11toml_parse*
-      .text._RINvYINtNtNtCs*_4core5slice4iter7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvB?_3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0INtNtNtB?_3ops12control_flow11ControlFlowuEECs*_6chrono* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvB?_3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0INtNtNtB?_3ops12control_flow11ControlFlowuEECs*_6chrono*
-      .text._RINvYINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB?_4skip4SkipINtNtB?_5cycle5* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB?_4skip4SkipINtNtB?_5cycle5*
+      .text._RINvYINtNtNtCs*_4core5slice4iter7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvB?_3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0INtNtNtB?_3ops12control_flow11ControlFlowuEECs*_11toml_parser* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvB?_3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0INtNtNtB?_3ops12control_flow11ControlFlowuEECs*_11toml_parser*
+      .text._RINvYINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB?_4skip4SkipINtNtB?* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB?_4skip4SkipINtNtB?*
       .text._RINvYINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8itera* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8itera*
       .text._RINvYINtNtNtNtCs*_4core4iter8adapters9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8itera* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8itera*
       .text._RINvYNtCs*_10rustc_hash13FxBuildHasherNtNtCs*_4core4hash11BuildHasher8hash_oneRTRelEECs*_13chronik_kafka* .text.unlikely._RINvYNtCs*_10rustc_hash13FxBuildHasherNtNtCs*_4core4hash11BuildHasher8hash_oneRTRelEECs*_13chronik_kafka*
       .text._RINvYNtNtCs*_10serde_json3ser16CompactFormatterNtB?_9Formatter1* .text.unlikely._RINvYNtNtCs*_10serde_json3ser16CompactFormatterNtB?_9Formatter1*
-      .text._RINvYNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvYNtNtCs*_21chronik_metadata_raft5c*
+      .text._RINvYNtNtCs*_21chronik_metadata_raft5co* .text.unlikely._RINvYNtNtCs*_21chronik_metadata_raft5co*
       .text._RINvYNtNtNtCs*_4rand4rngs6thread9ThreadRngNtNtB?_3rng3Rng9gen_rangejINtNtNtCs** .text.unlikely._RINvYNtNtNtCs*_4rand4rngs6thread9ThreadRngNtNtB?_3rng3Rng9gen_rangejINtNtNtCs**
       .text._RNCINvCs*_20signal_hook_registry8re* .text.unlikely._RNCINvCs*_20signal_hook_registry8re*
       .text._RNCINvMNtCs*_21chronik_metadata_raft4raftNtB?_12MetadataRaft5applyNCNCNvMs_NtCs*_18chronik_controller8metadataNtB??_8Metadata6settle0s_0E0Cs*_13chronik_kafka* .text.unlikely._RNCINvMNtCs*_21chronik_metadata_raft4raftNtB?_12MetadataRaft5applyNCNCNvMs_NtCs*_18chronik_controller8metadataNtB??_8Metadata6settle0s_0E0Cs*_13chronik_kafka*
@@ -765,14 +838,14 @@ SECTIONS
       .text._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6topics13delete_topics5As* .text.unlikely._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6topics13delete_topics5As*
       .text._RNCINvMsm_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spann* .text.unlikely._RNCINvMsm_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spann*
       .text._RNCINvNtCs*_3std2rt10lang_startNtNtB?_7pro* .text.unlikely._RNCINvNtCs*_3std2rt10lang_startNtNtB?_7pro*
-      .text._RNCINvNtNtCs*_11chronik_log7records5check14check_and_copyNCNvB?_5check0Es_0B?_* .text.unlikely._RNCINvNtNtCs*_11chronik_log7records5check14check_and_copyNCNvB?_5check0Es_0B?_*
+      .text._RNCINvNtNtCs*_11chronik_log7records5check17check_and_inspectuNCNvB?_5check0Es_0B?_* .text.unlikely._RNCINvNtNtCs*_11chronik_log7records5check17check_and_inspectuNCNvB?_5check0Es_0B?_*
       .text._RNCINvNtNtCs*_11chronik_log9partition7recover13sync_* .text.unlikely._RNCINvNtNtCs*_11chronik_log9partition7recover13sync_*
       .text._RNCINvNtNtCs*_5tokio* .text.unlikely._RNCINvNtNtCs*_5tokio*
-      .text._RNCINvNtNtNtCs*_4core4iter8adapters3map12map_try_foldRNtNtCs*_5alloc6string6StringjjINtNtB?_6option6OptionjENCNCINvNtB??_3str17join_generic_copyehB??_E00NvMs9_NtB?_3numj11checked_addE0Cs*_12object_store* .text.unlikely._RNCINvNtNtNtCs*_4core4iter8adapters3map12map_try_foldRNtNtCs*_5alloc6string6StringjjINtNtB?_6option6OptionjENCNCINvNtB??_3str17join_generic_copyehB??_E00NvMs9_NtB?_3numj11checked_addE0Cs*_12object_store*
+      .text._RNCINvNtNtNtCs*_4core4iter8adapters3map12map_try_foldRNtNtCs*_5alloc6string6StringjjINtNtB?_6option6OptionjENCNCINvNtB??_3str17join_generic_copyehB??_E00NvMs9_NtB?_3numj11checked_addE0Cs*_12regex_syntax* .text.unlikely._RNCINvNtNtNtCs*_4core4iter8adapters3map12map_try_foldRNtNtCs*_5alloc6string6StringjjINtNtB?_6option6OptionjENCNCINvNtB??_3str17join_generic_copyehB??_E00NvMs9_NtB?_3numj11checked_addE0Cs*_12regex_syntax*
       .text._RNCINvNtNtNtCs*_4core4iter8adapters6filter15filter_try_foldNtNtCs*_12chronik_wire3api6Ap* .text.unlikely._RNCINvNtNtNtCs*_4core4iter8adapters6filter15filter_try_foldNtNtCs*_12chronik_wire3api6Ap*
       .text._RNCINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RNCINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortRNtNtCs*_14chronik_config8settings6*
-      .text._RNCINvNvNtNtNtNtCs*_4core4iter6traits12double_ended19DoubleEndedIterator5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0Cs*_6chrono* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits12double_ended19DoubleEndedIterator5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0Cs*_6chrono*
-      .text._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0Cs*_6chrono* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0Cs*_6chrono*
+      .text._RNCINvNvNtNtNtNtCs*_4core4iter6traits12double_ended19DoubleEndedIterator5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0Cs*_11toml_parser* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits12double_ended19DoubleEndedIterator5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0Cs*_11toml_parser*
+      .text._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0Cs*_11toml_parser* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0Cs*_11toml_parser*
       .text._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4find5checkTjRhEQNCNvNtNtCs*_11toml_parse* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4find5checkTjRhEQNCNvNtNtCs*_11toml_parse*
       .text._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator8find_map5checkcNtNtCs*_14chronik_config* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator8find_map5checkcNtNtCs*_14chronik_config*
       .text._RNCINvNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumeratepENtNtNtB?_6traits8iterator8Iterator8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB??_4find5checkB??_QNCNvNtNtCs*_11toml_parse* .text.unlikely._RNCINvNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumeratepENtNtNtB?_6traits8iterator8Iterator8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB??_4find5checkB??_QNCNvNtNtCs*_11toml_parse*
@@ -780,7 +853,7 @@ SECTIONS
       .text._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config8settings10AssignmentEuINtNtNtB?_3* .text.unlikely._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config8settings10AssignmentEuINtNtNtB?_3*
       .text._RNCINvXs6_NtCs*_6winnow6streamRSh* .text.unlikely._RNCINvXs6_NtCs*_6winnow6streamRSh*
       .text._RNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n* .text.unlikely._RNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n*
-      .text._RNCNCINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringE00Cs*_12object_store* .text.unlikely._RNCNCINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringE00Cs*_12object_store*
+      .text._RNCNCINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringE00Cs*_12regex_syntax* .text.unlikely._RNCNCINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringE00Cs*_12regex_syntax*
       .text._RNCNCNvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group6GroupsE4load0s_0Cs*_13chronik_kafka* .text.unlikely._RNCNCNvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group6GroupsE4load0s_0Cs*_13chronik_kafka*
       .text._RNCNCNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina* .text.unlikely._RNCNCNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina*
       .text._RNCNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6commit00Cs*_13chronik_kafka* .text.unlikely._RNCNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6commit00Cs*_13chronik_kafka*
@@ -796,13 +869,16 @@ SECTIONS
       .text._RNCNvMNtCs*_18chronik_controller6clientNtB?_13ClusterClient20until_applied_by_all0Cs* .text.unlikely._RNCNvMNtCs*_18chronik_controller6clientNtB?_13ClusterClient20until_applied_by_all0Cs*
       .text._RNCNvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group* .text.unlikely._RNCNvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group*
       .text._RNCNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina* .text.unlikely._RNCNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina*
+      .text._RNCNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore9serve_log0Cs*_12chronik_* .text.unlikely._RNCNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore9serve_log0Cs*_12chronik_*
       .text._RNCNvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6sou* .text.unlikely._RNCNvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6sou*
       .text._RNCNvMNtNtCs*_11chronik_cli5start4cardNtB?_4Card4text* .text.unlikely._RNCNvMNtNtCs*_11chronik_cli5start4cardNtB?_4Card4text*
-      .text._RNCNvMNtNtCs*_11chronik_log7storage* .text.unlikely._RNCNvMNtNtCs*_11chronik_log7storage*
+      .text._RNCNvMNtNtCs*_11chronik_log7storage4openNtB?_7Storage4opens_0B?_* .text.unlikely._RNCNvMNtNtCs*_11chronik_log7storage4openNtB?_7Storage4opens_0B?_*
       .text._RNCNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio* .text.unlikely._RNCNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio*
       .text._RNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB?_6server12* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB?_6server12*
       .text._RNCNvMNtNtCs*_13chronik_kafka3net9processorNtB?_9Processor* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka3net9processorNtB?_9Processor*
       .text._RNCNvMNtNtCs*_13chronik_kafka7request7auditedINtB?_7Re* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka7request7auditedINtB?_7Re*
+      .text._RNCNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image6topics0Cs*_14chronik_search* .text.unlikely._RNCNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image6topics0Cs*_14chronik_search*
+      .text._RNCNvMNtNtCs*_14chronik_search5index7indexerNtB?_7Indexer9supervise0B?_* .text.unlikely._RNCNvMNtNtCs*_14chronik_search5index7indexerNtB?_7Indexer9supervise0B?_*
       .text._RNCNvMNtNtCs*_15chronik_replica9partition7wait* .text.unlikely._RNCNvMNtNtCs*_15chronik_replica9partition7wait*
       .text._RNCNvMNtNtCs*_18chronik_controller8metadata12producer_idsNtB?_8Metad* .text.unlikely._RNCNvMNtNtCs*_18chronik_controller8metadata12producer_idsNtB?_8Metad*
       .text._RNCNvMNtNtCs*_19chronik_coordinator7runtime5freshINtNtB?_5sh* .text.unlikely._RNCNvMNtNtCs*_19chronik_coordinator7runtime5freshINtNtB?_5sh*
@@ -820,7 +896,7 @@ SECTIONS
       .text._RNCNvMs6_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNCNvMs6_NtNtNtCs*_10kafka_wire9generated*
       .text._RNCNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5MutexNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftE4lock0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5MutexNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftE4lock0Cs*_13chronik_kafka*
       .text._RNCNvMs9_NtNtNtCs*_3std4sync6poison5mu* .text.unlikely._RNCNvMs9_NtNtNtCs*_3std4sync6poison5mu*
-      .text._RNCNvMs_NtCs*_13chronik_kafka7contextNtB* .text.unlikely._RNCNvMs_NtCs*_13chronik_kafka7contextNtB*
+      .text._RNCNvMs_NtCs*_13chronik_kafka7contextNtB?_16Disco* .text.unlikely._RNCNvMs_NtCs*_13chronik_kafka7contextNtB?_16Disco*
       .text._RNCNvMs_NtCs*_15chronik_runtime7reactorNtB?_7Reactor5until0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs_NtCs*_15chronik_runtime7reactorNtB?_7Reactor5until0Cs*_13chronik_kafka*
       .text._RNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6commit0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6commit0Cs*_13chronik_kafka*
       .text._RNCNvMs_NtCs*_19chronik_coordinator14internal_topicNtB?_20Int* .text.unlikely._RNCNvMs_NtCs*_19chronik_coordinator14internal_topicNtB?_20Int*
@@ -828,16 +904,15 @@ SECTIONS
       .text._RNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Co* .text.unlikely._RNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Co*
       .text._RNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0Cs*_13chronik_kafka*
       .text._RNCNvMs_NtNtCs*_19chronik_coordinator7runtime5freshINtB?_7BarrierNtNtCs*_13chronik_state5group* .text.unlikely._RNCNvMs_NtNtCs*_19chronik_coordinator7runtime5freshINtB?_7BarrierNtNtCs*_13chronik_state5group*
-      .text._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared* .text.unlikely._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared*
-      .text._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7c*
+      .text._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared6roundsNtB?_6Shared11writ* .text.unlikely._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared6roundsNtB?_6Shared11writ*
+      .text._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7configs8se* .text.unlikely._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7configs8se*
       .text._RNCNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNCNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
-      .text._RNCNvMsd_NtNtNtCs*_10kafka_wire9* .text.unlikely._RNCNvMsd_NtNtNtCs*_10kafka_wire9*
+      .text._RNCNvMsd_NtNtNtCs*_10kafka_wire9genera* .text.unlikely._RNCNvMsd_NtNtNtCs*_10kafka_wire9genera*
       .text._RNCNvMsk_NtNtNtCs*_* .text.unlikely._RNCNvMsk_NtNtNtCs*_*
       .text._RNCNvMsr_NtNtNtCs*_10kafka_wire9* .text.unlikely._RNCNvMsr_NtNtNtCs*_10kafka_wire9*
       .text._RNCNvNtCs*_11toml_parser5lexer* .text.unlikely._RNCNvNtCs*_11toml_parser5lexer*
       .text._RNCNvNtCs*_12chronik_node3run8run_node* .text.unlikely._RNCNvNtCs*_12chronik_node3run8run_node*
-      .text._RNCNvNtCs*_13chronik_admin6server3run0B?_* .text.unlikely._RNCNvNtCs*_13chronik_admin6server3run0B?_*
-      .text._RNCNvNtCs*_13chronik_admin6server6accept0B?_* .text.unlikely._RNCNvNtCs*_13chronik_admin6server6accept0B?_*
+      .text._RNCNvNtCs*_13chronik_admin6server* .text.unlikely._RNCNvNtCs*_13chronik_admin6server*
       .text._RNCNvNtCs*_13chronik_kafka8dispatch* .text.unlikely._RNCNvNtCs*_13chronik_kafka8dispatch*
       .text._RNCNvNtCs*_14chronik_config* .text.unlikely._RNCNvNtCs*_14chronik_config*
       .text._RNCNvNtCs*_15chronik_command5print6sources_0B?_* .text.unlikely._RNCNvNtCs*_15chronik_command5print6sources_0B?_*
@@ -847,9 +922,11 @@ SECTIONS
       .text._RNCNvNtCs*_6winnow6stream7memchr30Cs*_11toml_parser* .text.unlikely._RNCNvNtCs*_6winnow6stream7memchr30Cs*_11toml_parser*
       .text._RNCNvNtNtCs*_11chronik_log7storage6replay6replays8_0* .text.unlikely._RNCNvNtNtCs*_11chronik_log7storage6replay6replays8_0*
       .text._RNCNvNtNtCs*_11toml_parser* .text.unlikely._RNCNvNtNtCs*_11toml_parser*
-      .text._RNCNvNtNtCs*_13chronik_kafka3net* .text.unlikely._RNCNvNtNtCs*_13chronik_kafka3net*
+      .text._RNCNvNtNtCs*_13chronik_kafka3* .text.unlikely._RNCNvNtNtCs*_13chronik_kafka3*
       .text._RNCNvNtNtCs*_13chronik_state8metadata7configs17valida* .text.unlikely._RNCNvNtNtCs*_13chronik_state8metadata7configs17valida*
-      .text._RNCNvNtNtCs*_4core3str7pattern13simd_contai* .text.unlikely._RNCNvNtNtCs*_4core3str7pattern13simd_contai*
+      .text._RNCNvNtNtCs*_4core3str7pattern13simd_contains0Cs*_11toml_parser* .text.unlikely._RNCNvNtNtCs*_4core3str7pattern13simd_contains0Cs*_11toml_parser*
+      .text._RNCNvNtNtCs*_4core3str7pattern13simd_containss0_0Cs*_15chronik_runtime* .text.unlikely._RNCNvNtNtCs*_4core3str7pattern13simd_containss0_0Cs*_15chronik_runtime*
+      .text._RNCNvNtNtCs*_4core3str7pattern13simd_containss_0Cs*_11toml_parser* .text.unlikely._RNCNvNtNtCs*_4core3str7pattern13simd_containss_0Cs*_11toml_parser*
       .text._RNCNvNtNtCs*_5tokio4task4coop* .text.unlikely._RNCNvNtNtCs*_5tokio4task4coop*
       .text._RNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id6handle0* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id6handle0*
       .text._RNCNvNtNtNtCs*_13chronik_kafka3api6common6topics14create_mis* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6common6topics14create_mis*
@@ -869,14 +946,14 @@ SECTIONS
       .text._RNCNvNtNtNtCs*_4toml2de6parser* .text.unlikely._RNCNvNtNtNtCs*_4toml2de6parser*
       .text._RNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quot* .text.unlikely._RNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quot*
       .text._RNCNvNvNtNtCs*_4core5slice5ascii8is_ascii* .text.unlikely._RNCNvNvNtNtCs*_4core5slice5ascii8is_ascii*
-      .text._RNCNvXs1n_NtCs*_6winnow6streamRShINtB* .text.unlikely._RNCNvXs1n_NtCs*_6winnow6streamRShINtB*
+      .text._RNCNvXs1n_NtCs*_6winnow6streamRShINtB?_13* .text.unlikely._RNCNvXs1n_NtCs*_6winnow6streamRShINtB?_13*
       .text._RNCNvXs2_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNCNvXs2_NtNtNtCs*_10kafka_wire9generated1*
       .text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtCs*_15chronik_replica10ti* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtCs*_15chronik_replica10ti*
       .text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_1* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_1*
       .text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtNtCs*_13chronik_state8met* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtNtCs*_13chronik_state8met*
       .text._RNCNvXs6_NtCs*_11toml_parser6sourceRNtB?_4* .text.unlikely._RNCNvXs6_NtCs*_11toml_parser6sourceRNtB?_4*
       .text._RNCNvXs_NtCs*_12chronik_disk9scheduledNtB* .text.unlikely._RNCNvXs_NtCs*_12chronik_disk9scheduledNtB*
-      .text._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?* .text.unlikely._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?*
+      .text._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher* .text.unlikely._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher*
       .text._RNCNvXs_NtNtCs*_18tracing_subscriber5layer7* .text.unlikely._RNCNvXs_NtNtCs*_18tracing_subscriber5layer7*
       .text._RNCNvXsa_NtCs*_11toml_parser6sourceRNtNtNt* .text.unlikely._RNCNvXsa_NtCs*_11toml_parser6sourceRNtNtNt*
       .text._RNCNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fet* .text.unlikely._RNCNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fet*
@@ -884,7 +961,7 @@ SECTIONS
       .text._RNCNvXsb_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNCNvXsb_NtNtNtCs*_10kafka_wire9generated1*
       .text._RNCNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r* .text.unlikely._RNCNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r*
       .text._RNCNvXsd_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNCNvXsd_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
-      .text._RNCNvXsf_NtNtCs*_4core5slice3cmpReNtB?_13SliceContains14sl* .text.unlikely._RNCNvXsf_NtNtCs*_4core5slice3cmpReNtB?_13SliceContains14sl*
+      .text._RNCNvXsf_NtNtCs*_4core5slice3cmpReNtB?_13SliceContains14slice_contains0Cs*_4toml* .text.unlikely._RNCNvXsf_NtNtCs*_4core5slice3cmpReNtB?_13SliceContains14slice_contains0Cs*_4toml*
       .text._RNCNvXsj_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offse* .text.unlikely._RNCNvXsj_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offse*
       .text._RNCNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_co* .text.unlikely._RNCNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_co*
       .text._RNCNvXsr_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNCNvXsr_NtNtNtCs*_10kafka_wire9generated1*
@@ -907,15 +984,21 @@ SECTIONS
       .text._RNvCs*_7___rustc* .text.unlikely._RNvCs*_7___rustc*
       .text._RNvMNCNvXsb_NtNtNtCs*_5tokio4s* .text.unlikely._RNvMNCNvXsb_NtNtNtCs*_5tokio4s*
       .text._RNvMNtCs*_10raft_proto7eraftpbNtB?_8Sn* .text.unlikely._RNvMNtCs*_10raft_proto7eraftpbNtB?_8Sn*
-      .text._RNvMNtCs*_11chronik_log* .text.unlikely._RNvMNtCs*_11chronik_log*
+      .text._RNvMNtCs*_11chronik_log1* .text.unlikely._RNvMNtCs*_11chronik_log1*
+      .text._RNvMNtCs*_11chronik_log5batchNtB?_9BatchView* .text.unlikely._RNvMNtCs*_11chronik_log5batchNtB?_9BatchView*
+      .text._RNvMNtCs*_11chronik_log7storageNtB?_7Storage* .text.unlikely._RNvMNtCs*_11chronik_log7storageNtB?_7Storage*
+      .text._RNvMNtCs*_11chronik_log8identityNtB?_8Identity* .text.unlikely._RNvMNtCs*_11chronik_log8identityNtB?_8Identity*
+      .text._RNvMNtCs*_11chronik_log9run_filesNtB?_8RunFiles4logs* .text.unlikely._RNvMNtCs*_11chronik_log9run_filesNtB?_8RunFiles4logs*
       .text._RNvMNtCs*_11toml_parser* .text.unlikely._RNvMNtCs*_11toml_parser*
       .text._RNvMNtCs*_12chronik_disk* .text.unlikely._RNvMNtCs*_12chronik_disk*
       .text._RNvMNtCs*_12chronik_node* .text.unlikely._RNvMNtCs*_12chronik_node*
       .text._RNvMNtCs*_12chronik_wire5frameNtB?_7Request5* .text.unlikely._RNvMNtCs*_12chronik_wire5frameNtB?_7Request5*
       .text._RNvMNtCs*_12chronik_wire6* .text.unlikely._RNvMNtCs*_12chronik_wire6*
       .text._RNvMNtCs*_12chronik_wire7produceNtB?_14ProduceRequ* .text.unlikely._RNvMNtCs*_12chronik_wire7produceNtB?_14ProduceRequ*
+      .text._RNvMNtCs*_12chronik_wire8activityNtB?_13ActivityQuery11from_fields* .text.unlikely._RNvMNtCs*_12chronik_wire8activityNtB?_13ActivityQuery11from_fields*
       .text._RNvMNtCs*_12tracing_core* .text.unlikely._RNvMNtCs*_12tracing_core*
-      .text._RNvMNtCs*_13chronik_admin* .text.unlikely._RNvMNtCs*_13chronik_admin*
+      .text._RNvMNtCs*_13chronik_admin4portNtB?_4Port* .text.unlikely._RNvMNtCs*_13chronik_admin4portNtB?_4Port*
+      .text._RNvMNtCs*_13chronik_admin6accessNtB?_6Access* .text.unlikely._RNvMNtCs*_13chronik_admin6accessNtB?_6Access*
       .text._RNvMNtCs*_13chronik_kafka1* .text.unlikely._RNvMNtCs*_13chronik_kafka1*
       .text._RNvMNtCs*_13chronik_kafka5auditNtB?_5Audit15report_left_out* .text.unlikely._RNvMNtCs*_13chronik_kafka5auditNtB?_5Audit15report_left_out*
       .text._RNvMNtCs*_13chronik_kafka7* .text.unlikely._RNvMNtCs*_13chronik_kafka7*
@@ -936,18 +1019,20 @@ SECTIONS
       .text._RNvMNtCs*_19chronik_coordinator6fieldsNtB?_6Writer* .text.unlikely._RNvMNtCs*_19chronik_coordinator6fieldsNtB?_6Writer*
       .text._RNvMNtCs*_19chronik_coordinator7runtimeINtB?_18Coordinato* .text.unlikely._RNvMNtCs*_19chronik_coordinator7runtimeINtB?_18Coordinato*
       .text._RNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina* .text.unlikely._RNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina*
-      .text._RNvMNtCs*_20signal_hook_registry7vec* .text.unlikely._RNvMNtCs*_20signal_hook_registry7vec*
+      .text._RNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore3new* .text.unlikely._RNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore3new*
+      .text._RNvMNtCs*_20signal_hook_registry7vec_* .text.unlikely._RNvMNtCs*_20signal_hook_registry7vec_*
       .text._RNvMNtCs*_21chronik_metadata_raft* .text.unlikely._RNvMNtCs*_21chronik_metadata_raft*
       .text._RNvMNtCs*_3* .text.unlikely._RNvMNtCs*_3*
       .text._RNvMNtCs*_4core3stre* .text.unlikely._RNvMNtCs*_4core3stre*
-      .text._RNvMNtCs*_4core5sliceSINtNt* .text.unlikely._RNvMNtCs*_4core5sliceSINtNt*
-      .text._RNvMNtCs*_4core5sliceSNtNtCs*_5alloc6string6String4iterCs*_12object_store* .text.unlikely._RNvMNtCs*_4core5sliceSNtNtCs*_5alloc6string6String4iterCs*_12object_store*
+      .text._RNvMNtCs*_4core5sliceSINtNtCs*_13serde_spanned7spanned7SpannedINtNtCs*_5alloc6borrow3Co* .text.unlikely._RNvMNtCs*_4core5sliceSINtNtCs*_13serde_spanned7spanned7SpannedINtNtCs*_5alloc6borrow3Co*
+      .text._RNvMNtCs*_4core5sliceSINtNtNtB?_3mem12maybe_uninit11MaybeUninithE12split_at_mutCs*_12clap_builder* .text.unlikely._RNvMNtCs*_4core5sliceSINtNtNtB?_3mem12maybe_uninit11MaybeUninithE12split_at_mutCs*_12clap_builder*
+      .text._RNvMNtCs*_4core5sliceSNtNtCs*_5alloc6string6String4iterCs*_13* .text.unlikely._RNvMNtCs*_4core5sliceSNtNtCs*_5alloc6string6String4iterCs*_13*
       .text._RNvMNtCs*_4core5sliceSNtNtNtB?_3net11socket_addr10SocketAddr5firstCs*_10hyper_util* .text.unlikely._RNvMNtCs*_4core5sliceSNtNtNtB?_3net11socket_addr10SocketAddr5firstCs*_10hyper_util*
       .text._RNvMNtCs*_4core5sliceSNtNtNtCs*_11toml_parser* .text.unlikely._RNvMNtCs*_4core5sliceSNtNtNtCs*_11toml_parser*
-      .text._RNvMNtCs*_4core5sliceSNtNtNtCs*_18tracing_subscriber6filte* .text.unlikely._RNvMNtCs*_4core5sliceSNtNtNtCs*_18tracing_subscriber6filte*
-      .text._RNvMNtCs*_4core5sliceSRe8containsCs*_12object_stor* .text.unlikely._RNvMNtCs*_4core5sliceSRe8containsCs*_12object_stor*
+      .text._RNvMNtCs*_4core5sliceSNtNtNtCs*_18tracing_subscriber6filter* .text.unlikely._RNvMNtCs*_4core5sliceSNtNtNtCs*_18tracing_subscriber6filter*
+      .text._RNvMNtCs*_4core5sliceSRe8containsCs*_4toml* .text.unlikely._RNvMNtCs*_4core5sliceSRe8containsCs*_4toml*
       .text._RNvMNtCs*_4core5sliceSTNtNtCs*_5alloc6string6StringB?_E4iterCs*_12object_store* .text.unlikely._RNvMNtCs*_4core5sliceSTNtNtCs*_5alloc6string6StringB?_E4iterCs*_12object_store*
-      .text._RNvMNtCs*_4core5sliceSTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RNvMNtCs*_4core5sliceSTTReB?_ENtNtCs*_14chronik_con*
+      .text._RNvMNtCs*_4core5sliceSTTReB?_ENtNtCs*_14chronik_c* .text.unlikely._RNvMNtCs*_4core5sliceSTTReB?_ENtNtCs*_14chronik_c*
       .text._RNvMNtCs*_4core5sliceSh* .text.unlikely._RNvMNtCs*_4core5sliceSh*
       .text._RNvMNtCs*_4core6optionINtB?_6Option* .text.unlikely._RNvMNtCs*_4core6optionINtB?_6Option*
       .text._RNvMNtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VechENtNtNtCs*_3std2io5error5Error* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VechENtNtNtCs*_3std2io5error5Error*
@@ -956,7 +1041,7 @@ SECTIONS
       .text._RNvMNtCs*_4core6resultINtB?_6ResultNtNtNtB?_3net11socket_addr10Soc* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultNtNtNtB?_3net11socket_addr10Soc*
       .text._RNvMNtCs*_4core6resultINtB?_6ResulthNtNtNtB?_3num5error15TryFromI* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResulthNtNtNtB?_3num5error15TryFromI*
       .text._RNvMNtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorE6expectCs*_* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorE6expectCs*_*
-      .text._RNvMNtCs*_4core6resultINtB?_6ResultyNtNtNtB?_3num5error13Par* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultyNtNtNtB?_3num5error13Par*
+      .text._RNvMNtCs*_4core6resultINtB?_6ResultyNtNtNtB?_3num5error13ParseIntErrorE2okCs*_4toml* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultyNtNtNtB?_3num5error13ParseIntErrorE2okCs*_4toml*
       .text._RNvMNtCs*_4raft* .text.unlikely._RNvMNtCs*_4raft*
       .text._RNvMNtCs*_4toml3mapINtB?_3MapINtNtCs*_13serde_spanned7* .text.unlikely._RNvMNtCs*_4toml3mapINtB?_3MapINtNtCs*_13serde_spanned7*
       .text._RNvMNtCs*_5alloc* .text.unlikely._RNvMNtCs*_5alloc*
@@ -998,11 +1083,7 @@ SECTIONS
       .text._RNvMNtNtCs*_13chronik_state4tier7catalogNtB?_7Catalog5apply* .text.unlikely._RNvMNtNtCs*_13chronik_state4tier7catalogNtB?_7Catalog5apply*
       .text._RNvMNtNtCs*_13chronik_state5group* .text.unlikely._RNvMNtNtCs*_13chronik_state5group*
       .text._RNvMNtNtCs*_13chronik_state6access9principalNtB?_9Principal6as_str* .text.unlikely._RNvMNtNtCs*_13chronik_state6access9principalNtB?_9Principal6as_str*
-      .text._RNvMNtNtCs*_13chronik_state8metadata1* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata1*
-      .text._RNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image*
-      .text._RNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13*
-      .text._RNvMNtNtCs*_13chronik_state8metadata7configsNtB?_12BrokerLayers5value* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata7configsNtB?_12BrokerLayers5value*
-      .text._RNvMNtNtCs*_13chronik_state8metadata8featuresNtNtB?_5image5Ima* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata8featuresNtNtB?_5image5Ima*
+      .text._RNvMNtNtCs*_13chronik_state8metadata* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata*
       .text._RNvMNtNtCs*_13chronik_state9partition6* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition6*
       .text._RNvMNtNtCs*_13chronik_state9partition9producersNtB?_9Producers5* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition9producersNtB?_9Producers5*
       .text._RNvMNtNtCs*_15chronik_replica6repair5scrubNtB?_5Scrub4* .text.unlikely._RNvMNtNtCs*_15chronik_replica6repair5scrubNtB?_5Scrub4*
@@ -1044,9 +1125,10 @@ SECTIONS
       .text._RNvMNtNtNtCs*_4toml2de6parser* .text.unlikely._RNvMNtNtNtCs*_4toml2de6parser*
       .text._RNvMNtNtNtCs*_5tokio3net* .text.unlikely._RNvMNtNtNtCs*_5tokio3net*
       .text._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtCs*_10raft_proto7eraftpb7MessageE10find_blockCs*_18chronik_* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtCs*_10raft_proto7eraftpb7MessageE10find_blockCs*_18chronik_*
-      .text._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtNtCs*_13chronik_kafka3net9processor18AcceptedConnectionE10find_blockCs*_12chronik_* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtNtCs*_13chronik_kafka3net9processor18AcceptedConnectionE10find_blockCs*_12chronik_*
-      .text._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxTNtNtCs*_13chronik_state3ids5LogIdNtNtNtNtB?_9partition6leader7in_sync8ProposalEE10find_blockCs*_15chronik_* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxTNtNtCs*_13chronik_state3ids5LogIdNtNtNtNtB?_9partition6leader7in_sync8ProposalEE10find_blockCs*_15chronik_*
+      .text._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtNtCs*_13chronik_kafka3net9processor18AcceptedConnectionE10find_block* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtNtCs*_13chronik_kafka3net9processor18AcceptedConnectionE10find_block*
+      .text._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxTNtNtCs*_* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxTNtNtCs*_*
       .text._RNvMNtNtNtCs*_5tokio4sync4mpsc5blockINtB?_5BlockNtNt* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc5blockINtB?_5BlockNtNt*
+      .text._RNvMNtNtNtCs*_5tokio4sync4mpsc5blockINtB?_5BlockTNtNtCs*_20chronik_schema_store8messages10LogRequestINtNtB?_7oneshot6SenderNtB?_11LogResponseEEE4readCs*_12chronik_node* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc5blockINtB?_5BlockTNtNtCs*_20chronik_schema_store8messages10LogRequestINtNtB?_7oneshot6SenderNtB?_11LogResponseEEE4readCs*_12chronik_node*
       .text._RNvMNtNtNtCs*_5tokio4sync5watch10big_notifyNtB?_9B* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync5watch10big_notifyNtB?_9B*
       .text._RNvMNtNtNtCs*_5tokio4util4rand2rtNtB?_16RngSee* .text.unlikely._RNvMNtNtNtCs*_5tokio4util4rand2rtNtB?_16RngSee*
       .text._RNvMNtNtNtCs*_5tokio7runtime* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime*
@@ -1058,6 +1140,10 @@ SECTIONS
       .text._RNvMs0_NtCs*_12chronik_disk* .text.unlikely._RNvMs0_NtCs*_12chronik_disk*
       .text._RNvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api12transactions15Transactio* .text.unlikely._RNvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api12transactions15Transactio*
       .text._RNvMs0_NtCs*_13chronik_state* .text.unlikely._RNvMs0_NtCs*_13chronik_state*
+      .text._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search11set_decoder* .text.unlikely._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search11set_decoder*
+      .text._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search17supervise_indexer* .text.unlikely._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search17supervise_indexer*
+      .text._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search3new* .text.unlikely._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search3new*
+      .text._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search4join* .text.unlikely._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search4join*
       .text._RNvMs0_NtCs*_15kafka_wire_core3apiNtB?_1* .text.unlikely._RNvMs0_NtCs*_15kafka_wire_core3apiNtB?_1*
       .text._RNvMs0_NtCs*_18tracing_subscriber6reloa* .text.unlikely._RNvMs0_NtCs*_18tracing_subscriber6reloa*
       .text._RNvMs0_NtCs*_20signal_hook_registry9hal* .text.unlikely._RNvMs0_NtCs*_20signal_hook_registry9hal*
@@ -1084,27 +1170,35 @@ SECTIONS
       .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandE32forget* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandE32forget*
       .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8s* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8s*
       .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting*
-      .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterT* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterT*
+      .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTNtNtNtCs*_3std3ffi6os_str8OsStringB* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTNtNtNtCs*_3std3ffi6os_str8OsStringB*
+      .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTjNtNt* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTjNtNt*
       .text._RNvMs0_NtNtCs*_8arc_swap4debt4listNtB?_4N* .text.unlikely._RNvMs0_NtNtCs*_8arc_swap4debt4listNtB?_4N*
       .text._RNvMs0_NtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvMs0_NtNtNtCs*_12clap_builder6parser7matc*
       .text._RNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt* .text.unlikely._RNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt*
       .text._RNvMs0_NtNtNtCs*_13chronik_state9partition9producers6storedNtB?_13ProducerState5write* .text.unlikely._RNvMs0_NtNtNtCs*_13chronik_state9partition9producers6storedNtB?_13ProducerState5write*
       .text._RNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB?_6Thr* .text.unlikely._RNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB?_6Thr*
-      .text._RNvMs0_NtNtNtCs*_5alloc11collections5btree3* .text.unlikely._RNvMs0_NtNtNtCs*_5alloc11collections5btree3*
+      .text._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedINtNtB?_4sync3ArceENtNtB?_7set_va*
+      .text._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6String* .text.unlikely._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6String*
+      .text._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedR* .text.unlikely._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedR*
+      .text._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co*
+      .text._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNt* .text.unlikely._RNvMs0_NtNtNtCs*_5alloc11collections5btree3fixINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNt*
       .text._RNvMs0_NtNtNtCs*_5tokio4sync* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio4sync*
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12Regi* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12Regi*
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
-      .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+      .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa*
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE8completeCs*_13chronik_kafka* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE8completeCs*_13chronik_kafka*
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt*
-      .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+      .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a*
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa*
       .text._RNvMs0_NtNtNtNtCs*_3std* .text.unlikely._RNvMs0_NtNtNtNtCs*_3std*
-      .text._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE16bulk_steal_rightB??_* .text.unlikely._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE16bulk_steal_rightB??_*
       .text._RNvMs16_NtCs*_3std4pathNtB?_4Path* .text.unlikely._RNvMs16_NtCs*_3std4pathNtB?_4Path*
       .text._RNvMs1Q_NtCs*_10raft_proto7eraf* .text.unlikely._RNvMs1Q_NtCs*_10raft_proto7eraf*
       .text._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg* .text.unlikely._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg*
-      .text._RNvMs1_NtCs*_1* .text.unlikely._RNvMs1_NtCs*_1*
+      .text._RNvMs1_NtCs*_11* .text.unlikely._RNvMs1_NtCs*_11*
+      .text._RNvMs1_NtCs*_12chronik_wire* .text.unlikely._RNvMs1_NtCs*_12chronik_wire*
+      .text._RNvMs1_NtCs*_13chronik_kafka5auditNtB?_4Line5wri* .text.unlikely._RNvMs1_NtCs*_13chronik_kafka5auditNtB?_4Line5wri*
+      .text._RNvMs1_NtCs*_14chronik_config5valueNtB?_7Address* .text.unlikely._RNvMs1_NtCs*_14chronik_config5valueNtB?_7Address*
+      .text._RNvMs1_NtCs*_16parking_lot_core11parking* .text.unlikely._RNvMs1_NtCs*_16parking_lot_core11parking*
       .text._RNvMs1_NtCs*_3mio4pollNtB?_8Registry9tr* .text.unlikely._RNvMs1_NtCs*_3mio4pollNtB?_8Registry9tr*
       .text._RNvMs1_NtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value7AddressE6clonedB?_* .text.unlikely._RNvMs1_NtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value7AddressE6clonedB?_*
       .text._RNvMs1_NtCs*_5alloc3vecINtB?_3VechE17extend_from_sliceCs*_17chronik_consensus* .text.unlikely._RNvMs1_NtCs*_5alloc3vecINtB?_3VechE17extend_from_sliceCs*_17chronik_consensus*
@@ -1113,7 +1207,8 @@ SECTIONS
       .text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapTRelEuNtCs*_10rustc_hash13* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapTRelEuNtCs*_10rustc_hash13*
       .text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy*
       .text._RNvMs1_NtCs*_9hashbrown3rawNtB?_11TableLayout20ca* .text.unlikely._RNvMs1_NtCs*_9hashbrown3rawNtB?_11TableLayout20ca*
-      .text._RNvMs1_NtNtCs*_11* .text.unlikely._RNvMs1_NtNtCs*_11*
+      .text._RNvMs1_NtNtCs*_11chronik_log9partition* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log9partition*
+      .text._RNvMs1_NtNtCs*_11toml_parser6parser5eventN* .text.unlikely._RNvMs1_NtNtCs*_11toml_parser6parser5eventN*
       .text._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Com* .text.unlikely._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Com*
       .text._RNvMs1_NtNtCs*_13chronik_kafka3net6bufferNtB?_10Re* .text.unlikely._RNvMs1_NtNtCs*_13chronik_kafka3net6bufferNtB?_10Re*
       .text._RNvMs1_NtNtCs*_13chronik_state8metadata5imageNtB?_9Partition6copies* .text.unlikely._RNvMs1_NtNtCs*_13chronik_state8metadata5imageNtB?_9Partition6copies*
@@ -1126,69 +1221,71 @@ SECTIONS
       .text._RNvMs1_NtNtNtCs*_3std11collections4hash3mapINtB?_7HashMapy* .text.unlikely._RNvMs1_NtNtNtCs*_3std11collections4hash3mapINtB?_7HashMapy*
       .text._RNvMs1_NtNtNtCs*_5tokio7runtime* .text.unlikely._RNvMs1_NtNtNtCs*_5tokio7runtime*
       .text._RNvMs1_NtNtNtNtCs*_13chronik_kafka3api7consu* .text.unlikely._RNvMs1_NtNtNtNtCs*_13chronik_kafka3api7consu*
-      .text._RNvMs1c_NtNtCs*_12clap_builder7* .text.unlikely._RNvMs1c_NtNtCs*_12clap_builder7*
+      .text._RNvMs1c_NtNtCs*_12clap_builder7builde* .text.unlikely._RNvMs1c_NtNtCs*_12clap_builder7builde*
       .text._RNvMs1m_NtCs*_10raft_proto7eraftpbNtB?_* .text.unlikely._RNvMs1m_NtCs*_10raft_proto7eraftpbNtB?_*
       .text._RNvMs2_NtCs*_11chronik_log* .text.unlikely._RNvMs2_NtCs*_11chronik_log*
       .text._RNvMs2_NtCs*_12sharded_slab5shardINtB?_5* .text.unlikely._RNvMs2_NtCs*_12sharded_slab5shardINtB?_5*
       .text._RNvMs2_NtCs*_15* .text.unlikely._RNvMs2_NtCs*_15*
       .text._RNvMs2_NtCs*_3std2fsNtB?_4File* .text.unlikely._RNvMs2_NtCs*_3std2fsNtB?_4File*
       .text._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10deallocateCs*_5gimli* .text.unlikely._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10deallocateCs*_5gimli*
-      .text._RNvMs2_NtNtCs*_11chronik_log9partition5filesNtB?_9Ope* .text.unlikely._RNvMs2_NtNtCs*_11chronik_log9partition5filesNtB?_9Ope*
       .text._RNvMs2_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs2_NtNtCs*_12clap_builder7builder*
       .text._RNvMs2_NtNtCs*_13chronik_kafka3* .text.unlikely._RNvMs2_NtNtCs*_13chronik_kafka3*
       .text._RNvMs2_NtNtCs*_13chronik_state* .text.unlikely._RNvMs2_NtNtCs*_13chronik_state*
       .text._RNvMs2_NtNtCs*_4toml2de5errorINtB?_8TomlS* .text.unlikely._RNvMs2_NtNtCs*_4toml2de5errorINtB?_8TomlS*
-      .text._RNvMs2_NtNtCs*_5tokio4util11linked_listINtB?_10LinkedListINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE10push_frontCs*_5tonic* .text.unlikely._RNvMs2_NtNtCs*_5tokio4util11linked_listINtB?_10LinkedListINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE10push_frontCs*_5tonic*
+      .text._RNvMs2_NtNtCs*_5tokio4util11linked_listINtB?_10LinkedListINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE10push_frontCs*_7reqwest* .text.unlikely._RNvMs2_NtNtCs*_5tokio4util11linked_listINtB?_10LinkedListINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE10push_frontCs*_7reqwest*
       .text._RNvMs2_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNvMs2_NtNtNtCs*_10kafka_wire9generated*
+      .text._RNvMs2_NtNtNtCs*_5tokio4sync4mpsc9unboundedINtB?_15UnboundedSenderNtNtNtCs*_13chronik_kafka3net9proces* .text.unlikely._RNvMs2_NtNtNtCs*_5tokio4sync4mpsc9unboundedINtB?_15UnboundedSenderNtNtNtCs*_13chronik_kafka3net9proces*
       .text._RNvMs2_NtNtNtCs*_5tokio7runtime* .text.unlikely._RNvMs2_NtNtNtCs*_5tokio7runtime*
       .text._RNvMs3_Cs*_12thread_localINtB?_11ThreadLocalINtNtCs*_4core4cell7RefCellNtNtNtCs*_18tracing_subscriber8registry5stack9SpanStackEE3getB??_* .text.unlikely._RNvMs3_Cs*_12thread_localINtB?_11ThreadLocalINtNtCs*_4core4cell7RefCellNtNtNtCs*_18tracing_subscriber8registry5stack9SpanStackEE3getB??_*
       .text._RNvMs3_NtCs*_11chronik_log5chunkNtB?_9ChunkPool* .text.unlikely._RNvMs3_NtCs*_11chronik_log5chunkNtB?_9ChunkPool*
       .text._RNvMs3_NtCs*_4core6optionINtB?_6OptionINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopics* .text.unlikely._RNvMs3_NtCs*_4core6optionINtB?_6OptionINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopics*
       .text._RNvMs3_NtCs*_4core6optionINtB?_6OptionINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNvMs3_NtCs*_4core6optionINtB?_6OptionINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
       .text._RNvMs3_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE3newB?_* .text.unlikely._RNvMs3_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE3newB?_*
-      .text._RNvMs3_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_state4disk9* .text.unlikely._RNvMs3_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_state4disk9*
+      .text._RNvMs3_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_state4disk9DiskW* .text.unlikely._RNvMs3_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_state4disk9DiskW*
       .text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVec* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVec*
       .text._RNvMs3_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuard3new* .text.unlikely._RNvMs3_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuard3new*
       .text._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command* .text.unlikely._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command*
-      .text._RNvMs3_NtNtCs*_13chronik_state9partition9* .text.unlikely._RNvMs3_NtNtCs*_13chronik_state9partition9*
+      .text._RNvMs3_NtNtCs*_13chronik_state9partition9p* .text.unlikely._RNvMs3_NtNtCs*_13chronik_state9partition9p*
       .text._RNvMs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvMs3_NtNtCs*_18tracing_subscriber*
       .text._RNvMs3_NtNtCs*_4core3ffi5c_strNtB?_4CStr19from_bytes_with_nul* .text.unlikely._RNvMs3_NtNtCs*_4core3ffi5c_strNtB?_4CStr19from_bytes_with_nul*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_1* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_1*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyRecor* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyRecor*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1*
-      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtNtCs*_11chronik_log9partition6sh* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtNtCs*_11chronik_log9partition6sh*
-      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeT* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeT*
+      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTNtNtCs*_13chronik_state3ids5LogIdjE* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTNtNtCs*_13chronik_state3ids5LogIdjE*
+      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTy* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTy*
       .text._RNvMs3_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr* .text.unlikely._RNvMs3_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr*
       .text._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB?_9TcpStream11socket_addr* .text.unlikely._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB?_9TcpStream11socket_addr*
       .text._RNvMs4_NtCs*_11chronik_log5chunkNtB?_11C* .text.unlikely._RNvMs4_NtCs*_11chronik_log5chunkNtB?_11C*
       .text._RNvMs4_NtCs*_12* .text.unlikely._RNvMs4_NtCs*_12*
-      .text._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_10simple_dns* .text.unlikely._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_10simple_dns*
-      .text._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_2h2* .text.unlikely._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_2h2*
+      .text._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_13prost_reflect* .text.unlikely._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_13prost_reflect*
+      .text._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_6miette* .text.unlikely._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_6miette*
       .text._RNvMs4_NtCs*_5* .text.unlikely._RNvMs4_NtCs*_5*
       .text._RNvMs4_NtNtCs*_18tracing_subscriber6filte* .text.unlikely._RNvMs4_NtNtCs*_18tracing_subscriber6filte*
       .text._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7SpannedINtNtCs*_5alloc6borrow3Co* .text.unlikely._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7SpannedINtNtCs*_5alloc6borrow3Co*
-      .text._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringE3newCs*_12object_store* .text.unlikely._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringE3newCs*_12object_store*
+      .text._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringE3newCs*_13* .text.unlikely._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringE3newCs*_13*
       .text._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterTNtNtCs*_5alloc6string6StringB?_EE3newCs*_12object_store* .text.unlikely._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterTNtNtCs*_5alloc6string6StringB?_EE3newCs*_12object_store*
       .text._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterhE3newCs*_11toml_parser* .text.unlikely._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterhE3newCs*_11toml_parser*
       .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerINtNtCs*_4core6option6OptionNtNt* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerINtNtCs*_4core6option6OptionNtNt*
+      .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerINtNtCs*_4core6result6ResultNtNtCs*_5bytes5bytes5BytesNtNtNtCs*_18chronik_controller8messages6origin10RelayErrorEE8completeB??_* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerINtNtCs*_4core6result6ResultNtNtCs*_5bytes5bytes5BytesNtNtNtCs*_18chronik_controller8messages6origin10RelayErrorEE8completeB??_*
       .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtCs*_1* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtCs*_1*
-      .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtNtCs*_13chronik_state8metadata12producer_* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtNtCs*_13chronik_state8metadata12producer_*
+      .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtNtCs*_1* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtNtCs*_1*
       .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerbE* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerbE*
       .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InneruE8completeCs*_18chronik_co* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InneruE8completeCs*_18chronik_co*
       .text._RNvMs4_NtNtNtCs*_4toml2de6parser7devalueNtB?_7DeValue12as_table_mut* .text.unlikely._RNvMs4_NtNtNtCs*_4toml2de6parser7devalueNtB?_7DeValue12as_table_mut*
       .text._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt* .text.unlikely._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt*
-      .text._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4pollB??_* .text.unlikely._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4pollB??_*
+      .text._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a* .text.unlikely._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a*
       .text._RNvMs5_NtCs*_3std4timeNtB?_10SystemTim* .text.unlikely._RNvMs5_NtCs*_3std4timeNtB?_10SystemTim*
       .text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtC* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtC*
       .text._RNvMs5_NtCs*_5alloc4wtf8NtNtCs*_4core4w* .text.unlikely._RNvMs5_NtCs*_5alloc4wtf8NtNtCs*_4core4w*
       .text._RNvMs5_NtNtCs*_12clap_builder7builder7comm* .text.unlikely._RNvMs5_NtNtCs*_12clap_builder7builder7comm*
       .text._RNvMs5_NtNtCs*_3std2io5errorNtB?_5Error4kind* .text.unlikely._RNvMs5_NtNtCs*_3std2io5errorNtB?_5Error4kind*
+      .text._RNvMs5_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivejE3newCs*_14regex_automat* .text.unlikely._RNvMs5_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivejE3newCs*_14regex_automat*
       .text._RNvMs5_NtNtCs*_5tokio4sync* .text.unlikely._RNvMs5_NtNtCs*_5tokio4sync*
       .text._RNvMs5_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvMs5_NtNtNtCs*_10kafka_wire9generated1*
       .text._RNvMs5_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvMs5_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
-      .text._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexINtNtNtCs*_5tokio4util11linked_list10LinkedListINtNtNtB??_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEE4lockCs*_5tonic* .text.unlikely._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexINtNtNtCs*_5tokio4util11linked_list10LinkedListINtNtNtB??_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEE4lockCs*_5tonic*
-      .text._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexNtNtNtNtCs*_5tokio7runtime2io16registration_set6SyncedE4lockCs*_5tonic* .text.unlikely._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexNtNtNtNtCs*_5tokio7runtime2io16registration_set6SyncedE4lockCs*_5tonic*
+      .text._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexINtNtNtCs*_5tokio4util11linked_list10LinkedListINtNtNtB??_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEE4lockCs*_7reqwest* .text.unlikely._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexINtNtNtCs*_5tokio4util11linked_list10LinkedListINtNtNtB??_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEE4lockCs*_7reqwest*
+      .text._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexNtNtNtNtCs*_5tokio7runtime2io16registrat* .text.unlikely._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexNtNtNtNtCs*_5tokio7runtime2io16registrat*
       .text._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryINtNtCs*_4core6result6ResultRelEjE10or_d* .text.unlikely._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryINtNtCs*_4core6result6ResultRelEjE10or_d*
       .text._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryNtNtB?_6string6StringINtB?_8BTreeMap* .text.unlikely._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryNtNtB?_6string6StringINtB?_8BTreeMap*
       .text._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryRejE10or_defaultCs*_13chron* .text.unlikely._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryRejE10or_defaultCs*_13chron*
@@ -1202,22 +1299,25 @@ SECTIONS
       .text._RNvMs6_NtNtNtCs*_4core5array4iter10iter_in* .text.unlikely._RNvMs6_NtNtNtCs*_4core5array4iter10iter_in*
       .text._RNvMs6_NtNtNtCs*_5tokio7runtime4task4coreNtB?_7T* .text.unlikely._RNvMs6_NtNtNtCs*_5tokio7runtime4task4coreNtB?_7T*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryINtNtCs*_* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryINtNtCs*_*
-      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringB??_E12insert_entryCs*_13* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringB??_E12insert_entryCs*_13*
+      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringB??_E12insert_entryCs*_* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringB??_E12insert_entryCs*_*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringINtB?_8BTreeMap* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringINtB?_8BTreeMap*
-      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE12i* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE12i*
+      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE12insert_entryCs*_13chronik_state* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE12insert_entryCs*_13chronik_state*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE12insert_ent* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE12insert_ent*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE12ins* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE12ins*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringsE12insert_entryCs*_13chr* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringsE12insert_entryCs*_13chr*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state13fetch_session14FetchPar* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state13fetch_session14FetchPar*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state3ids7TopicIdNtNtB?_7set_val9SetValZSTE12i* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state3ids7TopicIdNtNtB?_7set_val9SetValZSTE12i*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtNtCs*_13chronik_state5group6timers5TimerxE12in* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtNtCs*_13chronik_state5group6timers5TimerxE12in*
-      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryR* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryR*
+      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRINtNtCs*_4core6result6ResultRe* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRINtNtCs*_4core6result6ResultRe*
+      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRNtNt* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRNtNt*
+      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryReNtNtB?_7set_val9SetValZSTE12i* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryReNtNtB?_7set_val9SetValZSTE12i*
+      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRejE12insert_entryCs*_13chronik_state* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRejE12insert_entryCs*_13chronik_state*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryTRelENtNtB?_7set_val9SetValZ* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryTRelENtNtB?_7set_val9SetValZ*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryTxNtNtNtCs*_13chronik_state5gro*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntrylINtNtB?_4sync3ArcNtNtNtCs*_13chro* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntrylINtNtB?_4sync3ArcNtNtNtCs*_13chro*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntrylNtNtNtCs*_13chronik_state5group7offsets15Committed* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntrylNtNtNtCs*_13chronik_state5group7offsets15Committed*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryxNtNtNtCs*_13chronik_state9par* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryxNtNtNtCs*_13chronik_state9par*
-      .text._RNvMs7_NtCs*_5alloc2rcINtB?_2RcNtNtCs*_18chronik_controller10disk_watch11DiskMonitor* .text.unlikely._RNvMs7_NtCs*_5alloc2rcINtB?_2RcNtNtCs*_18chronik_controller10disk_watch11DiskMonitor*
+      .text._RNvMs7_NtCs*_5alloc2rcINtB?_2RcNtNtCs*_* .text.unlikely._RNvMs7_NtCs*_5alloc2rcINtB?_2RcNtNtCs*_*
       .text._RNvMs7_NtNtCs*_3std3net3tcpNtB?_11TcpListener10local_addr* .text.unlikely._RNvMs7_NtNtCs*_3std3net3tcpNtB?_11TcpListener10local_addr*
       .text._RNvMs7_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top* .text.unlikely._RNvMs7_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top*
       .text._RNvMs7_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_13OccupiedEntryINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEIB??_NtNtNtNtCs*_4toml2de6parser7devalue7DeValueEE8into_mutB??_* .text.unlikely._RNvMs7_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_13OccupiedEntryINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEIB??_NtNtNtNtCs*_4toml2de6parser7devalue7DeValueEE8into_mutB??_*
@@ -1230,18 +1330,22 @@ SECTIONS
       .text._RNvMs8_NtCs*_3std4pathNtB?_10Components* .text.unlikely._RNvMs8_NtCs*_3std4pathNtB?_10Components*
       .text._RNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5Mu* .text.unlikely._RNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5Mu*
       .text._RNvMs9_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5ImageEE9load_fullCs*_18chronik_c* .text.unlikely._RNvMs9_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5ImageEE9load_fullCs*_18chronik_c*
-      .text._RNvMs9_NtCs*_4core3numj11checked_addCs*_12object_store* .text.unlikely._RNvMs9_NtCs*_4core3numj11checked_addCs*_12object_store*
+      .text._RNvMs9_NtCs*_4core3numj11checked_addCs*_12regex_syntax* .text.unlikely._RNvMs9_NtCs*_4core3numj11checked_addCs*_12regex_syntax*
       .text._RNvMs9_NtCs*_4toml3mapINtB?_11VacantEnt* .text.unlikely._RNvMs9_NtCs*_4toml3mapINtB?_11VacantEnt*
       .text._RNvMs9_NtNtCs*_4core9core_arch4simdINtB?_4SimdaKj10_E5splatCs*_10simple_dns* .text.unlikely._RNvMs9_NtNtCs*_4core9core_arch4simdINtB?_4SimdaKj10_E5splatCs*_10simple_dns*
       .text._RNvMs9_NtNtCs*_5tokio4sync7oneshotNtB?_5State* .text.unlikely._RNvMs9_NtNtCs*_5tokio4sync7oneshotNtB?_5State*
       .text._RNvMs9_NtNtNtCs*_3std4sync6poison6rwlockINtB?_6RwLockNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvMs9_NtNtNtCs*_3std4sync6poison6rwlockINtB?_6RwLockNtNtNtCs*_18tracing_subsc*
-      .text._RNvMsB_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3Arc*
+      .text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNt* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNt*
+      .text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state*
       .text._RNvMsC_NtCs*_3std2fsNtB?_8DirEntry9file_name* .text.unlikely._RNvMsC_NtCs*_3std2fsNtB?_8DirEntry9file_name*
       .text._RNvMsD_Nt* .text.unlikely._RNvMsD_Nt*
       .text._RNvMsF_NtCs*_3std2fsNtB?_10DirBuilder7* .text.unlikely._RNvMsF_NtCs*_3std2fsNtB?_10DirBuilder7*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEE* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEE*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE*
-      .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_1* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_1*
+      .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_12clap_builder7mkeymap3KeyE* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_12clap_builder7mkeymap3KeyE*
+      .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_admin4port4PortE4pushCs*_* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_admin4port4PortE4pushCs*_*
+      .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config8settings10AssignmentE4pu* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config8settings10AssignmentE4pu*
+      .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_15kafka_wire_core6string8StrBytesE8push_mut* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_15kafka_wire_core6string8StrBytesE8push_mut*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_11toml_parser6parser5event5* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_11toml_parser6parser5event5*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE*
@@ -1257,14 +1361,14 @@ SECTIONS
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_12clap_builder7builder3str3* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_12clap_builder7builder3str3*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTReNtNtNtCs*_4core3net11socket_addr10S* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTReNtNtNtCs*_4core3net11socket_addr10S*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecjE4pushCs*_12clap_builder* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecjE4pushCs*_12clap_builder*
-      .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VeclE8push_mutCs*_10kafka_wi* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VeclE8push_mutCs*_10kafka_wi*
+      .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VeclE8push_mutCs*_10kafka_wire* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VeclE8push_mutCs*_10kafka_wire*
       .text._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNt* .text.unlikely._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNt*
       .text._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed* .text.unlikely._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed*
       .text._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3* .text.unlikely._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3*
       .text._RNvMsK_NtCs*_5alloc4syncINtB?_4WeakDNtNtNtCs*_18chronik_cont* .text.unlikely._RNvMsK_NtCs*_5alloc4syncINtB?_4WeakDNtNtNtCs*_18chronik_cont*
       .text._RNvMsP_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker5ImmutINtNtCs*_13serde_spanned7spann* .text.unlikely._RNvMsP_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker5ImmutINtNtCs*_13serde_spanned7spann*
       .text._RNvMsQ_NtNtNtCs*_5alloc11collections* .text.unlikely._RNvMsQ_NtNtNtCs*_5alloc11collections*
-      .text._RNvMsR_NtCs*_12tracing_core5fiel* .text.unlikely._RNvMsR_NtCs*_12tracing_core5fiel*
+      .text._RNvMsR_NtCs*_12tracing_core5fieldNtB?_8* .text.unlikely._RNvMsR_NtCs*_12tracing_core5fieldNtB?_8*
       .text._RNvMsT_Nt* .text.unlikely._RNvMsT_Nt*
       .text._RNvMsU_NtCs*_10raft_proto7eraftpbN* .text.unlikely._RNvMsU_NtCs*_10raft_proto7eraftpbN*
       .text._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt*
@@ -1283,7 +1387,7 @@ SECTIONS
       .text._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13Fetc* .text.unlikely._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13Fetc*
       .text._RNvMs_NtCs*_14chronik_config* .text.unlikely._RNvMs_NtCs*_14chronik_config*
       .text._RNvMs_NtCs*_15chronik_command9argumentsNtB?_13NodeArgu* .text.unlikely._RNvMs_NtCs*_15chronik_command9argumentsNtB?_13NodeArgu*
-      .text._RNvMs_NtCs*_15chronik_r* .text.unlikely._RNvMs_NtCs*_15chronik_r*
+      .text._RNvMs_NtCs*_15chronik_runtime* .text.unlikely._RNvMs_NtCs*_15chronik_runtime*
       .text._RNvMs_NtCs*_15kafka_wire_core6taggedNtB* .text.unlikely._RNvMs_NtCs*_15kafka_wire_core6taggedNtB*
       .text._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5parse* .text.unlikely._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5parse*
       .text._RNvMs_NtCs*_17chronik_consensus* .text.unlikely._RNvMs_NtCs*_17chronik_consensus*
@@ -1303,12 +1407,12 @@ SECTIONS
       .text._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde*
       .text._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Produ* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Produ*
       .text._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort*
-      .text._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog1* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog1*
+      .text._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18suspend_references* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18suspend_references*
       .text._RNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node* .text.unlikely._RNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node*
       .text._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage23get_required_usage_from* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage23get_required_usage_from*
       .text._RNvMs_NtNtCs*_12clap_builder6parser* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser*
       .text._RNvMs_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs_NtNtCs*_12clap_builder7builder*
-      .text._RNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec* .text.unlikely._RNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec*
+      .text._RNvMs_NtNtCs*_13chronik_kafka3net* .text.unlikely._RNvMs_NtNtCs*_13chronik_kafka3net*
       .text._RNvMs_NtNtCs*_13chronik_state* .text.unlikely._RNvMs_NtNtCs*_13chronik_state*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition11leads_since* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition11leads_since*
@@ -1351,6 +1455,7 @@ SECTIONS
       .text._RNvMsa_NtNtNtCs*_10kafka_wire9generated11leave_group20leave_group_responseNtB* .text.unlikely._RNvMsa_NtNtNtCs*_10kafka_wire9generated11leave_group20leave_group_responseNtB*
       .text._RNvMsa_NtNtNtCs*_10kafka_wire9generated13delete_topics22delete_topics_responseNt* .text.unlikely._RNvMsa_NtNtNtCs*_10kafka_wire9generated13delete_topics22delete_topics_responseNt*
       .text._RNvMsa_NtNtNtCs*_4core3fmt3num3impm4__fmt* .text.unlikely._RNvMsa_NtNtNtCs*_4core3fmt3num3impm4__fmt*
+      .text._RNvMsa_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxTNtNtCs*_20chronik_schema_store8me* .text.unlikely._RNvMsa_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxTNtNtCs*_20chronik_schema_store8me*
       .text._RNvMsb_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_co* .text.unlikely._RNvMsb_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_co*
       .text._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingINtNtCs*_13serde_spanned7spanned7S*
       .text._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingNtNtCs*_3std4path7PathBufNtNtB?_7* .text.unlikely._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingNtNtCs*_3std4path7PathBufNtNtB?_7*
@@ -1363,6 +1468,7 @@ SECTIONS
       .text._RNvMsd_NtNtCs*_4core3ops5rangeINtB?_5Boun* .text.unlikely._RNvMsd_NtNtCs*_4core3ops5rangeINtB?_5Boun*
       .text._RNvMsd_NtNtNtCs*_* .text.unlikely._RNvMsd_NtNtNtCs*_*
       .text._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_12chronik_disk9scheduled13S* .text.unlikely._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_12chronik_disk9scheduled13S*
+      .text._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_5tokio4sync9semaphore9Sem* .text.unlikely._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_5tokio4sync9semaphore9Sem*
       .text._RNvMse_NtNtCs*_18tracing_subscriber3fmt9f* .text.unlikely._RNvMse_NtNtCs*_18tracing_subscriber3fmt9f*
       .text._RNvMse_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_responseNtB* .text.unlikely._RNvMse_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_responseNtB*
       .text._RNvMse_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvMse_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
@@ -1379,9 +1485,12 @@ SECTIONS
       .text._RNvMsi_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top* .text.unlikely._RNvMsi_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top*
       .text._RNvMsi_NtNtNtCs*_3std3sys2fs4unixNtB?_4File6open_c* .text.unlikely._RNvMsi_NtNtNtCs*_3std3sys2fs4unixNtB?_4File6open_c*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNtCs*_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNtCs*_*
-      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E5entryCs*_13chronik_state* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E5entryCs*_13chronik_state*
+      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E5entryCs*_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E5entryCs*_*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_13chronik_state* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_13chronik_state*
-      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringI* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringI*
+      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_23chronik_schema_registry* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_23chronik_schema_registry*
+      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringIB?_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringIB?_*
+      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtB?_3set8BTreeSet* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtB?_3set8BTreeSet*
+      .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtCs*_4core6result6ResultuNtNtNtCs*_13chronik_state6access5users9UserErrorEE5entryB??_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtCs*_4core6result6ResultuNtNtNtCs*_13chronik_state6access5users9UserErrorEE5entryB??_*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE5entryB??_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE5entryB??_*
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE*
@@ -1414,10 +1523,10 @@ SECTIONS
       .text._RNvMsq_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RNvMsq_NtCs*_5alloc4syncINtB?_3Arc*
       .text._RNvMsq_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvMsq_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
       .text._RNvMsr_NtCs*_3std4pathNtB?_7PathB* .text.unlikely._RNvMsr_NtCs*_3std4pathNtB?_7PathB*
-      .text._RNvMsr_NtCs*_4core3numx16from_ascii_ra* .text.unlikely._RNvMsr_NtCs*_4core3numx16from_ascii_ra*
+      .text._RNvMsr_NtCs*_4core3numx16from_ascii_radixCs*_11prost_types* .text.unlikely._RNvMsr_NtCs*_4core3numx16from_ascii_radixCs*_11prost_types*
       .text._RNvMsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet* .text.unlikely._RNvMsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet*
       .text._RNvMss_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet* .text.unlikely._RNvMss_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet*
-      .text._RNvMst_NtCs*_4core4cellINtB?_7RefCellINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime9scheduler6HandleEE6borrowCs*_5tonic* .text.unlikely._RNvMst_NtCs*_4core4cellINtB?_7RefCellINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime9scheduler6HandleEE6borrowCs*_5tonic*
+      .text._RNvMst_NtCs*_4core4cellINtB?_7RefCellINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime9scheduler6HandleEE6borrowCs*_7reqwest* .text.unlikely._RNvMst_NtCs*_4core4cellINtB?_7RefCellINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime9scheduler6HandleEE6borrowCs*_7reqwest*
       .text._RNvMst_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvMst_NtNtCs*_12clap_builder7builder12val*
       .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutINtNt* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutINtNt*
       .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt*
@@ -1428,9 +1537,11 @@ SECTIONS
       .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlNtNtNtCs*_13chronik_state5group7offsets15Committed* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlNtNtNtCs*_13chronik_state5group7offsets15Committed*
       .text._RNvMsv_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMsv_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
       .text._RNvMsx_NtNtCs*_12clap_builder7builder12value_parserNtB?_20RangedU64ValueParser3newB?_* .text.unlikely._RNvMsx_NtNtCs*_12clap_builder7builder12value_parserNtB?_20RangedU64ValueParser3newB?_*
-      .text._RNvMsz_NtCs*_4core3numt16from_ascii_radixCs*_6chrono* .text.unlikely._RNvMsz_NtCs*_4core3numt16from_ascii_radixCs*_6chrono*
-      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNt*
-      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_1* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_1*
+      .text._RNvMsz_NtCs*_4core3numt16from_asci* .text.unlikely._RNvMsz_NtCs*_4core3numt16from_asci*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_3vec3VecReEINtNtB?_3set8BTreeSetN* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_3vec3VecReEINtNtB?_3set8BTreeSetN*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_4sync3ArceENtNtB?_7set_val9SetValZSTE10dying_nextCs*_13chronik_state* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_4sync3ArceENtNtB?_7set_val9SetValZSTE10dying_nextCs*_13chronik_state*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtCs*_* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtCs*_*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringINt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringINt*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE10d* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE10d*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE10dying_nextCs*_19chronik_coordinator* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE10dying_nextCs*_19chronik_coordinator*
@@ -1438,7 +1549,9 @@ SECTIONS
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringTNtNtCs*_12chronik_wire7members11ForeignNodeNtNtCs*_3std4time7InstantEE10dying_nextCs*_15chronik_replica* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringTNtNtCs*_12chronik_wire7members11ForeignNodeNtNtCs*_3std4time7InstantEE10dying_nextCs*_15chronik_replica*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringmE10dying_nextCs*_15chronik_runtime* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringmE10dying_nextCs*_15chronik_runtime*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringsE10dying_nextCs*_13chronik_state* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringsE10dying_nextCs*_13chronik_state*
-      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_15kafka_wire_core6string8S*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_3std4path7PathBufNtNtB?_7* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_3std4path7PathBufNtNtB?_7*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtNt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtNt*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterR* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterR*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTINtNtCs*_4core6option6OptionNtNtCs*_15kafka_wire_core* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTINtNtCs*_4core6option6OptionNtNtCs*_15kafka_wire_core*
@@ -1450,7 +1563,8 @@ SECTIONS
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTxlENtNtB?_7set_val9SetValZ* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTxlENtNtB?_7set_val9SetValZ*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTxxENtNtB?_7set_val9SetValZSTE10dying_nextCs*_13chronik_state* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTxxENtNtB?_7set_val9SetValZSTE10dying_nextCs*_13chronik_state*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTyNtNtB?_6string6StringENtN* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTyNtNtB?_6string6StringENtN*
-      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterj* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterj*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterjNtNtB?_7set_val9SetValZSTE10dying_nextCs*_13chronik_state* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterjNtNtB?_7set_val9SetValZSTE10dying_nextCs*_13chronik_state*
+      .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterjTjjEE10dying_nextCs*_13chr* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterjTjjEE10dying_nextCs*_13chr*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterl* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterl*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterxNtNt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterxNtNt*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIteryNtNt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIteryNtNt*
@@ -1462,7 +1576,6 @@ SECTIONS
       .text._RNvNtCs*_11chronik_log10checkpoint12encode_group* .text.unlikely._RNvNtCs*_11chronik_log10checkpoint12encode_group*
       .text._RNvNtCs*_11chronik_log13wal_directory10configured* .text.unlikely._RNvNtCs*_11chronik_log13wal_directory10configured*
       .text._RNvNtCs*_11chronik_log4vote4read* .text.unlikely._RNvNtCs*_11chronik_log4vote4read*
-      .text._RNvNtCs*_11chronik_log6gather14write_gathered* .text.unlikely._RNvNtCs*_11chronik_log6gather14write_gathered*
       .text._RNvNtCs*_11chronik_log8snapshot11read_latest* .text.unlikely._RNvNtCs*_11chronik_log8snapshot11read_latest*
       .text._RNvNtCs*_11rand_chacha4guts11* .text.unlikely._RNvNtCs*_11rand_chacha4guts11*
       .text._RNvNtCs*_11toml_parser5lexer* .text.unlikely._RNvNtCs*_11toml_parser5lexer*
@@ -1533,6 +1646,7 @@ SECTIONS
       .text._RNvNtNtCs*_13chronik_state5group* .text.unlikely._RNvNtNtCs*_13chronik_state5group*
       .text._RNvNtNtCs*_13chronik_state8metadata* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata*
       .text._RNvNtNtCs*_14chronik_config4file* .text.unlikely._RNvNtNtCs*_14chronik_config4file*
+      .text._RNvNtNtCs*_14chronik_search5index7indexer17has_* .text.unlikely._RNvNtNtCs*_14chronik_search5index7indexer17has_*
       .text._RNvNtNtCs*_15chronik_replica9partition8* .text.unlikely._RNvNtNtCs*_15chronik_replica9partition8*
       .text._RNvNtNtCs*_15chronik_runtime6commit6writer* .text.unlikely._RNvNtNtCs*_15chronik_runtime6commit6writer*
       .text._RNvNtNtCs*_15kafka_wire_core6encode9tag_merge15ensure_disjoi* .text.unlikely._RNvNtNtCs*_15kafka_wire_core6encode9tag_merge15ensure_disjoi*
@@ -1543,13 +1657,11 @@ SECTIONS
       .text._RNvNtNtCs*_21chronik_metadata_raft5codec6quorum6* .text.unlikely._RNvNtNtCs*_21chronik_metadata_raft5codec6quorum6*
       .text._RNvNtNtCs*_3std* .text.unlikely._RNvNtNtCs*_3std*
       .text._RNvNtNtCs*_4core3str5count* .text.unlikely._RNvNtNtCs*_4core3str5count*
-      .text._RNvNtNtCs*_4core3str7pattern13simd_containsCs*_12object_store* .text.unlikely._RNvNtNtCs*_4core3str7pattern13simd_containsCs*_12object_store*
+      .text._RNvNtNtCs*_4core3str7pattern13simd_containsCs*_11toml_parser* .text.unlikely._RNvNtNtCs*_4core3str7pattern13simd_containsCs*_11toml_parser*
       .text._RNvNtNtCs*_4core3str8converts9from_utf8* .text.unlikely._RNvNtNtCs*_4core3str8converts9from_utf8*
       .text._RNvNtNtCs*_4core4char7methods* .text.unlikely._RNvNtNtCs*_4core4char7methods*
-      .text._RNvNtNtCs*_4core4sync6atomic5fenceCs*_* .text.unlikely._RNvNtNtCs*_4core4sync6atomic5fenceCs*_*
-      .text._RNvNtNtCs*_4core5slice5index16into_slice_rangeCs*_11x509_parser* .text.unlikely._RNvNtNtCs*_4core5slice5index16into_slice_rangeCs*_11x509_parser*
-      .text._RNvNtNtCs*_4core5slice5index16into_slice_rangeCs*_2h2* .text.unlikely._RNvNtNtCs*_4core5slice5index16into_slice_rangeCs*_2h2*
-      .text._RNvNtNtCs*_4core5slice6memchr* .text.unlikely._RNvNtNtCs*_4core5slice6memchr*
+      .text._RNvNtNtCs*_4core4sync6atomic5fenceCs*_1* .text.unlikely._RNvNtNtCs*_4core4sync6atomic5fenceCs*_1*
+      .text._RNvNtNtCs*_4core5slice* .text.unlikely._RNvNtNtCs*_4core5slice*
       .text._RNvNtNtCs*_4ra* .text.unlikely._RNvNtNtCs*_4ra*
       .text._RNvNtNtCs*_4toml2de6parser14parse_document* .text.unlikely._RNvNtNtCs*_4toml2de6parser14parse_document*
       .text._RNvNtNtCs*_5tokio* .text.unlikely._RNvNtNtCs*_5tokio*
@@ -1581,8 +1693,7 @@ SECTIONS
       .text._RNvNtNtNtNtCs*_3std3sys2io5error4unix17decode_err* .text.unlikely._RNvNtNtNtNtCs*_3std3sys2io5error4unix17decode_err*
       .text._RNvNtNtNtNtCs*_4rand4rngs7adapter9reseeding4fork16get_fork_counter* .text.unlikely._RNvNtNtNtNtCs*_4rand4rngs7adapter9reseeding4fork16get_fork_counter*
       .text._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14* .text.unlikely._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14*
-      .text._RNvNvMNtNtCs*_12clap_builder7builder7com* .text.unlikely._RNvNvMNtNtCs*_12clap_builder7builder7com*
-      .text._RNvNvMNtNtCs*_4core3net6parserNtB?_6Parser14* .text.unlikely._RNvNvMNtNtCs*_4core3net6parserNtB?_6Parser14*
+      .text._RNvNvMNtNtCs*_* .text.unlikely._RNvNvMNtNtCs*_*
       .text._RNvNvMs* .text.unlikely._RNvNvMs*
       .text._RNvNvNtCs*_11rand_chacha4guts11init_chacha8impl_avx* .text.unlikely._RNvNvNtCs*_11rand_chacha4guts11init_chacha8impl_avx*
       .text._RNvNvNtCs*_11rand_chacha4guts11refill_wide9impl_avx2* .text.unlikely._RNvNvNtCs*_11rand_chacha4guts11refill_wide9impl_avx2*
@@ -1606,6 +1717,7 @@ SECTIONS
       .text._RNvXNtNtCs*_5alloc3vec1* .text.unlikely._RNvXNtNtCs*_5alloc3vec1*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coor* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coor*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNt*
+      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_7flatten7FlatMapINtNtB??_6option4IterB??_EIB??_INtNtNtB??_3str4iter5SplitcENvMB??_e4trimENCNvNtCs*_14chronik_config13node_security13allowed_* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_7flatten7FlatMapINtNtB??_6option4IterB??_EIB??_INtNtNtB??_3str4iter5SplitcENvMB??_e4trimENCNvNtCs*_14chronik_config13node_security13allowed_*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_13chronik_state3ids5LogIdEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtB??_7flatten7FlatMapI* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_13chronik_state3ids5LogIdEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtB??_7flatten7FlatMapI*
@@ -1640,9 +1752,9 @@ SECTIONS
       .text._RNvXNtNtNtNtCs*_5tokio3net3tcp* .text.unlikely._RNvXNtNtNtNtCs*_5tokio3net3tcp*
       .text._RNvXNvMNtCs*_12chronik_disk5scopeNtB?_* .text.unlikely._RNvXNvMNtCs*_12chronik_disk5scopeNtB?_*
       .text._RNvXNvMsT_NtNtNtCs*_5alloc11colle* .text.unlikely._RNvXNvMsT_NtNtNtCs*_5alloc11colle*
-      .text._RNvXNvNtNtCs*_5tokio4task4coop11with_bu* .text.unlikely._RNvXNvNtNtCs*_5tokio4task4coop11with_bu*
+      .text._RNvXNvNtNtCs*_5tokio4task4coop11with_bud* .text.unlikely._RNvXNvNtNtCs*_5tokio4task4coop11with_bud*
       .text._RNvXNvNtNtNtCs*_4core4iter6traits7collect14default_extendTINtNtCs*_5alloc3vec3VecINtNtNtCs*_3std6thread11j* .text.unlikely._RNvXNvNtNtNtCs*_4core4iter6traits7collect14default_extendTINtNtCs*_5alloc3vec3VecINtNtNtCs*_3std6thread11j*
-      .text._RNvXNvXs1_NtCs*_10serde_json3serQI* .text.unlikely._RNvXNvXs1_NtCs*_10serde_json3serQI*
+      .text._RNvXNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerppENtNtCs*_10serde_core3ser10Serializer11collect_strINtB?_7AdapterNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerppENtNtCs*_10serde_core3ser10Serializer11collect_strINtB?_7AdapterNtNtNtCs*_18tracing_subsc*
       .text._RNvXNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_9DropGuardNtNtNtCs*_12clap_builder7builder3arg3* .text.unlikely._RNvXNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_9DropGuardNtNtNtCs*_12clap_builder7builder3arg3*
       .text._RNvXNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_7DropperINtNtB?_3vec3VechEEB??_4dropCs*_* .text.unlikely._RNvXNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_7DropperINtNtB?_3vec3VechEEB??_4dropCs*_*
       .text._RNvXNvXse_NtNtCs*_5alloc3vec9into* .text.unlikely._RNvXNvXse_NtNtCs*_5alloc3vec9into*
@@ -1664,58 +1776,64 @@ SECTIONS
       .text._RNvXs0_NtNtCs*_4core5array5drainQINtB?_5DrainReKj2_INtNtNtB?_3ops9try_trait7WrappedRNtNtCs*_14chronik_config* .text.unlikely._RNvXs0_NtNtCs*_4core5array5drainQINtB?_5DrainReKj2_INtNtNtB?_3ops9try_trait7WrappedRNtNtCs*_14chronik_config*
       .text._RNvXs0_NtNtCs*_4core5slice5indexjINtB?_10SliceIndexSNtNtNtCs*_11toml_parser6parser5event5EventE3getC* .text.unlikely._RNvXs0_NtNtCs*_4core5slice5indexjINtB?_10SliceIndexSNtNtNtCs*_11toml_parser6parser5event5EventE3getC*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNCNvMNtCs*_19chronik_coordina* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNCNvMNtCs*_19chronik_coordina*
-      .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_*
+      .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_12chronik_node* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_12chronik_node*
+      .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_19chronik_coordinator7runt* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_19chronik_coordinator7runt*
+      .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_5tokio6signalNtB??_8RxFuture4recv00ENtNtB?_6future6Future4pollCs*_12chronik_node* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_5tokio6signalNtB??_8RxFuture4recv00ENtNtB?_6future6Future4pollCs*_12chronik_node*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB??_6ser* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB??_6ser*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB??_* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB??_*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_12chronik_node3run8run_nod* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_12chronik_node3run8run_nod*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_18chronik_controller10disk* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_18chronik_controller10disk*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtNtCs*_5tokio4task9yield_now9yie* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtNtCs*_5tokio4task9yield_now9yie*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNvNt* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNvNt*
-      .text._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3Vec* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3Vec*
+      .text._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecINtNtNtCs*_3std6thread11join_h* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecINtNtNtCs*_3std6thread11join_h*
+      .text._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemEINtB?_10* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemEINtB?_10*
+      .text._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_1* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_1*
       .text._RNvXs0_NtNtCs*_8anstream7adapter5stripNtB?* .text.unlikely._RNvXs0_NtNtCs*_8anstream7adapter5stripNtB?*
       .text._RNvXs0_NtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvXs0_NtNtNtCs*_10kafka_wire9generated13*
       .text._RNvXs0_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?* .text.unlikely._RNvXs0_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?*
       .text._RNvXs0_NtNtNtCs*_11chronik_cli7cluster8reas* .text.unlikely._RNvXs0_NtNtNtCs*_11chronik_cli7cluster8reas*
       .text._RNvXs0_NtNtNtCs*_3mio3net3tcp6streamRNtB?_9TcpStrea* .text.unlikely._RNvXs0_NtNtNtCs*_3mio3net3tcp6streamRNtB?_9TcpStrea*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringENCNvMNtCs*_11chronik_log9run_filesNtB??_8RunFiles4logs0ENtNtNtB?_6traits8ite* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringENCNvMNtCs*_11chronik_log9run_filesNtB??_8RunFiles4logs0ENtNtNtB?_6traits8ite*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerERINtNtCs*_5alloc3vec3VecNtNtB??_8settings10AssignmentENCNvB??_5given0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerERINtNtCs*_5alloc3vec3VecNtNtB??_8settings10AssignmentENCNvB??_5given0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_15chronik_command4exit4Exi* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_15chronik_command4exit4Exi*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_15chronik_command* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_15chronik_command*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder9arg_group8ArgGroupENCNvM* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder9arg_group8ArgGroupENCNvM*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvMs_NtCs*_15chronik_replica* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvMs_NtCs*_15chronik_replica*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtB?_6option4IterNtNtCs*_5alloc6string6StringEIB?_INtNtNtB?_3str4iter5SplitcENvMB??_e4trimENCNvNtCs*_14chronik_config13node_security13allowed_hosts0ENvMs3_NtB??_3stre18to_ascii_lowercaseENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtB?_6option4IterNtNtCs*_5alloc6string6StringEIB?_INtNtNtB?_3str4iter5SplitcENvMB??_e4trimENCNvNtCs*_14chronik_config13node_security13allowed_hosts0ENvMs3_NtB??_3stre18to_ascii_lowercaseENtNtNtB?_6traits8iterator8Iterator4nextB??_*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter14SplitInclusivecENtB??_8L* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter14SplitInclusivecENtB??_8L*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6ArgsOsNCNvXs_Cs** .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6ArgsOsNCNvXs_Cs**
       .text._RNvXs0_NtNtNtCs*_5alloc11collections* .text.unlikely._RNvXs0_NtNtNtCs*_5alloc11collections*
       .text._RNvXs0_NtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStrea* .text.unlikely._RNvXs0_NtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStrea*
       .text._RNvXs0_NtNtNtCs*_5tokio7runtime7context7currentNtB?_15Se* .text.unlikely._RNvXs0_NtNtNtCs*_5tokio7runtime7context7currentNtB?_15Se*
-      .text._RNvXs0_NtNtNtNtCs*_13chronik_kafka3api7consum* .text.unlikely._RNvXs0_NtNtNtNtCs*_13chronik_kafka3api7consum*
+      .text._RNvXs0_NtNtNtNtCs*_13chronik_kafka3api7consume* .text.unlikely._RNvXs0_NtNtNtNtCs*_13chronik_kafka3api7consume*
       .text._RNvXs0_NvNtNtNtCs*_5tokio7runtime4ti* .text.unlikely._RNvXs0_NvNtNtNtCs*_5tokio7runtime4ti*
       .text._RNvXs10_NtNtNtCs*_5alloc11collections5btree3mapINtB?_9ValuesMutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvXs10_NtNtNtCs*_5alloc11collections5btree3mapINtB?_9ValuesMutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5gro*
       .text._RNvXs12_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs12_NtNtCs*_12clap_builder7builder12va*
-      .text._RNvXs13_NtCs*_12tracing_core5fieldy* .text.unlikely._RNvXs13_NtCs*_12tracing_core5fieldy*
+      .text._RNvXs13_NtCs*_12tracing_core5fieldyNtB?_* .text.unlikely._RNvXs13_NtCs*_12tracing_core5fieldyNtB?_*
       .text._RNvXs13_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs13_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXs14_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs14_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXs15_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs15_NtNtCs*_12clap_builder7builder12va*
-      .text._RNvXs16_NtNtCs*_12clap_builder7builder12v* .text.unlikely._RNvXs16_NtNtCs*_12clap_builder7builder12v*
+      .text._RNvXs16_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs16_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXs17_Nt* .text.unlikely._RNvXs17_Nt*
       .text._RNvXs1F_NtCs*_5alloc6stringlNtB?_12* .text.unlikely._RNvXs1F_NtCs*_5alloc6stringlNtB?_12*
       .text._RNvXs1G_NtCs*_* .text.unlikely._RNvXs1G_NtCs*_*
       .text._RNvXs1J_NtCs*_6winnow6streamT* .text.unlikely._RNvXs1J_NtCs*_6winnow6streamT*
-      .text._RNvXs1K_NtCs*_5alloc6stringjNtB?_12* .text.unlikely._RNvXs1K_NtCs*_5alloc6stringjNtB?_12*
+      .text._RNvXs1K_NtCs*_5alloc6stringjNtB?_12SpecToString14spec_to_stringCs*_12regex_syntax* .text.unlikely._RNvXs1K_NtCs*_5alloc6stringjNtB?_12SpecToString14spec_to_stringCs*_12regex_syntax*
       .text._RNvXs1Y_NtCs*_3std4pathNtB?_9ComponentN* .text.unlikely._RNvXs1Y_NtCs*_3std4pathNtB?_9ComponentN*
       .text._RNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc*
       .text._RNvXs1_NtCs*_11chronik_cli1* .text.unlikely._RNvXs1_NtCs*_11chronik_cli1*
       .text._RNvXs1_NtCs*_11to* .text.unlikely._RNvXs1_NtCs*_11to*
       .text._RNvXs1_NtCs*_12c* .text.unlikely._RNvXs1_NtCs*_12c*
+      .text._RNvXs1_NtCs*_14chronik_schema13compatibilityNtB?_5Leve* .text.unlikely._RNvXs1_NtCs*_14chronik_schema13compatibilityNtB?_5Leve*
       .text._RNvXs1_NtCs*_15kafka_wire_core6stringNtB?_8StrBytesINtN* .text.unlikely._RNvXs1_NtCs*_15kafka_wire_core6stringNtB?_8StrBytesINtN*
       .text._RNvXs1_NtCs*_17chronik_consensus10membe* .text.unlikely._RNvXs1_NtCs*_17chronik_consensus10membe*
       .text._RNvXs1_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik_* .text.unlikely._RNvXs1_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik_*
       .text._RNvXs1_NtCs*_4core7convertINtNtCs*_* .text.unlikely._RNvXs1_NtCs*_4core7convertINtNtCs*_*
-      .text._RNvXs1_NtCs*_4core7convertReINtB?_4IntoNtNtCs*_5alloc6string6StringE4intoCs*_4toml* .text.unlikely._RNvXs1_NtCs*_4core7convertReINtB?_4IntoNtNtCs*_5alloc6string6StringE4intoCs*_4toml*
+      .text._RNvXs1_NtCs*_4core7convertReINtB?_4IntoNtNtCs*_5alloc6string6StringE4intoCs*_6miette* .text.unlikely._RNvXs1_NtCs*_4core7convertReINtB?_4IntoNtNtCs*_5alloc6string6StringE4intoCs*_6miette*
       .text._RNvXs1_NtCs*_5alloc7raw_vecINtB?_6RawVe* .text.unlikely._RNvXs1_NtCs*_5alloc7raw_vecINtB?_6RawVe*
       .text._RNvXs1_NtCs*_5bytes5bytesNtB?_5BytesNtNtNtCs*_4core3ops4drop4Drop4dropCs*_10kafka_wire* .text.unlikely._RNvXs1_NtCs*_5bytes5bytesNtB?_5BytesNtNtNtCs*_4core3ops4drop4Drop4dropCs*_10kafka_wire*
       .text._RNvXs1_NtCs*_7socket28sockaddrNtB?_8Soc* .text.unlikely._RNvXs1_NtCs*_7socket28sockaddrNtB?_8Soc*
@@ -1726,12 +1844,12 @@ SECTIONS
       .text._RNvXs1_NtNtCs*_4core* .text.unlikely._RNvXs1_NtNtCs*_4core*
       .text._RNvXs1_NtNtCs*_5tokio4* .text.unlikely._RNvXs1_NtNtCs*_5tokio4*
       .text._RNvXs1_NtNtCs*_6winnow6stream5tokenINtB?_* .text.unlikely._RNvXs1_NtNtCs*_6winnow6stream5tokenINtB?_*
-      .text._RNvXs1_NtNtNtCs*_12futures_util6stream6stream4nextINtB?_4NextINtNtB?_15futures_ordered14Future* .text.unlikely._RNvXs1_NtNtNtCs*_12futures_util6stream6stream4nextINtB?_4NextINtNtB?_15futures_ordered14Future*
+      .text._RNvXs1_NtNtNtCs*_12futures_util6stream6stream4nextINtB?_4NextINtNtB?_15futures_ordered14Futures* .text.unlikely._RNvXs1_NtNtNtCs*_12futures_util6stream6stream4nextINtB?_4NextINtNtB?_15futures_ordered14Futures*
       .text._RNvXs1_NtNtNtCs*_18tracing_subscriber3fmt6f* .text.unlikely._RNvXs1_NtNtNtCs*_18tracing_subscriber3fmt6f*
       .text._RNvXs1_NtNtNtCs*_3std* .text.unlikely._RNvXs1_NtNtNtCs*_3std*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters10filter_map19filter_map_try_foldTRNtNtCs*_5alloc6string6S* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters10filter_map19filter_map_try_foldTRNtNtCs*_5alloc6string6S*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvNtNtNtNtB?_4iter6traits8iterator8Iterator4find5checkRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvNtNtNtNtB?_4iter6traits8iterator8Iterator4find5checkRNtNtCs*_14chronik_config8sett*
-      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4*
+      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4takeINtB?_4TakepENtNtNtB??_6traits8iterator8Iterator8try_fold5checkRTINtNtB?_6result6ResultRe* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4takeINtB?_4TakepENtNtNtB??_6traits8iterator8Iterator8try_fold5checkRTINtNtB?_6result6ResultRe*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inherite* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inherite*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_15chronik_command9argument* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_15chronik_command9argument*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator1* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator1*
@@ -1764,12 +1882,12 @@ SECTIONS
       .text._RNvXs1l_NtCs*_3std4pathNtB?_4PathINtNtC* .text.unlikely._RNvXs1l_NtCs*_3std4pathNtB?_4PathINtNtC*
       .text._RNvXs1n_NtCs*_6winnow6streamRShINtB?_13C* .text.unlikely._RNvXs1n_NtCs*_6winnow6streamRShINtB?_13C*
       .text._RNvXs1o_NtCs*_4core3fmtRhNtB?_8LowerHex3fmtCs*_13chronik_state* .text.unlikely._RNvXs1o_NtCs*_4core3fmtRhNtB?_8LowerHex3fmtCs*_13chronik_state*
-      .text._RNvXs1p_NtCs*_3std4patheINtNtCs*_4c* .text.unlikely._RNvXs1p_NtCs*_3std4patheINtNtCs*_4c*
+      .text._RNvXs1p_NtCs*_3std4patheINtNtCs*_4core7* .text.unlikely._RNvXs1p_NtCs*_3std4patheINtNtCs*_4core7*
       .text._RNvXs1r_NtCs*_* .text.unlikely._RNvXs1r_NtCs*_*
       .text._RNvXs1t_NtCs*_5alloc6stringNtB?_6StringINtNtCs*_4core3cmp9PartialEqReE2eq* .text.unlikely._RNvXs1t_NtCs*_5alloc6stringNtB?_6StringINtNtCs*_4core3cmp9PartialEqReE2eq*
       .text._RNvXs1v_NtCs*_* .text.unlikely._RNvXs1v_NtCs*_*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7S*
-      .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_*
+      .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_1* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_1*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtB?_3net11socket_addr10Socket* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtB?_3net11socket_addr10Socket*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder3arg3ArgENtNtNtNtB?_4iter* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder3arg3ArgENtNtNtNtB?_4iter*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_response23Joi* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_response23Joi*
@@ -1793,7 +1911,8 @@ SECTIONS
       .text._RNvXs2_NtNtCs*_4core5array4iterINtB?_8IntoIterReKj* .text.unlikely._RNvXs2_NtNtCs*_4core5array4iterINtB?_8IntoIterReKj*
       .text._RNvXs2_NtNtCs*_4core5slice3cmpNtNtNtCs*_13chronik_state5group6record11MemberValueINtB?* .text.unlikely._RNvXs2_NtNtCs*_4core5slice3cmpNtNtNtCs*_13chronik_state5group6record11MemberValueINtB?*
       .text._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINt* .text.unlikely._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINt*
-      .text._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8Receiver* .text.unlikely._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8Receiver*
+      .text._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiverbENtNtNtCs*_4core3ops4dro* .text.unlikely._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiverbENtNtNtCs*_4core3ops4dro*
+      .text._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiveruENtNtNtCs*_4core3ops4drop4Drop4dropCs*_18chronik_controller* .text.unlikely._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiveruENtNtNtCs*_4core3ops4drop4Drop4dropCs*_18chronik_controller*
       .text._RNvXs2_NtNtCs*_8arc_swap4debt4listNtB?_9* .text.unlikely._RNvXs2_NtNtCs*_8arc_swap4debt4listNtB?_9*
       .text._RNvXs2_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_requestNtB?_2* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_requestNtB?_2*
       .text._RNvXs2_NtNtNtCs*_10kafka_wire9generated10sync_group18sync_group_re* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated10sync_group18sync_group_re*
@@ -1807,14 +1926,15 @@ SECTIONS
       .text._RNvXs2_NtNtNtNt* .text.unlikely._RNvXs2_NtNtNtNt*
       .text._RNvXs3_NtCs*_11chronik_cli12command_lineNtB?_9Ar* .text.unlikely._RNvXs3_NtCs*_11chronik_cli12command_lineNtB?_9Ar*
       .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10D* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10D*
-      .text._RNvXs3_NtCs*_14chronik_backup9argumentsNtB?_13Ba* .text.unlikely._RNvXs3_NtCs*_14chronik_backup9argumentsNtB?_13Ba*
+      .text._RNvXs3_NtCs*_14chronik_* .text.unlikely._RNvXs3_NtCs*_14chronik_*
       .text._RNvXs3_NtCs*_15* .text.unlikely._RNvXs3_NtCs*_15*
       .text._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt* .text.unlikely._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt*
       .text._RNvXs3_NtCs*_4core* .text.unlikely._RNvXs3_NtCs*_4core*
       .text._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN* .text.unlikely._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN*
-      .text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag*
+      .text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_*
+      .text._RNvXs3_NtNtCs*_15chronik_command4http4nod* .text.unlikely._RNvXs3_NtNtCs*_15chronik_command4http4nod*
       .text._RNvXs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs3_NtNtCs*_18tracing_subscriber*
-      .text._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store* .text.unlikely._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store*
+      .text._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsString* .text.unlikely._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsString*
       .text._RNvXs3_NtNtCs*_4core3str* .text.unlikely._RNvXs3_NtNtCs*_4core3str*
       .text._RNvXs3_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5* .text.unlikely._RNvXs3_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5*
       .text._RNvXs3_NtNtCs*_4core5slice3cmp* .text.unlikely._RNvXs3_NtNtCs*_4core5slice3cmp*
@@ -1830,9 +1950,10 @@ SECTIONS
       .text._RNvXs4_NtCs*_15* .text.unlikely._RNvXs4_NtCs*_15*
       .text._RNvXs4_NtCs*_4core3strNtB?_8LinesMapINtNtNt* .text.unlikely._RNvXs4_NtCs*_4core3strNtB?_8LinesMapINtNtNt*
       .text._RNvXs4_NtCs*_4core6optionINtB?_6OptionINtNtCs*_5alloc4sync3ArceEENtNtB?_5clone5Clone5cl* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptionINtNtCs*_5alloc4sync3ArceEENtNtB?_5clone5Clone5cl*
-      .text._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtCs*_* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtCs*_*
+      .text._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtCs*_3std4path7PathBufENtNtB?_* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtCs*_3std4path7PathBufENtNtB?_*
+      .text._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringENtNtB* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringENtNtB*
       .text._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtNtCs*_12clap_builder7builder12value_parser11ValueParserENtNtB?_5clone5Clone5cloneB?_* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtNtCs*_12clap_builder7builder12value_parser11ValueParserENtNtB?_5clone5Clone5cloneB?_*
-      .text._RNvXs4_NtCs*_4core6optionINtB?_6OptiontENtNtB?_5clone5Clone5cloneCs*_10der_parser* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptiontENtNtB?_5clone5Clone5cloneCs*_10der_parser*
+      .text._RNvXs4_NtCs*_4core6optionINtB?_6OptiontENtNtB?_5clone5Clone5clo* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptiontENtNtB?_5clone5Clone5clo*
       .text._RNvXs4_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core5clone5Clone5clone* .text.unlikely._RNvXs4_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core5clone5Clone5clone*
       .text._RNvXs4_NtNtCs*_11* .text.unlikely._RNvXs4_NtNtCs*_11*
       .text._RNvXs4_NtNtCs*_12clap_builder* .text.unlikely._RNvXs4_NtNtCs*_12clap_builder*
@@ -1854,10 +1975,10 @@ SECTIONS
       .text._RNvXs5_NtCs*_12tracing_core5fieldeNtB?_5V* .text.unlikely._RNvXs5_NtCs*_12tracing_core5fieldeNtB?_5V*
       .text._RNvXs5_NtCs*_18tracing_subscriber5fieldRNtNtCs*_12tracing_core5event5EventNtB?_12Record* .text.unlikely._RNvXs5_NtCs*_18tracing_subscriber5fieldRNtNtCs*_12tracing_core5event5EventNtB?_12Record*
       .text._RNvXs5_NtNtCs*_11chronik_cli* .text.unlikely._RNvXs5_NtNtCs*_11chronik_cli*
-      .text._RNvXs5_NtNtCs*_18tracing_subscriber3fmt6f* .text.unlikely._RNvXs5_NtNtCs*_18tracing_subscriber3fmt6f*
+      .text._RNvXs5_NtNtCs*_18tracing_subscriber3fmt6fo* .text.unlikely._RNvXs5_NtNtCs*_18tracing_subscriber3fmt6fo*
       .text._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5range5RangejEINtNtNtB?_5slice5index10SliceIndexeE3getCs*_11toml_parser* .text.unlikely._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5range5RangejEINtNtNtB?_5slice5index10SliceIndexeE3getCs*_11toml_parser*
       .text._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5range5RangejEINtNtNtB?_5slice5index10SliceIndexeE5indexCs*_11toml_parser* .text.unlikely._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5range5RangejEINtNtNtB?_5slice5index10SliceIndexeE5indexCs*_11toml_parser*
-      .text._RNvXs5_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range5RangejENtNtNtB?_6traits12double_ended19DoubleEndedIterator9next_backCs*_6chrono* .text.unlikely._RNvXs5_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range5RangejENtNtNtB?_6traits12double_ended19DoubleEndedIterator9next_backCs*_6chrono*
+      .text._RNvXs5_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range5RangejENtNtNtB?_6traits12double_ended19DoubleEndedIterator9next_backCs*_11toml_parser* .text.unlikely._RNvXs5_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range5RangejENtNtNtB?_6traits12double_ended19DoubleEndedIterator9next_backCs*_11toml_parser*
       .text._RNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainNtNtNtCs*_12clap_builder7builder3arg3* .text.unlikely._RNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainNtNtNtCs*_12clap_builder7builder3arg3*
       .text._RNvXs5_NtNtNtCs*_10kafka_wire9generated10join_group19join_group_responseNtB?_* .text.unlikely._RNvXs5_NtNtNtCs*_10kafka_wire9generated10join_group19join_group_responseNtB?_*
       .text._RNvXs5_NtNtNtCs*_10kafka_wire9generated12api_versions20api_versio* .text.unlikely._RNvXs5_NtNtNtCs*_10kafka_wire9generated12api_versions20api_versio*
@@ -1867,11 +1988,11 @@ SECTIONS
       .text._RNvXs5_NtNtNtCs*_5tokio* .text.unlikely._RNvXs5_NtNtNtCs*_5tokio*
       .text._RNvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc*
       .text._RNvXs6_NtCs*_11* .text.unlikely._RNvXs6_NtCs*_11*
-      .text._RNvXs6_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXs6_NtCs*_14chronik_backup9arguments*
-      .text._RNvXs6_NtNtCs*_12clap_builder7builder10* .text.unlikely._RNvXs6_NtNtCs*_12clap_builder7builder10*
+      .text._RNvXs6_NtCs*_14chronik_backup9argumentsNtB?_15Co* .text.unlikely._RNvXs6_NtCs*_14chronik_backup9argumentsNtB?_15Co*
+      .text._RNvXs6_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXs6_NtNtCs*_12clap_builder7builder*
       .text._RNvXs6_NtNtCs*_18tracing_subscriber6filter9directiveNtB?_15S* .text.unlikely._RNvXs6_NtNtCs*_18tracing_subscriber6filter9directiveNtB?_15S*
       .text._RNvXs6_NtNtCs*_4core3net* .text.unlikely._RNvXs6_NtNtCs*_4core3net*
-      .text._RNvXs6_NtNtCs*_4core5slice3cmphNtB?_15SlicePartialOrd15partial_compareCs*_12object_store* .text.unlikely._RNvXs6_NtNtCs*_4core5slice3cmphNtB?_15SlicePartialOrd15partial_compareCs*_12object_store*
+      .text._RNvXs6_NtNtCs*_4core5slice3cmphNtB?_15SlicePartialOrd15partial_compareCs*_14regex_automata* .text.unlikely._RNvXs6_NtNtCs*_4core5slice3cmphNtB?_15SlicePartialOrd15partial_compareCs*_14regex_automata*
       .text._RNvXs6_NtNtCs*_5tokio4task4coopINtB?_4CoopNCINvMs2_NtNtB?_4sync5watchINtB?_8ReceiverbE14wait_for_innerNCNCN* .text.unlikely._RNvXs6_NtNtCs*_5tokio4task4coopINtB?_4CoopNCINvMs2_NtNtB?_4sync5watchINtB?_8ReceiverbE14wait_for_innerNCNCN*
       .text._RNvXs6_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_c* .text.unlikely._RNvXs6_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_c*
       .text._RNvXs6_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6cl* .text.unlikely._RNvXs6_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6cl*
@@ -1890,24 +2011,23 @@ SECTIONS
       .text._RNvXs7_NtNtNtCs*_5tokio3net4unix4pipeNtB?_8* .text.unlikely._RNvXs7_NtNtNtCs*_5tokio3net4unix4pipeNtB?_8*
       .text._RNvXs8_NtCs*_15chronik_command9argumentsNtB?_12DevArgum* .text.unlikely._RNvXs8_NtCs*_15chronik_command9argumentsNtB?_12DevArgum*
       .text._RNvXs8_NtCs*_3std2fsRNtB?_4FileNtNtB?_2io5* .text.unlikely._RNvXs8_NtCs*_3std2fsRNtB?_4FileNtNtB?_2io5*
-      .text._RNvXs8_NtCs*_4core3fmtNtB?_9ArgumentsNtB?_7* .text.unlikely._RNvXs8_NtCs*_4core3fmtNtB?_9ArgumentsNtB?_7*
+      .text._RNvXs8_NtCs*_4core* .text.unlikely._RNvXs8_NtCs*_4core*
       .text._RNvXs8_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EENtNtNtCs*_4core3ops5der* .text.unlikely._RNvXs8_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EENtNtNtCs*_4core3ops5der*
-      .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDG_INtNtNtCs*_18tracing_subscriber3fmt6* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDG_INtNtNtCs*_18tracing_subscriber3fmt6*
+      .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDG_INtNtNtCs*_4core3ops8function2FnTRL0_NtNtNtCs*_11chronik_c* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDG_INtNtNtCs*_4core3ops8function2FnTRL0_NtNtNtCs*_11chronik_c*
       .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtCs*_4core5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_12clap_builder* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtCs*_4core5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_12clap_builder*
+      .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtNtCs*_4core6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_7reqwest* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtNtCs*_4core6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_7reqwest*
       .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6parser7matc*
       .text._RNvXs8_NtCs*_5alloc5sliceINtNtB?_3vec3VecTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RNvXs8_NtCs*_5alloc5sliceINtNtB?_3vec3VecTTReB?_ENtNtCs*_14chronik_con*
       .text._RNvXs8_NtNtCs*_11chronik_cli* .text.unlikely._RNvXs8_NtNtCs*_11chronik_cli*
       .text._RNvXs8_NtNtCs*_12clap_builder7builder12value_parserNtB?_11Valu* .text.unlikely._RNvXs8_NtNtCs*_12clap_builder7builder12value_parserNtB?_11Valu*
       .text._RNvXs8_NtNtCs*_18tracing_subscriber6filter* .text.unlikely._RNvXs8_NtNtCs*_18tracing_subscriber6filter*
-      .text._RNvXs8_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5ran* .text.unlikely._RNvXs8_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5ran*
-      .text._RNvXs8_NtNtCs*_4core3str7patternINtB?_19MultiCharEqSearcherNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvXs8_NtNtCs*_4core3str7patternINtB?_19MultiCharEqSearcherNvMNtNtB?_4char7methodsc13i*
-      .text._RNvXs8_NtNtCs*_4core4task4wakeNtB?_5WakerNtNtN* .text.unlikely._RNvXs8_NtNtCs*_4core4task4wakeNtB?_5WakerNtNtN*
+      .text._RNvXs8_NtNtCs*_4core* .text.unlikely._RNvXs8_NtNtCs*_4core*
       .text._RNvXs8_NtNtNtCs*_10kafka_wire9generated13create_topics22create_to* .text.unlikely._RNvXs8_NtNtNtCs*_10kafka_wire9generated13create_topics22create_to*
       .text._RNvXs8_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXs8_NtNtNtCs*_11chronik_cli7cluster7memb*
       .text._RNvXs8_NtNtNtCs*_4core3fmt3num3impmNtB?_7Displa* .text.unlikely._RNvXs8_NtNtNtCs*_4core3fmt3num3impmNtB?_7Displa*
       .text._RNvXs8_NtNtNtCs*_5tokio7runtime9scheduler14curre* .text.unlikely._RNvXs8_NtNtNtCs*_5tokio7runtime9scheduler14curre*
       .text._RNvXs9_NtCs*_11* .text.unlikely._RNvXs9_NtCs*_11*
-      .text._RNvXs9_NtCs*_13serde_spanned7spannedINt* .text.unlikely._RNvXs9_NtCs*_13serde_spanned7spannedINt*
+      .text._RNvXs9_NtCs*_13serde_spanned7spannedINtB* .text.unlikely._RNvXs9_NtCs*_13serde_spanned7spannedINtB*
       .text._RNvXs9_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXs9_NtCs*_14chronik_backup9arguments*
       .text._RNvXs9_NtCs*_15chronik_command10connect* .text.unlikely._RNvXs9_NtCs*_15chronik_command10connect*
       .text._RNvXs9_NtNtCs*_11chronik_cli7consume9argumentsNtB?_12* .text.unlikely._RNvXs9_NtNtCs*_11chronik_cli7consume9argumentsNtB?_12*
@@ -1919,26 +2039,25 @@ SECTIONS
       .text._RNvXsB_NtCs*_* .text.unlikely._RNvXsB_NtCs*_*
       .text._RNvXsB_NtNtCs*_4core4iter5rangemNtB?_4Step17forward_uncheckedCs*_12regex_syntax* .text.unlikely._RNvXsB_NtNtCs*_4core4iter5rangemNtB?_4Step17forward_uncheckedCs*_12regex_syntax*
       .text._RNvXsC_NtCs*_12tracing_core5fieldINtNtCs* .text.unlikely._RNvXsC_NtCs*_12tracing_core5fieldINtNtCs*
-      .text._RNvXsC_NtCs*_4core3numyNtNtNtB?_3str6traits7FromStr8from_strCs*_12object_store* .text.unlikely._RNvXsC_NtCs*_4core3numyNtNtNtB?_3str6traits7FromStr8from_strCs*_12object_store*
+      .text._RNvXsC_NtCs*_4core3numyNtNtNtB?_3str6traits7FromStr8from_strCs*_5yasna* .text.unlikely._RNvXsC_NtCs*_4core3numyNtNtNtB?_3str6traits7FromStr8from_strCs*_5yasna*
       .text._RNvXsC_NtCs*_5alloc6stringNtNtNtCs*_12clap_builder7builder10styled_str9StyledStrNtB* .text.unlikely._RNvXsC_NtCs*_5alloc6stringNtNtNtCs*_12clap_builder7builder10styled_str9StyledStrNtB*
       .text._RNvXsC_NtNtCs*_* .text.unlikely._RNvXsC_NtNtCs*_*
       .text._RNvXsD_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsD_NtNtCs*_12clap_builder7builder12va*
-      .text._RNvXsE_NtCs*_12tracing_core5fieldNtB?_* .text.unlikely._RNvXsE_NtCs*_12tracing_core5fieldNtB?_*
-      .text._RNvXsE_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_5tokio7runtime* .text.unlikely._RNvXsE_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_5tokio7runtime*
+      .text._RNvXsE_NtCs*_12tracing_core5fieldNtB?_5F* .text.unlikely._RNvXsE_NtCs*_12tracing_core5fieldNtB?_5F*
+      .text._RNvXsE_NtCs*_5alloc4syncINtB?_3ArcNtNtNt* .text.unlikely._RNvXsE_NtCs*_5alloc4syncINtB?_3ArcNtNtNt*
       .text._RNvXsE_NtCs*_5alloc4syncINtB?_3ArceENtNtNtCs*_4core3ops4drop4Drop4dropCs*_14regex_automata* .text.unlikely._RNvXsE_NtCs*_5alloc4syncINtB?_3ArceENtNtNtCs*_4core3ops4drop4Drop4dropCs*_14regex_automata*
       .text._RNvXsE_NtCs*_5bytes5bytesNtB?_5BytesINt* .text.unlikely._RNvXsE_NtCs*_5bytes5bytesNtB?_5BytesINt*
       .text._RNvXsF_NtNtCs*_4core4iter5rangejNtB?_4Step1* .text.unlikely._RNvXsF_NtNtCs*_4core4iter5rangejNtB?_4Step1*
-      .text._RNvXsG_NtCs*_4core4cellNtB?_9BorrowRefNtNtNtB?_3ops4drop4Drop4dropCs*_5hyper* .text.unlikely._RNvXsG_NtCs*_4core4cellNtB?_9BorrowRefNtNtNtB?_3ops4drop4Drop4dropCs*_5hyper*
+      .text._RNvXsG_NtCs*_4core4cellNtB?_9BorrowRefNtNtNtB?_3ops4drop4Drop4dropCs*_7reqwest* .text.unlikely._RNvXsG_NtCs*_4core4cellNtB?_9BorrowRefNtNtNtB?_3ops4drop4Drop4dropCs*_7reqwest*
       .text._RNvXsG_NtNtCs*_* .text.unlikely._RNvXsG_NtNtCs*_*
       .text._RNvXsH_Nt* .text.unlikely._RNvXsH_Nt*
       .text._RNvXsI_NtCs*_5bytes5bytesINtNtCs*_5all* .text.unlikely._RNvXsI_NtCs*_5bytes5bytesINtNtCs*_5all*
       .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringENtNt* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringENtNt*
       .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionjENtNtNtB?_3ops9try_trait* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionjENtNtNtB?_3ops9try_trait*
-      .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionmENtNtNtB?_3ops9try_trait* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionmENtNtNtB?_3ops9try_trait*
+      .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionmENtNtNtB?_3ops9try_trait3Try6branchCs*_11prost_types* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionmENtNtNtB?_3ops9try_trait3Try6branchCs*_11prost_types*
+      .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionxENtNtNtB?_3ops9try_trait* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionxENtNtNtB?_3ops9try_trait*
       .text._RNvXsJ_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXsJ_NtNtCs*_12clap_builder7builder12val*
-      .text._RNvXsK_NtCs*_5alloc6stringNtB?_6StringINtNtCs*_4core7convert4FromReE4fromCs*_4toml* .text.unlikely._RNvXsK_NtCs*_5alloc6stringNtB?_6StringINtNtCs*_4core7convert4FromReE4fromCs*_4toml*
-      .text._RNvXsK_NtCs*_9hashbrown3mapINtB?_7Iter* .text.unlikely._RNvXsK_NtCs*_9hashbrown3mapINtB?_7Iter*
-      .text._RNvXsK_NtNtCs*_4core3fmt3numoNtB?_8Lower* .text.unlikely._RNvXsK_NtNtCs*_4core3fmt3numoNtB?_8Lower*
+      .text._RNvXsK_Nt* .text.unlikely._RNvXsK_Nt*
       .text._RNvXsL_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_5clone5Clone5cloneCs*_11toml_parser* .text.unlikely._RNvXsL_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_5clone5Clone5cloneCs*_11toml_parser*
       .text._RNvXsM_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsM_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXsM_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_7default7Default7defaultCs*_4toml* .text.unlikely._RNvXsM_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_7default7Default7defaultCs*_4toml*
@@ -1952,14 +2071,15 @@ SECTIONS
       .text._RNvXsV_NtNtCs*_12clap_builder7builder12v* .text.unlikely._RNvXsV_NtNtCs*_12clap_builder7builder12v*
       .text._RNvXsX_Nt* .text.unlikely._RNvXsX_Nt*
       .text._RNvXsY_NtCs*_* .text.unlikely._RNvXsY_NtCs*_*
-      .text._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_6chrono* .text.unlikely._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_6chrono*
+      .text._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_11toml_parser* .text.unlikely._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_11toml_parser*
       .text._RNvXsZ_NtCs*_5alloc6stringNtB?_6String* .text.unlikely._RNvXsZ_NtCs*_5alloc6stringNtB?_6String*
       .text._RNvXsZ_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsZ_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXs_NtCs*_11chronik_log7storageNtB?_7StorageN* .text.unlikely._RNvXs_NtCs*_11chronik_log7storageNtB?_7StorageN*
       .text._RNvXs_NtCs*_11toml_parser5lexerNtB?_5Lexe* .text.unlikely._RNvXs_NtCs*_11toml_parser5lexerNtB?_5Lexe*
       .text._RNvXs_NtCs*_12chronik_disk9scheduledNtB?_13Sche* .text.unlikely._RNvXs_NtCs*_12chronik_disk9scheduledNtB?_13Sche*
       .text._RNvXs_NtCs*_12tracing_core8callsiteNtB?_15DefaultCal* .text.unlikely._RNvXs_NtCs*_12tracing_core8callsiteNtB?_15DefaultCal*
-      .text._RNvXs_NtCs*_13chronik_* .text.unlikely._RNvXs_NtCs*_13chronik_*
+      .text._RNvXs_NtCs*_13chronik_kafka7socketsNtB?_6ListedNtNtN* .text.unlikely._RNvXs_NtCs*_13chronik_kafka7socketsNtB?_6ListedNtNtN*
+      .text._RNvXs_NtCs*_13chronik_state3idsNtB?_7TopicIdNtNtCs*_* .text.unlikely._RNvXs_NtCs*_13chronik_state3idsNtB?_7TopicIdNtNtCs*_*
       .text._RNvXs_NtCs*_15chronik_command4exitNtNtCs*_3std7process* .text.unlikely._RNvXs_NtCs*_15chronik_command4exitNtNtCs*_3std7process*
       .text._RNvXs_NtCs*_17chronik_consensus5entryNtB?_5EntryINtNtCs** .text.unlikely._RNvXs_NtCs*_17chronik_consensus5entryNtB?_5EntryINtNtCs**
       .text._RNvXs_NtCs*_21chronik_metadata_raft5codecNtB?_4KindINtNtCs*_4* .text.unlikely._RNvXs_NtCs*_21chronik_metadata_raft5codecNtB?_4KindINtNtCs*_4*
@@ -1978,15 +2098,17 @@ SECTIONS
       .text._RNvXs_NtNtCs*_4core3ops9try_traitINtB?_7WrappedRNtNtCs*_14chronik_config6* .text.unlikely._RNvXs_NtNtCs*_4core3ops9try_traitINtB?_7WrappedRNtNtCs*_14chronik_config6*
       .text._RNvXs_NtNtCs*_4core3str* .text.unlikely._RNvXs_NtNtCs*_4core3str*
       .text._RNvXs_NtNtCs*_4core5array4iterARej* .text.unlikely._RNvXs_NtNtCs*_4core5array4iterARej*
-      .text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6OutputuEL_EEB??_4pollCs*_18chron* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6OutputuEL_EEB??_4pollCs*_18chron*
+      .text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6Outputu* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6Outputu*
       .text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinQNCNCNvMs_NtNtCs*_11chronik_cl* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinQNCNCNvMs_NtNtCs*_11chronik_cl*
       .text._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDeque* .text.unlikely._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDeque*
       .text._RNvXs_NtNtCs*_5alloc3vec1* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec1*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecIB?_lEEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecIB?_lEEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN*
-      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNt*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9p* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9p*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtCs*_4core6result6Result* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtCs*_4core6result6Result*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6option4IterNtNtCs*_3std4p* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6option4IterNtNtCs*_3std4p*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt*
-      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNt*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??_3net11socket_addr10So* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??_3net11socket_addr10So*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config8security14* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config8security14*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB??_NtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB??_NtNt*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryEINtB?_18SpecFromIt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryEINtB?_18SpecFromIt*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_17chronik_consensus5entry5*
@@ -1998,14 +2120,16 @@ SECTIONS
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response29O* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response29O*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecRNtNtCs*_14chronik_config8settings6OriginEINtB?_18SpecFromI* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecRNtNtCs*_14chronik_config8settings6OriginEINtB?_18SpecFromI*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecReEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecReEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNt*
-      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTRe* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTRe*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTReNtNtNtCs*_4core3net11socket_addr10SocketAddrEEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters5chain5ChainI* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTReNtNtNtCs*_4core3net11socket_addr10SocketAddrEEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters5chain5ChainI*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTReRShEEINtB?_18SpecFromIterN* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTReRShEEINtB?_18SpecFromIterN*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTTReB??_ENtNtCs*_14chronik_co*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTlNtNtNtCs*_13chronik_state9par* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTlNtNtNtCs*_13chronik_state9par*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VechEINtB?_18SpecFromIterNestedhINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterhENCNvNtB?_3str13replace_ascii0EE9from_iterCs*_13chronik_state* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VechEINtB?_18SpecFromIterNestedhINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterhENCNvNtB?_3str13replace_ascii0EE9from_iterCs*_13chronik_state*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB??_5chain* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB??_5chain*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEEE9* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEEE9*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtCs*_4core5array4iter8Into* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtCs*_4core5array4iter8Into*
-      .text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQ* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQ*
+      .text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQQRShENtNtB?_8buf_impl3Buf7* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQQRShENtNtB?_8buf_impl3Buf7*
+      .text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQRShENtNtB?_8buf_impl3Buf7advanceCs*_17chronik_consensus* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQRShENtNtB?_8buf_impl3Buf7advanceCs*_17chronik_consensus*
       .text._RNvXs_NtNtCs*_5tokio4time5sleepNtB?_5SleepNtNtNtCs* .text.unlikely._RNvXs_NtNtCs*_5tokio4time5sleepNtB?_5SleepNtNtNtCs*
       .text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator5shar* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator5shar*
       .text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNvM* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNvM*
@@ -2018,26 +2142,27 @@ SECTIONS
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_6option8IntoIterTNtNtCs*_5alloc6string6StringB??_EEINtNtB?_10filter_map9FilterMapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3KeyENCNvNtB??_4node5kafka0ENCB??_s_0EEIB??_INtNtNtB?_5array4iter8IntoIterTReINtB??_6OptionxEEKj2_ENCB??_s0_0EENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_6option8IntoIterTNtNtCs*_5alloc6string6StringB??_EEINtNtB?_10filter_map9FilterMapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3KeyENCNvNtB??_4node5kafka0ENCB??_s_0EEIB??_INtNtNtB?_5array4iter8IntoIterTReINtB??_6OptionxEEKj2_ENCB??_s0_0EENtNtNtB?_6traits8iterator8Iterator4nextB??_*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNt* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNt*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtCs*_15kafka_wire_core6string8S*
-      .text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB?_5slice4iter4IterINtNtB* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB?_5slice4iter4IterINtNtB*
+      .text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB?_5slice4iter4IterINtNtB?_6r* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB?_5slice4iter4IterINtNtB?_6r*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNt* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNt*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterReEENtNtNtB?_6traits8itera* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterReEENtNtNtB?_6traits8itera*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterINtNtCs*_13serde_spanned7spanned7S*
-      .text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringEENtNtNtB?_6traits8iterator8Iterator4nextCs*_4toml* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringEENtNtNtB?_6traits8iterator8Iterator4nextCs*_4toml*
+      .text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringEENtN* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringEENtN*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterTReB??_EEENtNtNtB?_6traits* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterTReB??_EEENtNtNtB?_6traits*
       .text._RNvXs_NtNtNtCs*_4core5array4iter10iter_innerAINtNtNtB?_3mem12maybe_uninit11MaybeUninitNtNtCs*_5alloc6string6StringEj1_NtB?_11PartialDrop12par* .text.unlikely._RNvXs_NtNtNtCs*_4core5array4iter10iter_innerAINtNtNtB?_3mem12maybe_uninit11MaybeUninitNtNtCs*_5alloc6string6StringEj1_NtB?_11PartialDrop12par*
       .text._RNvXs_NtNtNtCs*_4toml2de6parser8documentNtB?_5StateNtNtC* .text.unlikely._RNvXs_NtNtNtCs*_4toml2de6parser8documentNtB?_5StateNtNtC*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va*
-      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_i* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_i*
+      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4nextCs*_13chronik_state* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4nextCs*_13chronik_state*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringINtNtB?_3vec3VechEINtNtB??_9into_iter8Int* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringINtNtB?_3vec3VechEINtNtB??_9into_iter8Int*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringmINtNtNtB?_3vec9into_iter* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringmINtNtNtB?_3vec9into_iter*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringsINtNtNtB?_3vec9into_iter* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringsINtNtNtB?_3vec9into_iter*
-      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterR* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterR*
+      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterRNtNtCs*_14chronik_config8settings6* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterRNtNtCs*_14chronik_config8settings6*
+      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterRe* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterRe*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterTReB??_ENtNtCs*_14chronik_co*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6*
       .text._RNvXs_NtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt* .text.unlikely._RNvXs_NtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt*
       .text._RNvXs_NtNtNtCs*_5tokio7runtime* .text.unlikely._RNvXs_NtNtNtCs*_5tokio7runtime*
       .text._RNvXs_NtNtNtNtCs*_5tokio3net3tcp* .text.unlikely._RNvXs_NtNtNtNtCs*_5tokio3net3tcp*
-      .text._RNvXs_NvNtNtCs*_4core3fmt5Write9write_fmtQNtNtCs*_5alloc6string6StringN* .text.unlikely._RNvXs_NvNtNtCs*_4core3fmt5Write9write_fmtQNtNtCs*_5alloc6string6StringN*
+      .text._RNvXs_NvNtNtCs*_4core3fmt5Write9write_fmtQNtNtCs*_5alloc6string6Str* .text.unlikely._RNvXs_NvNtNtCs*_4core3fmt5Write9write_fmtQNtNtCs*_5alloc6string6Str*
       .text._RNvXsa_NtCs*_11toml_parser6sourceRNtNtNt* .text.unlikely._RNvXsa_NtCs*_11toml_parser6sourceRNtNtNt*
       .text._RNvXsa_NtCs*_5alloc3vecINtB?_3Vec* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3Vec*
       .text._RNvXsa_NtNtCs*_11chronik_cli* .text.unlikely._RNvXsa_NtNtCs*_11chronik_cli*
@@ -2059,16 +2184,21 @@ SECTIONS
       .text._RNvXsb_NtNtNtCs*_10kafka_wire9generated13delete_topics21delete_topics_requestNtB* .text.unlikely._RNvXsb_NtNtNtCs*_10kafka_wire9generated13delete_topics21delete_topics_requestNtB*
       .text._RNvXsb_NtNtNtCs*_3std* .text.unlikely._RNvXsb_NtNtNtCs*_3std*
       .text._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxNtNtCs*_10raft_proto7eraftpb7MessageNtNtB?_9unbounded9SemaphoreENtNt* .text.unlikely._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxNtNtCs*_10raft_proto7eraftpb7MessageNtNtB?_9unbounded9SemaphoreENtNt*
+      .text._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxTNtNtCs*_20chronik_schema_store8me* .text.unlikely._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxTNtNtCs*_20chronik_schema_store8me*
       .text._RNvXsc_NtCs*_1* .text.unlikely._RNvXsc_NtCs*_1*
       .text._RNvXsc_NtCs*_5alloc3vecINtB?_3VecNtNtNt* .text.unlikely._RNvXsc_NtCs*_5alloc3vecINtB?_3VecNtNtNt*
       .text._RNvXsc_NtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvXsc_NtCs*_7socket26socketNtB?_6Socke*
       .text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserINtB?_20RangedI64ValueParser* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserINtB?_20RangedI64ValueParser*
       .text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_1* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_1*
       .text._RNvXsc_NtNtCs*_12clap_builder7builder3argNtB?_3ArgNtNtCs*_4cor* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder3argNtB?_3ArgNtNtCs*_4cor*
-      .text._RNvXsc_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range14RangeInclusivejENtB?_26RangeInclusiveIteratorImpl9spec_nextCs*_12object_store* .text.unlikely._RNvXsc_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range14RangeInclusivejENtB?_26RangeInclusiveIteratorImpl9spec_nextCs*_12object_store*
+      .text._RNvXsc_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range14RangeInclusivejENtB?_26RangeInclusiveIteratorImpl9spec_nextCs*_14regex_automata* .text.unlikely._RNvXsc_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range14RangeInclusivejENtB?_26RangeInclusiveIteratorImpl9spec_nextCs*_14regex_automata*
       .text._RNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r* .text.unlikely._RNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r*
       .text._RNvXsc_NtNtNtCs*_3std* .text.unlikely._RNvXsc_NtNtNtCs*_3std*
-      .text._RNvXsd_NtCs*_* .text.unlikely._RNvXsd_NtCs*_*
+      .text._RNvXsd_NtCs*_14chronik_config* .text.unlikely._RNvXsd_NtCs*_14chronik_config*
+      .text._RNvXsd_NtCs*_15chronik_command9argument* .text.unlikely._RNvXsd_NtCs*_15chronik_command9argument*
+      .text._RNvXsd_NtCs*_4core5tupleTReB?_ENtNtB?_3cmp3Ord3cmpCs* .text.unlikely._RNvXsd_NtCs*_4core5tupleTReB?_ENtNtB?_3cmp3Ord3cmpCs*
+      .text._RNvXsd_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvXsd_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_12clap_builder6parser7matc*
+      .text._RNvXsd_NtCs*_7socket2* .text.unlikely._RNvXsd_NtCs*_7socket2*
       .text._RNvXsd_NtNtCs*_11chronik_cli* .text.unlikely._RNvXsd_NtNtCs*_11chronik_cli*
       .text._RNvXsd_NtNtCs*_4core* .text.unlikely._RNvXsd_NtNtCs*_4core*
       .text._RNvXsd_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNvXsd_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
@@ -2083,7 +2213,7 @@ SECTIONS
       .text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIter* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIter*
       .text._RNvXse_NtNtNtCs*_* .text.unlikely._RNvXse_NtNtNtCs*_*
       .text._RNvXsf_NtCs*_4core6optionINtB?_6OptionNtNt* .text.unlikely._RNvXsf_NtCs*_4core6optionINtB?_6OptionNtNt*
-      .text._RNvXsf_NtCs*_4core6optionINtB?_6OptionReENtNtB?_3cmp9PartialEq2eqCs*_4* .text.unlikely._RNvXsf_NtCs*_4core6optionINtB?_6OptionReENtNtB?_3cmp9PartialEq2eqCs*_4*
+      .text._RNvXsf_NtCs*_4core6optionINtB?_6OptionReENtNtB?_3cmp9PartialEq2e* .text.unlikely._RNvXsf_NtCs*_4core6optionINtB?_6OptionReENtNtB?_3cmp9PartialEq2e*
       .text._RNvXsf_NtCs*_4core6optionINtB?_6OptionbENtNtB?_3cmp9PartialEq2eqCs*_7reqwest* .text.unlikely._RNvXsf_NtCs*_4core6optionINtB?_6OptionbENtNtB?_3cmp9PartialEq2eqCs*_7reqwest*
       .text._RNvXsf_NtCs*_7socket2* .text.unlikely._RNvXsf_NtCs*_7socket2*
       .text._RNvXsf_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXsf_NtNtCs*_12clap_builder7builder12val*
@@ -2096,31 +2226,39 @@ SECTIONS
       .text._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2* .text.unlikely._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2*
       .text._RNvXsg_NtCs*_7socket2* .text.unlikely._RNvXsg_NtCs*_7socket2*
       .text._RNvXsg_NtCs*_9hashbrown3rawINtB?_8RawTa* .text.unlikely._RNvXsg_NtCs*_9hashbrown3rawINtB?_8RawTa*
-      .text._RNvXsg_NtNtCs*_11chronik_cli5topic9argumentsNtB?_12Set* .text.unlikely._RNvXsg_NtNtCs*_11chronik_cli5topic9argumentsNtB?_12Set*
+      .text._RNvXsg_NtNtCs*_11chronik_cli* .text.unlikely._RNvXsg_NtNtCs*_11chronik_cli*
       .text._RNvXsg_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXsg_NtNtCs*_12clap_builder7builder*
       .text._RNvXsg_NtNtCs*_4core5slice3cmphNtB?_13SliceContains14slice_containsCs*_5yasna* .text.unlikely._RNvXsg_NtNtCs*_4core5slice3cmphNtB?_13SliceContains14slice_containsCs*_5yasna*
       .text._RNvXsg_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsg_NtNtNtCs*_11chronik_cli7cluster7memb*
-      .text._RNvXsh_NtCs*_* .text.unlikely._RNvXsh_NtCs*_*
+      .text._RNvXsh_NtCs*_12tracing_core5fieldReNtB?_5Value6recordCs*_1* .text.unlikely._RNvXsh_NtCs*_12tracing_core5fieldReNtB?_5Value6recordCs*_1*
+      .text._RNvXsh_NtCs*_4core3fmteNtB?_5Debug3fmt* .text.unlikely._RNvXsh_NtCs*_4core3fmteNtB?_5Debug3fmt*
+      .text._RNvXsh_NtCs*_7socket26socketNtNtNtCs*_3* .text.unlikely._RNvXsh_NtCs*_7socket26socketNtNtNtCs*_3*
       .text._RNvXsh_NtNtCs*_* .text.unlikely._RNvXsh_NtNtCs*_*
       .text._RNvXsh_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?* .text.unlikely._RNvXsh_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?*
       .text._RNvXsh_NtNtNtCs*_3std4sync6poison6rwlockIN* .text.unlikely._RNvXsh_NtNtNtCs*_3std4sync6poison6rwlockIN*
       .text._RNvXsi_NtCs*_3std4pathNtB?_10Component* .text.unlikely._RNvXsi_NtCs*_3std4pathNtB?_10Component*
       .text._RNvXsi_NtCs*_4core3fmteNtB?_7Display3fmt* .text.unlikely._RNvXsi_NtCs*_4core3fmteNtB?_7Display3fmt*
       .text._RNvXsi_NtNtCs*_1* .text.unlikely._RNvXsi_NtNtCs*_1*
-      .text._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_5tonic* .text.unlikely._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_5tonic*
+      .text._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_7reqwest* .text.unlikely._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_7reqwest*
       .text._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_14Fetc* .text.unlikely._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_14Fetc*
       .text._RNvXsi_NtNtNtCs*_4core3fmt3num3impjNtB?_7Displa* .text.unlikely._RNvXsi_NtNtNtCs*_4core3fmt3num3impjNtB?_7Displa*
       .text._RNvXsj_NtCs*_3std4pathNtB?_10ComponentsNtN* .text.unlikely._RNvXsj_NtCs*_3std4pathNtB?_10ComponentsNtN*
-      .text._RNvXsj_NtNtCs*_12clap_builder7builder1* .text.unlikely._RNvXsj_NtNtCs*_12clap_builder7builder1*
+      .text._RNvXsj_NtNtCs*_1* .text.unlikely._RNvXsj_NtNtCs*_1*
       .text._RNvXsj_NtNtCs*_4core3cmp5implsjNtB?_9PartialEq2eqCs*_2h2* .text.unlikely._RNvXsj_NtNtCs*_4core3cmp5implsjNtB?_9PartialEq2eqCs*_2h2*
       .text._RNvXsj_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXsj_NtNtNtCs*_10kafka_wire9generated12*
       .text._RNvXsj_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsj_NtNtNtCs*_11chronik_cli7cluster7memb*
       .text._RNvXsj_NtNtNtCs*_4core3fmt3num3impiNtB?_7Displa* .text.unlikely._RNvXsj_NtNtNtCs*_4core3fmt3num3impiNtB?_7Displa*
       .text._RNvXsk_NtNtCs*_12clap_builder7builder10res* .text.unlikely._RNvXsk_NtNtCs*_12clap_builder7builder10res*
       .text._RNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com* .text.unlikely._RNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com*
-      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterINtNtCs*_13serde_spanned7spann* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterINtNtCs*_13serde_spanned7spann*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtB?_6string6String* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtB?_6string6String*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtCs*_3std4path7PathBufNtNtB?_7* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtCs*_3std4path7PathBufNtNtB?_7*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtNtNtCs*_13chronik_state5group7streams4task4TasklENtNtNtNtCs*_4core4iter6* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtNtNtCs*_13chronik_state5group7streams4task4TasklENtNtNtNtCs*_4core4iter6*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterRNtNtCs*_14chronik_config8sett*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4Iterl* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4Iterl*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterxNtNtNtCs*_13chronik_state9par* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterxNtNtNtCs*_13chronik_state9par*
       .text._RNvXsl_NtCs*_* .text.unlikely._RNvXsl_NtCs*_*
-      .text._RNvXsl_NtNtCs*_11toml_parser6parser5event* .text.unlikely._RNvXsl_NtNtCs*_11toml_parser6parser5event*
+      .text._RNvXsl_NtNtCs*_11toml_parser6parser5eventN* .text.unlikely._RNvXsl_NtNtCs*_11toml_parser6parser5eventN*
       .text._RNvXsl_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXsl_NtNtCs*_12clap_builder7builder12val*
       .text._RNvXsl_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvXsl_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
       .text._RNvXsm_NtCs*_7socket23sysNtNtB?_6socke* .text.unlikely._RNvXsm_NtCs*_7socket23sysNtNtB?_6socke*
@@ -2131,7 +2269,7 @@ SECTIONS
       .text._RNvXso_NtCs*_* .text.unlikely._RNvXso_NtCs*_*
       .text._RNvXso_NtNtCs*_12clap_builder7builder3strNtNtB?_5inner5InnerNt* .text.unlikely._RNvXso_NtNtCs*_12clap_builder7builder3strNtNtB?_5inner5InnerNt*
       .text._RNvXso_NtNtCs*_3std2io5stdioNtB?_6StderrNtB?_5Write9write_all* .text.unlikely._RNvXso_NtNtCs*_3std2io5stdioNtB?_6StderrNtB?_5Write9write_all*
-      .text._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13i*
+      .text._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13is_whitespaceENtB?_8Searcher11next_rejectCs*_12protox_parse* .text.unlikely._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13is_whitespaceENtB?_8Searcher11next_rejectCs*_12protox_parse*
       .text._RNvXsp_NtCs*_1* .text.unlikely._RNvXsp_NtCs*_1*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopics* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopics*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
@@ -2152,17 +2290,19 @@ SECTIONS
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtNtNtCs*_5tokio* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtNtNtCs*_5tokio*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultaNtNtNtCs*_15kafka_wire_c* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultaNtNtNtCs*_15kafka_wire_c*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultbNtNtNtCs*_15kafka_wire_core6decode5e* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultbNtNtNtCs*_15kafka_wire_core6decode5e*
-      .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultlNtNtNtCs*_15kafka_wire_core6dec* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultlNtNtNtCs*_15kafka_wire_core6dec*
+      .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultlNtNtNtCs*_15kafka_wire_core6decode5e* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultlNtNtNtCs*_15kafka_wire_core6decode5e*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultsNtNtNtCs*_15kafka_wire_c* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultsNtNtNtCs*_15kafka_wire_c*
-      .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorENtNtNtB?_3ops9try_trait3Try6branchCs*_10simple_dns* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorENtNtNtB?_3ops9try_trait3Try6branchCs*_10simple_dns*
+      .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorENtNtNtB?_3ops9try_trait3Try6branchCs*_6miette* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorENtNtNtB?_3ops9try_trait3Try6branchCs*_6miette*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNtCs*_10serde_json5error5ErrorENtN* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNtCs*_10serde_json5error5ErrorENtN*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNtNtCs*_15kafka_wire_core6* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNtNtCs*_15kafka_wire_core6*
-      .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultxNtNtNtCs*_15kafka_wire_core6dec* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultxNtNtNtCs*_15kafka_wire_core6dec*
-      .text._RNvXsp_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_4toml2de5error5ErrorENtNtC* .text.unlikely._RNvXsp_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_4toml2de5error5ErrorENtNtC*
+      .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultxNtNtNtCs*_15kafka_wire_core6decode5e* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultxNtNtNtCs*_15kafka_wire_core6decode5e*
+      .text._RNvXsp_NtCs*_5alloc3vecINtB?_3VecNtNt* .text.unlikely._RNvXsp_NtCs*_5alloc3vecINtB?_3VecNtNt*
       .text._RNvXsp_NtCs*_7socket23sysNtNtNtNtNtCs** .text.unlikely._RNvXsp_NtCs*_7socket23sysNtNtNtNtNtCs**
       .text._RNvXsp_NtNtCs*_* .text.unlikely._RNvXsp_NtNtCs*_*
       .text._RNvXsp_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsp_NtNtNtCs*_11chronik_cli7cluster7memb*
       .text._RNvXsq_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXsq_NtCs*_14chronik_backup9arguments*
+      .text._RNvXsq_NtCs*_4core3numxNtNtNtB?_3str6traits7* .text.unlikely._RNvXsq_NtCs*_4core3numxNtNtNtB?_3str6traits7*
+      .text._RNvXsq_NtCs*_5alloc5boxedINtB?_3BoxDNtNtNtCs*_4core6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_ENtNtNtB?_3ops5deref8DerefMut9deref_mutCs*_7reqwest* .text.unlikely._RNvXsq_NtCs*_5alloc5boxedINtB?_3BoxDNtNtNtCs*_4core6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_ENtNtNtB?_3ops5deref8DerefMut9deref_mutCs*_7reqwest*
       .text._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs* .text.unlikely._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs*
       .text._RNvXsq_NtCs*_7socket23sysNtNtNtNtNtCs** .text.unlikely._RNvXsq_NtCs*_7socket23sysNtNtNtNtNtCs**
       .text._RNvXsq_NtNtCs*_18tracing_subscriber3fmt6w* .text.unlikely._RNvXsq_NtNtCs*_18tracing_subscriber3fmt6w*
@@ -2179,19 +2319,28 @@ SECTIONS
       .text._RNvXsv_NtNtCs*_12clap_builder7builder12value_parser* .text.unlikely._RNvXsv_NtNtCs*_12clap_builder7builder12value_parser*
       .text._RNvXsw_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXsw_NtCs*_14chronik_backup9arguments*
       .text._RNvXsw_NtNtCs*_5alloc3ffi5c_strNtNtNtCs** .text.unlikely._RNvXsw_NtNtCs*_5alloc3ffi5c_strNtNtNtCs**
-      .text._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6chrono* .text.unlikely._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6chrono*
+      .text._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6miette* .text.unlikely._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6miette*
       .text._RNvXsx_NtNtCs*_5alloc3ffi5c_strNtB?_7CSt* .text.unlikely._RNvXsx_NtNtCs*_5alloc3ffi5c_strNtB?_7CSt*
-      .text._RNvXsy_NtCs*_4core3numtNtNtNtB?_3str6traits7FromStr8from_strCs*_6chrono* .text.unlikely._RNvXsy_NtCs*_4core3numtNtNtNtB?_3str6traits7FromStr8from_strCs*_6chrono*
+      .text._RNvXsy_NtCs*_4core* .text.unlikely._RNvXsy_NtCs*_4core*
       .text._RNvXsy_NtNtNtCs*_* .text.unlikely._RNvXsy_NtNtNtCs*_*
       .text._RNvXsz_Nt* .text.unlikely._RNvXsz_Nt*
       .text._RNvYINtNtCs*_4core6option6OptionReENtNtB?_3cmp9PartialEq2n* .text.unlikely._RNvYINtNtCs*_4core6option6OptionReENtNtB?_3cmp9PartialEq2n*
       .text._RNvYINtNtCs*_5alloc3vec3VecINtNtB?_5boxed3BoxDINtNtC* .text.unlikely._RNvYINtNtCs*_5alloc3vec3VecINtNtB?_5boxed3BoxDINtNtC*
       .text._RNvYINtNtNtCs*_11chronik_cli5start6escape11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write9write_allB?_* .text.unlikely._RNvYINtNtNtCs*_11chronik_cli5start6escape11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write9write_allB?_*
       .text._RNvYINtNtNtCs*_18tracing_subscriber* .text.unlikely._RNvYINtNtNtCs*_18tracing_subscriber*
-      .text._RNvYINtNtNtCs*_4core3str4iter7MatchescENtNtNtNtB?_4ite* .text.unlikely._RNvYINtNtNtCs*_4core3str4iter7MatchescENtNtNtNtB?_4ite*
-      .text._RNvYINtNtNtCs*_4core3str7pattern19MultiCharEqSearcherNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvYINtNtNtCs*_4core3str7pattern19MultiCharEqSearcherNvMNtNtB?_4char7methodsc13i*
-      .text._RNvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator9enumerateCs*_11toml_parser* .text.unlikely._RNvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator9enumerateCs*_11toml_parser*
-      .text._RNvYNCN* .text.unlikely._RNvYNCN*
+      .text._RNvYINtNtNtCs*_4core* .text.unlikely._RNvYINtNtNtCs*_4core*
+      .text._RNvYNCNCNvMs_NtNtCs*_13chronik_kafka* .text.unlikely._RNvYNCNCNvMs_NtNtCs*_13chronik_kafka*
+      .text._RNvYNCNKNvN* .text.unlikely._RNvYNCNKNvN*
+      .text._RNvYNCNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLo* .text.unlikely._RNvYNCNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLo*
+      .text._RNvYNCNvNtCs*_15chronik_command5print6sources* .text.unlikely._RNvYNCNvNtCs*_15chronik_command5print6sources*
+      .text._RNvYNCNvNtCs*_19chronik_coordinator14internal_topic7OFFSETS* .text.unlikely._RNvYNCNvNtCs*_19chronik_coordinator14internal_topic7OFFSETS*
+      .text._RNvYNCNvNtNtCs*_13chronik_kafka3api5table5TAB* .text.unlikely._RNvYNCNvNtNtCs*_13chronik_kafka3api5table5TAB*
+      .text._RNvYNCNvNtNtCs*_15chronik_runtime6commit6w* .text.unlikely._RNvYNCNvNtNtCs*_15chronik_runtime6commit6w*
+      .text._RNvYNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id3API0INt* .text.unlikely._RNvYNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id3API0INt*
+      .text._RNvYNCNvNtNtNtCs*_13chronik_kafka3api6* .text.unlikely._RNvYNCNvNtNtNtCs*_13chronik_kafka3api6*
+      .text._RNvYNCNvNtNtNtCs*_13chronik_kafka3api7cluster12api_versions3API0INtNtNt* .text.unlikely._RNvYNCNvNtNtNtCs*_13chronik_kafka3api7cluster12api_versions3API0INtNtNt*
+      .text._RNvYNCNvNtNtNtCs*_13chronik_kafka3api7consume* .text.unlikely._RNvYNCNvNtNtNtCs*_13chronik_kafka3api7consume*
+      .text._RNvYNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quota_v10INtNtNtCs*_4core3ops8fun* .text.unlikely._RNvYNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quota_v10INtNtNtCs*_4core3ops8fun*
       .text._RNvYNtNtCs*_11toml_parser5lexer5LexerNt* .text.unlikely._RNvYNtNtCs*_11toml_parser5lexer5LexerNt*
       .text._RNvYNtNtCs*_4core7convert10InfallibleNtNtB?_5error5Error5causeCs*_12clap_builder* .text.unlikely._RNvYNtNtCs*_4core7convert10InfallibleNtNtB?_5error5Error5causeCs*_12clap_builder*
       .text._RNvYNtNtCs*_5alloc6string6StringNtNtCs*_4core3fmt5Write9write_fmtCs*_* .text.unlikely._RNvYNtNtCs*_5alloc6string6StringNtNtCs*_4core3fmt5Write9write_fmtCs*_*
@@ -2207,7 +2356,8 @@ SECTIONS
       .text._RNvYNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12FetchRequestNtNtB?_7messa* .text.unlikely._RNvYNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12FetchRequestNtNtB?_7messa*
       .text._RNvYNtNtNtNtCs*_10kafka_wire9generated8metadata1* .text.unlikely._RNvYNtNtNtNtCs*_10kafka_wire9generated8metadata1*
       .text._RNvYNtNtNtNtCs*_10kafka_wire9generated9heartbeat1* .text.unlikely._RNvYNtNtNtNtCs*_10kafka_wire9generated9heartbeat1*
-      .text._RNvYNvM* .text.unlikely._RNvYNvM*
+      .text._RNvYNvMNtNt* .text.unlikely._RNvYNvMNtNt*
+      .text._RNvYNvMs9_NtCs*_4core3numj11checked_addINtNtNtB?_3ops8function5FnMutTjjEE8call_mutCs*_12regex_syntax* .text.unlikely._RNvYNvMs9_NtCs*_4core3numj11checked_addINtNtNtB?_3ops8function5FnMutTjjEE8call_mutCs*_12regex_syntax*
       .text._RNvYNvNtCs*_* .text.unlikely._RNvYNvNtCs*_*
       .text._RNvYNvNvMsK_NtCs*_5alloc4syncINtB* .text.unlikely._RNvYNvNvMsK_NtCs*_5alloc4syncINtB*
       .text._RNvYNvYRNtNtCs*_14chronik_config8* .text.unlikely._RNvYNvYRNtNtCs*_14chronik_config8*
