@@ -254,6 +254,19 @@ fn the_size_from_which_writing_once_pays_follows_the_cost_of_a_round() {
 }
 
 #[test]
+fn one_stalled_round_does_not_end_writing_once() {
+    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
+    commit(&mut policy, now_us, 2_800, 8_000, 1_000_000, 8_000);
+    for took_us in [24_000; 300].into_iter().chain([500_000]) {
+        let start = policy.begin_round(*now_us);
+        *now_us += took_us;
+        policy.end_round(start, 2_000_000, 16, *now_us);
+    }
+    let found = policy.plan(*now_us).write_once_bytes.unwrap();
+    assert!((70_000..80_000).contains(&found), "{found} bytes, after 62,500 before the stall");
+}
+
+#[test]
 fn pieces_of_segment_writes_grow_with_the_rate_of_commits() {
     let piece_at = |kib_per_ms: u64, class, now_us| {
         let mut scheduler = DiskScheduler::<()>::default();

@@ -171,8 +171,9 @@ impl CommitPolicy {
             let Rounds { took_us, moved_bytes, partitions } = core::mem::take(rounds);
             let lost_bytes =
                 (self.bandwidth.bytes_per_ms * took_us / 1_000).saturating_sub(moved_bytes) / partitions.max(1);
-            let bytes = (3 * self.break_even_bytes(now_us) + lost_bytes) / 4;
-            self.break_even_bytes = Some(bytes);
+            // An estimate above the size of the batches ends the rounds that would correct it, so one stall must not lead there.
+            let before_bytes = self.break_even_bytes(now_us);
+            self.break_even_bytes = Some((3 * before_bytes + lost_bytes.min(2 * before_bytes)) / 4);
             self.break_even_until_us = now_us + BREAK_EVEN_LASTS_US;
         }
     }
