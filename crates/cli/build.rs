@@ -25,10 +25,15 @@ fn main() {
         let list = format!("{folder}/layout/{}.ld", if is(LAYOUT, "dist") { "dist" } else { "release" });
         println!("cargo::rerun-if-changed={list}");
         let argument = format!("-Wl,--script,{list}");
-        if env::var("CARGO_ENCODED_RUSTFLAGS").is_ok_and(|flags| flags.contains(MANGLING)) && empty_program(&argument).is_some() {
+        if env::var("CARGO_ENCODED_RUSTFLAGS").is_ok_and(|flags| flags.contains(MANGLING))
+            && empty_program(&argument).is_some()
+        {
             println!("cargo::rustc-link-arg-bin=chronik-server={argument}");
         }
-        if !is(LAYOUT, "dist") && env::var("HOST").is_ok_and(|host| is("TARGET", &host)) && runs_with(PACKED_RELOCATIONS) {
+        if !is(LAYOUT, "dist")
+            && env::var("HOST").is_ok_and(|host| is("TARGET", &host))
+            && runs_with(PACKED_RELOCATIONS)
+        {
             println!("cargo::rustc-link-arg-bin=chronik-server={PACKED_RELOCATIONS}");
         }
     }
@@ -41,7 +46,9 @@ fn main() {
 
 /// Returns whether this machine runs an empty program that is linked with `argument`.
 fn runs_with(argument: &str) -> bool {
-    empty_program(argument).and_then(|program| Command::new(program).output().ok()).is_some_and(|run| run.status.success())
+    empty_program(argument)
+        .and_then(|program| Command::new(program).output().ok())
+        .is_some_and(|run| run.status.success())
 }
 
 /// Builds an empty program with the linker's `argument`, and returns its path. Returns nothing if the linker rejects the argument.
@@ -51,7 +58,9 @@ fn empty_program(argument: &str) -> Option<PathBuf> {
     fs::write(folder.join("empty.rs"), "fn main() {}").ok()?;
     let mut rustc = Command::new(env::var_os("RUSTC")?);
     rustc.arg(folder.join("empty.rs")).arg("--out-dir").arg(&folder).args(["--target", &env::var("TARGET").ok()?]);
-    rustc.args(flags.split_terminator('\x1f')).args(env::var("RUSTC_LINKER").ok().map(|linker| format!("-Clinker={linker}")));
+    rustc
+        .args(flags.split_terminator('\x1f'))
+        .args(env::var("RUSTC_LINKER").ok().map(|linker| format!("-Clinker={linker}")));
     rustc.arg(format!("-Clink-arg={argument}")).output().ok()?.status.success().then(|| folder.join("empty"))
 }
 
