@@ -238,11 +238,11 @@ fn a_fast_disk_does_not_try_to_write_small_batches_once() {
 #[test]
 fn the_size_from_which_writing_once_pays_follows_the_cost_of_a_round() {
     // At 125 MB/s a round of 2 MB on 16 partitions transfers for 16 ms, and each further millisecond is worth 125 kB.
-    for (took_us, bytes) in [(16_000, 16 * KIB), (24_000, 62_500), (160_000, 1024 * KIB)] {
+    for (took_us, bytes) in [(16_000, 16 * KIB), (20_000, 31_250), (40_000, 187_500), (160_000, 1024 * KIB)] {
         let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
         // Until the bandwidth is measured only once a minute.
         commit(&mut policy, now_us, 2_800, 8_000, 1_000_000, 8_000);
-        for _ in 0..(8 * SECOND_US / took_us).max(80) {
+        for _ in 0..(12 * SECOND_US / took_us).max(80) {
             let start = policy.begin_round(*now_us);
             *now_us += took_us;
             policy.end_round(start, 2_000_000, 16, *now_us);
@@ -263,7 +263,20 @@ fn one_stalled_round_does_not_end_writing_once() {
         policy.end_round(start, 2_000_000, 16, *now_us);
     }
     let found = policy.plan(*now_us).write_once_bytes.unwrap();
-    assert!((70_000..80_000).contains(&found), "{found} bytes, after 62,500 before the stall");
+    assert_eq!(found, 37_500 * 5 / 4);
+}
+
+#[test]
+fn large_batches_do_not_keep_later_small_ones_from_being_written_once() {
+    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
+    commit(&mut policy, now_us, 2_800, 8_000, 1_000_000, 8_000);
+    // Rounds at nine tenths of the bandwidth: each of their four partitions seems to cost 219 kB.
+    for _ in 0..100 {
+        let start = policy.begin_round(*now_us);
+        *now_us += 71_000;
+        policy.end_round(start, 8_000_000, 4, *now_us);
+    }
+    assert_eq!(policy.plan(*now_us).write_once_bytes, Some(37_500));
 }
 
 #[test]

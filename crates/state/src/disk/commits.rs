@@ -28,6 +28,8 @@ const BREAK_EVEN_BYTES_MIN: u64 = 16 << 10;
 const BREAK_EVEN_BYTES_MAX: u64 = 1 << 20;
 /// A partition's part of a round beside its transfer, until rounds have been measured.
 const GUESSED_SYNC_US: u64 = 300;
+/// The cost of writing bytes again, with their index, checkpoints and journal, in percent of these bytes.
+const SECOND_WRITE_PERCENT: u64 = 125;
 /// Without rounds that size cannot be measured, so after this time writing once is tried again.
 const BREAK_EVEN_LASTS_US: u64 = 10_000_000;
 /// Rounds are judged together, because the bytes of other work cannot be assigned to a single one.
@@ -169,11 +171,13 @@ impl CommitPolicy {
         rounds.partitions += partitions;
         if rounds.took_us >= ROUNDS_US {
             let Rounds { took_us, moved_bytes, partitions } = core::mem::take(rounds);
-            let lost_bytes =
-                (self.bandwidth.bytes_per_ms * took_us / 1_000).saturating_sub(moved_bytes) / partitions.max(1);
-            // An estimate above the size of the batches ends the rounds that would correct it, so one stall must not lead there.
+            let lost_bytes = (self.bandwidth.bytes_per_ms * took_us / 1_000).saturating_sub(moved_bytes);
+            // An estimate above the size of the batches ends the rounds that would correct it. So one stall must not lead there,
+            // nor may rounds that pay: with large batches, a small error of the bandwidth exceeds the cost of a sync.
             let before_bytes = self.break_even_bytes(now_us);
-            self.break_even_bytes = Some((3 * before_bytes + lost_bytes.min(2 * before_bytes)) / 4);
+            let has_paid = lost_bytes * 100 <= moved_bytes * SECOND_WRITE_PERCENT;
+            let bytes_max = if has_paid { before_bytes.max(self.guessed_bytes()) } else { 2 * before_bytes };
+            self.break_even_bytes = Some((3 * before_bytes + (lost_bytes / partitions.max(1)).min(bytes_max)) / 4);
             self.break_even_until_us = now_us + BREAK_EVEN_LASTS_US;
         }
     }
@@ -197,9 +201,12 @@ impl CommitPolicy {
     }
 
     fn break_even_bytes(&self, now_us: u64) -> u64 {
-        let guessed_bytes = self.bandwidth.bytes_per_ms * GUESSED_SYNC_US / 1_000;
-        let bytes = self.break_even_bytes.filter(|_| now_us < self.break_even_until_us).unwrap_or(guessed_bytes);
+        let bytes = self.break_even_bytes.filter(|_| now_us < self.break_even_until_us).unwrap_or(self.guessed_bytes());
         bytes.clamp(BREAK_EVEN_BYTES_MIN, BREAK_EVEN_BYTES_MAX)
+    }
+
+    fn guessed_bytes(&self) -> u64 {
+        self.bandwidth.bytes_per_ms * GUESSED_SYNC_US / 1_000
     }
 
     /// A disk is busy if it nearly always has a commit, and most bytes come in large ones.
