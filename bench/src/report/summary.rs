@@ -176,6 +176,25 @@ const SECTIONS: &[Section] = &[
         ],
     },
     Section {
+        heading: "Search in 10 GB",
+        lines: &[
+            line("search", "a rare id by the index", "ms", "a rare id by the index"),
+            line("search", "a rare id by a scan", "ms", "the same by a scan"),
+            line("search", "a rare id by a scan", "CPU-s/GB", "the same"),
+            line("search", "the newest 50", "ms", "the newest 50 hits of a frequent word"),
+            line("search", "the exact count", "ms", "their exact count"),
+            line("search", "indexing", "CPU-s/GB", "indexing, or ingestion"),
+        ],
+    },
+    Section {
+        heading: "Schema registry",
+        lines: &[
+            line("schemas", "lookups by id", "1/s", "lookups by id"),
+            line("schemas", "registration", "ms", "a registration"),
+            line("schemas", "resident memory", "MiB", "resident memory"),
+        ],
+    },
+    Section {
         heading: "Half an hour of load",
         lines: &[
             line("long", "throughput", "records/s", "a quarter of the maximum rate, with consumers and retention"),
@@ -203,7 +222,7 @@ pub(super) fn text(records: &[Record], notes: &BTreeMap<String, String>) -> Stri
         table(&mut out, section, records);
     }
     limits(&mut out, "Limits for disks", &DISK_FIGURES, records);
-    limits(&mut out, "Limits for search", &["search"], records);
+    limits(&mut out, "Limits for search, the console and schemas", &["search", "console", "schemas"], records);
     misses(&mut out, records, notes);
     out
 }
