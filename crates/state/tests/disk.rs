@@ -238,7 +238,10 @@ fn a_fast_disk_does_not_try_to_write_small_batches_once() {
 #[test]
 fn the_size_from_which_writing_once_pays_follows_the_cost_of_a_round() {
     // At 125 MB/s a round of 2 MB on 16 partitions transfers for 16 ms, and each further millisecond is worth 125 kB.
-    for (took_us, bytes) in [(16_000, 16 * KIB), (20_000, 31_250), (40_000, 187_500), (160_000, 1024 * KIB)] {
+    // Rounds of 24 ms still pay, so they do not raise the estimate above its first value.
+    for (took_us, bytes) in
+        [(16_000, 16 * KIB), (20_000, 31_250), (24_000, 37_500), (40_000, 187_500), (160_000, 1024 * KIB)]
+    {
         let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
         // Until the bandwidth is measured only once a minute.
         commit(&mut policy, now_us, 2_800, 8_000, 1_000_000, 8_000);
