@@ -3,24 +3,21 @@
 use chronik_client::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use chronik_client::messages::create_acls_request::AclCreation;
 use chronik_client::messages::{
-    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest, DescribeAclsRequest,
-    DescribeClientQuotasRequest, DescribeUserScramCredentialsRequest,
+    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest, DescribeUserScramCredentialsRequest,
 };
 use chronik_client::stored_users::{StoredCredential, StoredUsers};
-use chronik_client::{Cluster, ClusterError, ErrorCode, To, Versions, message};
+use chronik_client::{Cluster, To, Versions, message};
 use chronik_command::connection::Failure;
 use chronik_command::exit::Exit;
 use chronik_tier::backup::{Acl, Credential, Quota};
+use chronik_transfer::access::{ACLS, QUOTAS, read_quotas};
+use chronik_transfer::if_served;
 
 use super::failure;
 use super::requests::check;
 
 const ITEMS_PER_REQUEST: usize = 500;
 const USERS: Versions = Versions::new(0, 0);
-const ACLS: Versions = Versions::new(1, 3);
-const QUOTAS: Versions = Versions::new(0, 1);
-/// Matches everything in a filter of ACLs.
-const ANY: i8 = 1;
 
 pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Failure> {
     let request = message!(DescribeUserScramCredentialsRequest {
@@ -65,35 +62,6 @@ pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Re
     Ok(())
 }
 
-pub(super) async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, Failure> {
-    let request = message!(DescribeAclsRequest {
-        resource_type_filter: ANY,
-        resource_name_filter: None,
-        pattern_type_filter: ANY,
-        principal_filter: None,
-        host_filter: None,
-        operation: ANY,
-        permission_type: ANY,
-    });
-    let response = if_served(cluster.ask(To::Any, &request, ACLS, |_| 0).await)?;
-    let Some(response) = response.filter(|response| response.error_code != ErrorCode::SecurityDisabled.code()) else {
-        return Ok(Vec::new());
-    };
-    check("read the ACLs", response.error_code, response.error_message.as_deref())?;
-    let acls = response.resources.iter().flat_map(|resource| {
-        resource.acls.iter().map(|acl| Acl {
-            resource_type: resource.resource_type,
-            resource_name: resource.resource_name.to_string(),
-            pattern_type: resource.pattern_type,
-            principal: acl.principal.to_string(),
-            host: acl.host.to_string(),
-            operation: acl.operation,
-            permission_type: acl.permission_type,
-        })
-    });
-    Ok(acls.collect())
-}
-
 pub(super) async fn restore_acls(cluster: &Cluster, saved: &[Acl]) -> Result<(), Failure> {
     let creation = |acl: &Acl| {
         message!(AclCreation {
@@ -118,23 +86,6 @@ pub(super) async fn restore_acls(cluster: &Cluster, saved: &[Acl]) -> Result<(),
     Ok(())
 }
 
-pub(super) async fn read_quotas(cluster: &Cluster) -> Result<Vec<Quota>, Failure> {
-    let response = cluster.ask(To::Any, &message!(DescribeClientQuotasRequest {}), QUOTAS, |_| 0).await;
-    let Some(response) = if_served(response)? else { return Ok(Vec::new()) };
-    check("read the quotas", response.error_code, response.error_message.as_deref())?;
-    let quotas = response.entries.iter().flatten().map(|entry| {
-        let entity = entry
-            .entity
-            .iter()
-            .map(|part| (part.entity_type.to_string(), part.entity_name.as_deref().map(str::to_owned)));
-        Quota {
-            entity: entity.collect(),
-            values: entry.values.iter().map(|value| (value.key.to_string(), value.value)).collect(),
-        }
-    });
-    Ok(quotas.collect())
-}
-
 pub(super) async fn restore_quotas(cluster: &Cluster, saved: &[Quota]) -> Result<(), Failure> {
     let existing: std::collections::BTreeSet<_> =
         read_quotas(cluster).await?.into_iter().map(|quota| quota.entity).collect();
@@ -152,14 +103,6 @@ pub(super) async fn restore_quotas(cluster: &Cluster, saved: &[Quota]) -> Result
         }
     }
     Ok(())
-}
-
-/// A cluster that does not serve an API, as before an upgrade is finalized, has none of its data.
-pub(super) fn if_served<T>(response: Result<T, ClusterError>) -> Result<Option<T>, Failure> {
-    match response {
-        Err(ClusterError::Version { served: None, .. }) => Ok(None),
-        response => Ok(Some(response?)),
-    }
 }
 
 fn credentials_refused() -> Failure {

@@ -1,28 +1,24 @@
 //! Reads and writes the dynamic configs of topics, brokers, groups and client metrics.
 
-use std::collections::BTreeMap;
-
-use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use chronik_client::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
+use chronik_client::messages::{IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
 use chronik_client::{Cluster, To, Topics, Versions, message};
 use chronik_command::connection::Failure;
-use chronik_state::metadata::configs::{ConfigSource, TOPIC_CONFIGS};
+use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG};
+use chronik_state::metadata::configs::TOPIC_CONFIGS;
 use chronik_tier::backup::{Configs, Settings};
+pub(super) use chronik_transfer::configs::TOPIC;
+use chronik_transfer::configs::{self, BROKER, CLIENT_METRICS, GROUP};
 
-use super::requests::{check, not_yet, patiently};
-
-/// Kafka's resource types.
-pub(super) const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-const CLIENT_METRICS: i8 = 16;
-const GROUP: i8 = 32;
+use super::requests::{check, patiently};
 
 /// With other values of these, a restored topic would delete records that the original kept.
 const RETENTION: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
-const RESOURCES_PER_REQUEST: usize = 500;
 
-#[derive(Default)]
+/// New values of a resource's configs. `None` deletes one.
+pub(super) type Change<'a> = (&'a str, Vec<(&'a str, Option<&'a str>)>);
+
+/// The configs of a resource that a backup keeps.
 pub(super) struct Described {
     /// The configs that are set on the resource itself.
     pub(super) own: Configs,
@@ -30,41 +26,16 @@ pub(super) struct Described {
     pub(super) retention: Configs,
 }
 
-/// New values of a resource's configs. `None` deletes one.
-pub(super) type Change<'a> = (&'a str, Vec<(&'a str, Option<&'a str>)>);
-
 /// Describes resources in the order of `names`. A broker has to be described alone.
 pub(super) async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str]) -> Result<Vec<Described>, Failure> {
-    let mut described = BTreeMap::new();
-    for names in names.chunks(RESOURCES_PER_REQUEST) {
-        let (to, source) = match (resource_type, names[0].parse()) {
-            (BROKER, Ok(id)) => (To::Broker(id), ConfigSource::DynamicBroker),
-            (BROKER, _) => (To::Any, ConfigSource::DynamicDefaultBroker),
-            (GROUP, _) => (To::Any, ConfigSource::DynamicGroup),
-            (CLIENT_METRICS, _) => (To::Any, ConfigSource::DynamicClientMetrics),
-            _ => (To::Any, ConfigSource::DynamicTopic),
-        };
-        let resource = |name: &&str| {
-            message!(DescribeConfigsResource { resource_type, resource_name: (*name).into(), configuration_keys: None })
-        };
-        let request = message!(DescribeConfigsRequest { resources: names.iter().map(resource).collect() });
-        for result in cluster.ask(to, &request, Versions::new(1, 4), |_| 0).await?.results {
-            let name = result.resource_name.to_string();
-            check(&format!("read the configs of `{name}`"), result.error_code, result.error_message.as_deref())?;
-            let found: &mut Described = described.entry(name).or_default();
-            for config in result.configs {
-                let entry = || Some((config.name.to_string(), config.value.as_ref()?.to_string()));
-                // Throttles belong to the moves of the old cluster.
-                let is_own = config.config_source == source.code() && !config.name.contains(".replication.throttled.");
-                found.own.extend(entry().filter(|_| is_own));
-                found.retention.extend(entry().filter(|_| RETENTION.contains(&config.name.as_str())));
-            }
-        }
-    }
-    names
-        .iter()
-        .map(|name| described.remove(*name).ok_or_else(|| not_yet(&format!("`{name}` was not described"))))
-        .collect()
+    let kept = |described: Result<configs::Described, _>| {
+        let configs::Described { mut own, mut effective } = described?;
+        // A restored mirror is an ordinary topic.
+        own.retain(|name, _| ![MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG].contains(&name.as_str()));
+        effective.retain(|name, _| RETENTION.contains(&name.as_str()));
+        Ok::<_, Failure>(Described { own, retention: effective })
+    };
+    configs::describe(cluster, resource_type, names).await?.into_iter().map(kept).collect()
 }
 
 /// Makes all changes in one request, which the cluster commits as a whole.

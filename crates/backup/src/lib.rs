@@ -5,7 +5,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `arguments`, `budget`, `lease`, `progress`, `report`, `requests`
-//! - `access`, `catalogue`, `configs`, `groups`
+//! - `access`, `catalogue`, `configs`
 //! - `schemas`
 //! - `create`, `delete`, `restore`, `verify`
 
@@ -16,7 +16,6 @@ mod catalogue;
 mod configs;
 mod create;
 mod delete;
-mod groups;
 mod lease;
 mod progress;
 mod report;

@@ -65,6 +65,7 @@ impl From<ProduceError> for Failure {
             ProduceError::CompressionNotAllowed => ErrorCode::UnsupportedCompressionType,
             ProduceError::NotLeader => ErrorCode::NotLeaderOrFollower,
             ProduceError::Restoring => ErrorCode::LeaderNotAvailable,
+            ProduceError::Mirror(_) | ProduceError::ReadOnly => ErrorCode::PolicyViolation,
             ProduceError::StoresSchemas => ErrorCode::InvalidTopicException,
             ProduceError::NotEnoughReplicas(_) | ProduceError::NeedsSchemaIds => ErrorCode::NotEnoughReplicas,
             ProduceError::NoTransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,

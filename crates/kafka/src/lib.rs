@@ -5,7 +5,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `audit`, `context`, `errors`, `fetch_sessions`, `log_limiter`, `reply`, `sockets`
+//! - `audit`, `context`, `errors`, `fetch_sessions`, `links`, `log_limiter`, `reply`, `sockets`
 //! - `authorizer`, `listeners`, `protections`
 //! - `authentication`, `quota`
 //! - `request`
@@ -21,6 +21,7 @@ pub mod context;
 pub mod dispatch;
 pub(crate) mod errors;
 pub mod fetch_sessions;
+pub mod links;
 pub mod listeners;
 pub mod log_limiter;
 pub mod net;

@@ -92,6 +92,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
         },
         families: ApiFamilies {
             cluster: ClusterApis {
+                links: None,
                 directory_id: base.directory_id,
                 config: Arc::clone(config),
                 metadata: Arc::clone(metadata),
@@ -135,6 +136,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 listeners: Arc::clone(&listeners),
             },
             partitions: PartitionApis {
+                links: None,
                 config: Arc::clone(config),
                 storage: Arc::clone(&base.storage),
                 shutdown: Arc::clone(&base.shutdown),

@@ -17,7 +17,7 @@ pub use check::{Checked, Fault, FaultKind, Faults, Rules, check, decompress, dec
 pub use marker::{marker_batch, marker_of};
 pub use reader::{Record, RecordError, Records, read, read_from};
 pub use rebuild::{Codec, rebuild};
-pub use restore::{RESTORE_PREFIX, check_restored, restored_batch, restored_in_epoch};
+pub use restore::{RESTORE_PREFIX, check_restored, restored_batch, restored_from, restored_in_epoch};
 pub use schema_ids::{AcceptedIds, SchemaId, check_with_ids};
 pub use thin::{filler, trim_filler};
 pub(crate) use thin::{header_of, thin};

@@ -8,6 +8,7 @@
 //! such a level has a version that the released program does not know: it stops there, and never comes to what follows.
 
 mod acl;
+mod link;
 mod members;
 mod quorum;
 mod quota;
@@ -88,7 +89,7 @@ fn moves(record: &Record) -> bool {
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 26, 30, 40, 41")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 26, 30, 40, 41, 50")]
     kind: Option<Kind>,
 }
 
@@ -130,6 +131,8 @@ enum Kind {
     RemoveAcl(acl::Acl),
     #[prost(message, tag = "26")]
     Tier(tier::Tier),
+    #[prost(message, boxed, tag = "50")]
+    Link(Box<link::Link>),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -399,6 +402,7 @@ impl From<&Record> for Kind {
             Record::UnregisterBroker(id) => Kind::UnregisterBroker(*id),
             Record::User(record) => Kind::User(record.into()),
             Record::Rebalance(record) => Kind::Rebalance(record.into()),
+            Record::Link(record) => Kind::Link(Box::new(record.into())),
             Record::Quota(record) => Kind::Quota(record.into()),
             Record::MoveOrigin(record) => Kind::MoveOrigin(record.into()),
             Record::Succession(record) => Kind::Succession(Succession {
@@ -521,6 +525,7 @@ impl TryFrom<Kind> for Record {
             Kind::UnregisterBroker(id) => Record::UnregisterBroker(id),
             Kind::User(message) => Record::User(message.try_into()?),
             Kind::Rebalance(message) => Record::Rebalance(message.try_into()?),
+            Kind::Link(message) => Record::Link((*message).try_into()?),
             Kind::Quota(message) => Record::Quota(message.try_into()?),
             Kind::MoveOrigin(message) => Record::MoveOrigin(message.try_into()?),
             Kind::Succession(Succession { leaders, brokers, starts }) => {

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use chronik_link::SourceSettings;
 use chronik_log::UpkeepError;
 use chronik_log::disk::RealDisk;
 use chronik_runtime::clock::now_ms;
@@ -20,16 +21,26 @@ use crate::observe::{Observer, Phase};
 use crate::prepare::Prepared;
 
 /// Runs a node until SIGTERM, SIGINT or a failure. `on_ready` is called once, when clients can connect; `observer` sees the node from
-/// the first moment on.
+/// the first moment on. `sources` has the client settings of each link in `config`.
 ///
 /// # Errors
 /// [`RunError`]: what happened, why, and what to do.
-pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -> Result<(), RunError> {
-    run_node(config, observer, Box::new(on_ready))
+pub fn run(
+    config: Config,
+    sources: Vec<SourceSettings>,
+    observer: &Observer,
+    on_ready: impl FnOnce(&Ready),
+) -> Result<(), RunError> {
+    run_node(config, sources, observer, Box::new(on_ready))
 }
 
 /// Has no type parameters: otherwise the calling crate compiles it, with its own copy of the gRPC server.
-fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready) + '_>) -> Result<(), RunError> {
+fn run_node(
+    config: Config,
+    sources: Vec<SourceSettings>,
+    observer: &Observer,
+    on_ready: Box<dyn FnOnce(&Ready) + '_>,
+) -> Result<(), RunError> {
     let runtime = event_loop().map_err(StartError::System)?;
     // Before anything is written: a signal that arrives during the start ends it in good order.
     let (mut terminate, mut interrupt) =
@@ -55,6 +66,8 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let (mut threads, dealt) = node.spawn_reactors().map_err(StartError::System)?;
     let writers = node.runtime.commit.spawn_writers().map_err(StartError::System)?;
     threads.extend(node.spawn_background_threads().map_err(StartError::System)?);
+    let (starting, serving) = oneshot::channel();
+    threads.extend(node.spawn_links(sources, serving).map_err(StartError::System)?);
     node.spawn_background_tasks(&runtime);
     observer.enter(Phase::Joining);
     runtime.block_on(async {
@@ -75,7 +88,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     if let Some(address) = ready.listening.first() {
         node.kafka.socket_server.open_local_connections(*address, &dealt);
     }
-    drop(dealt);
+    drop((dealt, starting));
     observer.enter(Phase::Serving);
     node.kafka.protections.review();
     node.coordinator.coordinators.start_loading();

@@ -208,6 +208,7 @@ impl ReplicaManager {
             leader,
             agreed: AgreedPartition::of(partition, image),
             unclean_epoch: if notes_losses { partition.unclean_epoch } else { LeaderEpoch::MAX },
+            cut: image.links().partition(id).cut,
             queue: self.replication.queue(),
         });
         // Below the minimum, producers wait for the new replica.

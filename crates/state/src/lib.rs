@@ -13,6 +13,7 @@ pub mod fetch_session;
 pub mod group;
 pub mod health;
 pub mod ids;
+pub mod link;
 pub mod metadata;
 pub mod partition;
 pub mod rule;

@@ -367,6 +367,74 @@ pub enum Rule {
     MovesEndWithoutVoters,
     /// A probe needs the echoes of voters, also outside the in-sync set: they can elect another leader.
     VotersEcho,
+    /// A mirror commits the source epoch of a batch before it appends it. Else a later check asks for the wrong epoch.
+    MarksPrecedeTheirBatches,
+    /// A batch is described by a mark of the leader that appended it. Else a mark whose batches were lost hides a divergence.
+    MarksBelongToTheirLeader,
+    /// A leader appends nothing while one of its reports could still be committed.
+    UnansweredReportsAreAwaited,
+    /// A report counts only from the current leader, and on the state that it was made from.
+    LateReportsChangeNothing,
+    /// Each leader of the source is asked whether it continues the copy (KIP-320). Else the copy mixes two histories.
+    NewSourceLeaderIsChecked,
+    /// A source whose copied epoch ends before the copy has diverged.
+    SourceReachesTheCopy,
+    /// So has a source that lacks the copied epoch, however long its log is.
+    SourceHasTheCopiedEpoch,
+    /// A source leader from before the copied epoch is not asked. Else a sound copy is called diverged.
+    OldSourceLeaderIsNotBelieved,
+    /// The batches of aborted transactions become fillers. Else they are committed records of the mirror.
+    AbortedBatchesAreDropped,
+    /// Offsets that the source deleted before they were copied are committed as missed.
+    MissedOffsetsAreReported,
+    /// A mirror skips offsets only if a fetch by topic id shows that the source lacks them.
+    FetchConfirmsTheStart,
+    /// A mirror deletes the records that its source has deleted.
+    LogStartFollowsTheSource,
+    /// A compacted mirror that meets a gap after `delete.retention.ms` is stale: a deleted key may stay in it.
+    LateGapsAreStale,
+    /// A topic with another id is not the source of a mirror, although it has its name.
+    MirrorsKeepTheirSource,
+    /// A link takes nothing new from another cluster than that of its mirrors.
+    OtherClusterIsRefused,
+    /// A link never copies into a topic that it has not created.
+    NamesAreNotMerged,
+    /// A link leaves out the source's own mirrors. Else two sites copy each other without end.
+    MirrorsAreNotCopied,
+    /// A link removes only the ACLs that it has copied from the same cluster.
+    OnlyCopiedAclsAreRemoved,
+    /// A link leaves out the ACLs that the source's links have created. Else a deleted ACL returns.
+    CopiedAclsAreNotCopiedBack,
+    /// A copied group offset is at most the mirror's high watermark. Else the group skips records after a failover.
+    GroupOffsetsStayWithinTheCopy,
+    /// A promotion reads the end of a source only from leaders that refuse producers.
+    PromotionWaitsForTheFence,
+    /// The end of a source that cannot refuse producers has to stand still before a promotion.
+    SourceEndStandsStill,
+    /// A promotion waits until the mirror has committed the source's whole log.
+    PromotionWaitsForTheEnd,
+    /// A promotion waits until the copy was compared with the source's current leader.
+    PromotionWaitsForTheCheck,
+    /// A mirror that is stale or has missed offsets is promoted only after an operator has accepted that.
+    PromotionNeedsAWholeCopy,
+    /// A promotion copies the offsets of groups after the last record.
+    PromotionCopiesOffsets,
+    /// A mirror opens in a new leader epoch, which ends the appends of its link and marks the opening offset.
+    OpeningLeadsAnew,
+    /// A former source keeps its records only if the opened topic has copied those very records.
+    ReversalChecksTheCopy,
+    /// An opened topic that has deleted all copied records does not know its opening offset.
+    ReversalNeedsTheOpeningOffset,
+    /// A reversal counts only in the leader epochs in which the logs were compared.
+    ReversalNeedsTheSameLeaders,
+    /// A compacted or tiered former source with records to drop is copied again, not truncated.
+    RewrittenLogsAreCopiedAgain,
+    /// So is one whose truncation would leave a transaction open.
+    SplitTransactionsAreCopiedAgain,
+    /// Every replica of a reversed topic drops its tail before it takes a role.
+    EveryReplicaCutsItsTail,
+    /// That truncation spares the records that were copied after the reversal.
+    CutSparesNewRecords,
 }
 
 impl Rule {
@@ -542,6 +610,44 @@ impl Rule {
 }
 
 impl Rule {
+    /// The rules of links, which are not in [`Rule::ALL`].
+    pub const LINKS: [Rule; 34] = [
+        Rule::MarksPrecedeTheirBatches,
+        Rule::MarksBelongToTheirLeader,
+        Rule::UnansweredReportsAreAwaited,
+        Rule::LateReportsChangeNothing,
+        Rule::NewSourceLeaderIsChecked,
+        Rule::SourceReachesTheCopy,
+        Rule::SourceHasTheCopiedEpoch,
+        Rule::OldSourceLeaderIsNotBelieved,
+        Rule::AbortedBatchesAreDropped,
+        Rule::MissedOffsetsAreReported,
+        Rule::FetchConfirmsTheStart,
+        Rule::LogStartFollowsTheSource,
+        Rule::LateGapsAreStale,
+        Rule::MirrorsKeepTheirSource,
+        Rule::OtherClusterIsRefused,
+        Rule::NamesAreNotMerged,
+        Rule::MirrorsAreNotCopied,
+        Rule::OnlyCopiedAclsAreRemoved,
+        Rule::CopiedAclsAreNotCopiedBack,
+        Rule::GroupOffsetsStayWithinTheCopy,
+        Rule::PromotionWaitsForTheFence,
+        Rule::SourceEndStandsStill,
+        Rule::PromotionWaitsForTheEnd,
+        Rule::PromotionWaitsForTheCheck,
+        Rule::PromotionNeedsAWholeCopy,
+        Rule::PromotionCopiesOffsets,
+        Rule::OpeningLeadsAnew,
+        Rule::ReversalChecksTheCopy,
+        Rule::ReversalNeedsTheOpeningOffset,
+        Rule::ReversalNeedsTheSameLeaders,
+        Rule::RewrittenLogsAreCopiedAgain,
+        Rule::SplitTransactionsAreCopiedAgain,
+        Rule::EveryReplicaCutsItsTail,
+        Rule::CutSparesNewRecords,
+    ];
+
     /// The rules of the transaction coordinator and of offsets in transactions.
     pub const COORDINATOR: [Rule; 10] = [
         Rule::LoadResendsMarkers,

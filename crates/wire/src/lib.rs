@@ -8,7 +8,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `activity`, `api`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `reader`, `tier_status`, `writer`
-//! - `decode`, `leader_silence`, `stored_users`, `transaction_age`
+//! - `decode`, `leader_silence`, `links`, `stored_users`, `transaction_age`
 //! - `assignment`, `frame`
 //! - `api_versions`, `consumer_protocol`, `produce`, `throttle`
 //! - `fetch`
@@ -26,6 +26,7 @@ mod error_code;
 pub mod fetch;
 mod frame;
 mod leader_silence;
+pub mod links;
 pub mod members;
 pub mod messages;
 pub mod produce;

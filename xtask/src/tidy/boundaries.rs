@@ -8,10 +8,10 @@ use super::{is_crate, text_of, tracked_files, tree};
 
 /// The folders of the layers, lowest first. A layer may depend only on the layers before it.
 const LAYERS: &[&str] =
-    &["runtime", "controller", "replica", "schema-store", "coordinator", "kafka", "search", "node", "admin", "cli"];
+    &["runtime", "controller", "replica", "schema-store", "coordinator", "kafka", "search", "link", "node", "admin", "cli"];
 
 /// The layers that make up the server.
-const SERVER: &[&str] = LAYERS.split_at(8).0;
+const SERVER: &[&str] = LAYERS.split_at(9).0;
 
 /// A crate, what it must not depend on, and the sentence that this keeps true. Every layer depends on `chronik-runtime`,
 /// so an entry with that name forbids them all.
@@ -78,6 +78,7 @@ const EDGES: &[(&str, &[&str], &str)] = &[
     ("chronik-config", &["clap", "chronik-cli"], "config is handed the flags, and parses no command line"),
     ("chronik-command", &["chronik-controller", "chronik-backup"], "commands reach a node only through its ports"),
     ("chronik-backup", &["chronik-controller"], "a backup is made by a Kafka client"),
+    ("chronik-transfer", &["clap", "chronik-runtime"], "backups and links share transfer, so it is neither command nor server"),
     ("chronik-cli", &["chronik-sim"], "nobody depends on the simulator"),
     ("chronik-sim", &["tokio", "chronik-runtime", "chronik-wire"], "the simulator drives log, metadata-raft and state"),
 ];
@@ -167,9 +168,11 @@ fn edge_rules() -> Vec<EdgeRule> {
     let layers =
         LAYERS.iter().enumerate().map(|(index, layer)| (package(layer), above(index), "layers only point down"));
     let config = (package(&"config"), above(0), "config needs only the types of runtime");
-    let outside = ["clap", "toml", "chronik-client", "chronik-config"];
+    let outside = ["clap", "toml", "chronik-config"];
     let server = SERVER.iter().map(|layer| (package(layer), owned(&outside), "the server is handed its settings"));
-    let rules = listed.chain(layers).chain([config]).chain(server);
+    let below_link = SERVER.iter().take_while(|layer| **layer != "link");
+    let clients = below_link.map(|layer| (package(layer), owned(&["chronik-client"]), "only a link is a Kafka client"));
+    let rules = listed.chain(layers).chain([config]).chain(server).chain(clients);
     rules.map(|(package, forbidden, why)| EdgeRule { package, forbidden, why }).collect()
 }
 

@@ -15,11 +15,14 @@ use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
 use chronik_tier::backup::{Contents, Manifest, Partition, Summary, Topic};
+use chronik_transfer::access::{read_acls, read_quotas};
+use chronik_transfer::groups::{self, Wanted};
+use chronik_transfer::{ask_coordinators, check, if_served, offsets};
 use clap::ValueEnum;
 
 use crate::arguments::{Part, TransferArguments, skippable};
-use crate::requests::{ask_coordinators, check, not_yet, offsets, patiently};
-use crate::{access, configs, failure, groups, schemas};
+use crate::requests::{not_yet, patiently};
+use crate::{access, configs, failure, schemas};
 
 pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Result<Manifest, Failure> {
     if is_read_only_follower(cluster).await? {
@@ -54,7 +57,7 @@ async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Failure> {
     let partitions = vec![message!(PartitionData { partition_index: 0 })];
     let topics = vec![message!(TopicData { topic_name: METADATA_TOPIC.into(), partitions })];
     let request = message!(DescribeQuorumRequest { topics });
-    let response = access::if_served(cluster.ask(To::Any, &request, Versions::new(0, 2), |_| 0).await)?;
+    let response = if_served(cluster.ask(To::Any, &request, Versions::new(0, 2), |_| 0).await)?;
     let mut partitions = response.iter().flat_map(|response| &response.topics).flat_map(|topic| &topic.partitions);
     Ok(partitions.any(|partition| leader_silence(&partition.unknown_tagged_fields).is_some()))
 }
@@ -67,11 +70,13 @@ async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<Co
     wait_for_commits(cluster).await?;
     for part in Part::value_variants().iter().filter(|part| !arguments.skip.contains(part)) {
         let result = match part {
-            Part::Groups => groups::read(cluster).await.map(|groups| contents.groups = groups),
+            Part::Groups => {
+                groups::read(cluster, Wanted::ALL).await.map(|groups| contents.groups = groups).map_err(Failure::from)
+            }
             Part::Settings => configs::read_settings(cluster).await.map(|settings| contents.settings = settings),
             Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-            Part::Acls => access::read_acls(cluster).await.map(|acls| contents.acls = acls),
-            Part::Quotas => access::read_quotas(cluster).await.map(|quotas| contents.quotas = quotas),
+            Part::Acls => read_acls(cluster).await.map(|acls| contents.acls = acls).map_err(Failure::from),
+            Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Failure::from),
             Part::Schemas => schemas::find(cluster).await.map(|topic| chosen.extend(topic)),
         };
         result.map_err(|failure| skippable(*part, failure))?;
@@ -130,7 +135,7 @@ async fn wait_for_commits(cluster: &Cluster) -> Result<(), Failure> {
     patiently(cluster, async || {
         let listed = ask_coordinators(cluster, TRANSACTION_STATE, async |id| {
             let response = cluster.ask(To::Broker(id), &request, Versions::new(0, 0), |_| 0).await;
-            let response = access::if_served(response)?.unwrap_or_default();
+            let response = if_served(response)?.unwrap_or_default();
             check("list the transactions", response.error_code, None).map(|()| response.transaction_states)
         });
         let now: BTreeSet<_> = listed.await?.iter().map(|found| found.transactional_id.to_string()).collect();

@@ -20,7 +20,7 @@ use super::budget::Budget;
 use super::lease::until_interrupted;
 use super::report::Report;
 use super::requests::patiently;
-use super::{access, configs, groups};
+use super::{access, configs};
 
 pub(super) async fn run(
     arguments: &RestoreArguments,
@@ -73,7 +73,7 @@ async fn restore_parts(cluster: &Cluster, contents: &Contents, parts: &[Part]) -
             Part::Quotas if contents.quotas.is_empty() => Ok(()),
             Part::Settings => configs::restore_settings(cluster, &contents.settings).await,
             Part::Quotas => access::restore_quotas(cluster, &contents.quotas).await,
-            Part::Groups => groups::restore(cluster, &contents.groups).await,
+            Part::Groups => Ok(chronik_transfer::groups::restore(cluster, &contents.groups).await?),
             Part::Users => access::restore_users(cluster, &contents.users).await,
             Part::Acls => access::restore_acls(cluster, &contents.acls).await,
         };

@@ -7,11 +7,12 @@ use chronik_client::messages::{DeleteRecordsRequest, DeleteRecordsResponse, Prod
 use chronik_client::{Cluster, OffsetQuery, To, Uuid, Versions, message};
 use chronik_command::connection::Failure;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
+use chronik_transfer::offsets;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::budget::Budget;
 use crate::progress::Progress;
-use crate::requests::{check, not_yet, offsets, patiently};
+use crate::requests::{check, not_yet, patiently};
 
 /// This version names a topic by its ID.
 const PRODUCE: Versions = Versions::new(13, 13);
@@ -37,7 +38,7 @@ pub(super) async fn restore(
     created: &[chronik_client::Topic],
     budget: &Budget,
 ) -> Result<(), Failure> {
-    let ends = patiently(cluster, async || offsets(cluster, created, OffsetQuery::LATEST).await).await?;
+    let ends = patiently(cluster, async || Ok(offsets(cluster, created, OffsetQuery::LATEST).await?)).await?;
     let mut targets = Vec::new();
     for (topic, created) in topics.iter().zip(created) {
         for (index, saved) in (0..).zip(&topic.partitions) {

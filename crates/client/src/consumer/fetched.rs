@@ -25,6 +25,12 @@ pub struct Fetched {
 }
 
 impl Fetched {
+    /// Returns whether the marker of a transaction has one of the offsets that were asked for.
+    pub fn has_marker(&self) -> bool {
+        let asked = self.from..self.next;
+        Batches::new(&self.records).flatten().any(|batch| batch.is_control() && asked.contains(&batch.base_offset()))
+    }
+
     /// Calls `each` with every record, in order, until it breaks. Markers and records of aborted transactions are left
     /// out. Unpacks one batch at a time.
     pub fn visit(&self, mut each: impl FnMut(&Record<'_>) -> ControlFlow<()>) -> Result<(), BatchError> {

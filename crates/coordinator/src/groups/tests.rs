@@ -200,7 +200,7 @@ fn a_partition_that_is_led_anew_is_read_anew() {
         let agreed = AgreedPartition::of(image.partition(topic, former.id.partition).unwrap(), &image);
         let agreed = AgreedPartition { leader_epoch: 7, ..agreed };
         let broker_id = fixture.config.node_id;
-        former.assign(Assignment { broker_id, broker_epoch: 1, leader: broker_id, agreed, unclean_epoch: i32::MAX, queue: fixture.replication.queue() });
+        former.assign(Assignment { broker_id, broker_epoch: 1, leader: broker_id, agreed, unclean_epoch: i32::MAX, cut: None, queue: fixture.replication.queue() });
         assert_eq!(committed(fixture, thread, "g").await, Ok(vec![("t".into(), 1)]));
         let Ok(Reply::Join(reply)) = joining.await else { panic!("a join is answered") };
         assert_eq!(reply.error, Some(chronik_state::group::GroupError::NotCoordinator));
@@ -220,7 +220,7 @@ fn lead_anew(fixture: &CoordinatorFixture, partition: &Arc<Partition>, leader: i
     let leader_epoch = partition.leader_epoch() + 1;
     let agreed = AgreedPartition { leader_epoch, ..agreed };
     let broker_id = fixture.config.node_id;
-    partition.assign(Assignment { broker_id, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, queue: fixture.replication.queue() });
+    partition.assign(Assignment { broker_id, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, cut: None, queue: fixture.replication.queue() });
 }
 
 #[test]

@@ -4,9 +4,11 @@ use std::ops::{ControlFlow, Range};
 
 use chronik_state::ids::{LeaderEpoch, Offset};
 
+use super::builder::put_varint;
+use super::reader::take_varint;
 use super::walk::Walk;
 use super::{OwnedBatch, RecordError, decompress, read_from, thin, unpack};
-use crate::batch::{BatchView, HeaderFields, ValidBatch};
+use crate::batch::{BatchView, COMPRESSION_MASK, HEADER_BYTES, HeaderFields, ValidBatch};
 
 /// Precedes restored batches in a Produce request. Its last byte stands where a batch has its magic, so no other broker accepts it.
 pub const RESTORE_PREFIX: &[u8; 17] = b"chronik restore 1";
@@ -31,6 +33,41 @@ pub fn restored_batch(batch: &BatchView<'_>, offsets: &Range<Offset>) -> Result<
 /// Returns a restored batch as the leader of this epoch stores it.
 pub fn restored_in_epoch(batch: &ValidBatch<'_>, leader_epoch: LeaderEpoch) -> OwnedBatch {
     OwnedBatch::finish(batch.bytes().to_vec(), &HeaderFields { leader_epoch, ..header(batch) })
+}
+
+/// As [`restored_in_epoch`], for a log that has the offsets before `base_offset` already. The result is not compressed.
+pub fn restored_from(
+    batch: &ValidBatch<'_>,
+    base_offset: Offset,
+    leader_epoch: LeaderEpoch,
+    unpacked_bytes_max: usize,
+) -> Result<OwnedBatch, RecordError> {
+    let unpacked = decompress(batch, unpacked_bytes_max)?;
+    let (mut records, mut bytes, mut record_count) = (read_from(batch, &unpacked), vec![0; HEADER_BYTES], 0);
+    for index in 0..batch.record_count() {
+        let (record, encoded) = records.next_encoded().ok_or(RecordError::Malformed { index })?;
+        if record.offset >= base_offset {
+            put_with_delta(&mut bytes, encoded, record.offset - base_offset).ok_or(RecordError::Malformed { index })?;
+            record_count += 1;
+        }
+    }
+    let (header, last_offset_delta) = (header(batch), (batch.last_offset() - base_offset) as i32);
+    let attributes = header.attributes & !COMPRESSION_MASK;
+    let header = HeaderFields { base_offset, leader_epoch, attributes, last_offset_delta, record_count, ..header };
+    Ok(OwnedBatch::finish(bytes, &header))
+}
+
+/// Appends a record with another offset delta.
+fn put_with_delta(out: &mut Vec<u8>, mut record: &[u8], offset_delta: i64) -> Option<()> {
+    take_varint(&mut record)?;
+    let mut head = vec![*record.split_off_first()?];
+    put_varint(&mut head, take_varint(&mut record)?);
+    take_varint(&mut record)?;
+    put_varint(&mut head, offset_delta);
+    put_varint(out, (head.len() + record.len()) as i64);
+    out.extend_from_slice(&head);
+    out.extend_from_slice(record);
+    Some(())
 }
 
 /// Checks that consumers can read a batch, which may have fewer records than offsets.

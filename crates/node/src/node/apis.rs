@@ -32,6 +32,7 @@ pub(super) fn create(
     coordinator: &CoordinatorLayer,
     kafka: &KafkaLayer,
     schemas: &SchemaStore,
+    links: &Arc<chronik_link::Links>,
 ) -> DispatcherHandles {
     DispatcherHandles {
         config: Arc::clone(&runtime.config),
@@ -46,7 +47,7 @@ pub(super) fn create(
             quotas: Arc::clone(&kafka.quotas),
             audit: Arc::clone(&kafka.audit),
         },
-        families: families(runtime, controller, replica, coordinator, kafka, schemas),
+        families: families(runtime, controller, replica, coordinator, kafka, schemas, links),
     }
 }
 
@@ -57,9 +58,11 @@ fn families(
     coordinator: &CoordinatorLayer,
     kafka: &KafkaLayer,
     schemas: &SchemaStore,
+    links: &Arc<chronik_link::Links>,
 ) -> ApiFamilies {
     ApiFamilies {
         cluster: ClusterApis {
+            links: Some(links.clone()),
             directory_id: controller.directory_id,
             config: Arc::clone(&runtime.config),
             metadata: Arc::clone(&controller.metadata),
@@ -106,6 +109,7 @@ fn families(
             listeners: Arc::clone(&kafka.listeners),
         },
         partitions: PartitionApis {
+            links: Some(links.clone()),
             config: Arc::clone(&runtime.config),
             storage: Arc::clone(&runtime.storage),
             shutdown: Arc::clone(&runtime.shutdown),

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use chronik_controller::bootstrap::Bootstrapped;
 use chronik_kafka::dispatch::DispatcherHandles;
 use chronik_kafka::search_policy::SearchPolicy;
+use chronik_link::Links;
 use chronik_schema_store::{SchemaStore, SchemaStoreHandles};
 use chronik_search::{Search, SearchHandles};
 
@@ -41,6 +42,7 @@ pub(crate) struct Node {
     pub(crate) coordinator: CoordinatorLayer,
     pub(crate) kafka: KafkaLayer,
     pub(crate) search: Arc<Search>,
+    links: Arc<Links>,
     /// Also keeps the [`Publisher`] alive, which the metadata holds weakly.
     pub(crate) observed: Arc<Observed>,
     dispatcher_handles: Arc<DispatcherHandles>,
@@ -109,6 +111,11 @@ impl Node {
             cluster_id: controller.cluster_id.clone(),
         });
         search.set_decoder(Arc::new(schemas.clone()));
+        let links = Arc::new(Links::new(
+            Arc::clone(&runtime.config),
+            Arc::clone(&controller.metadata),
+            Arc::clone(&replica.partitions),
+        ));
         let publisher = Arc::new(Publisher {
             config: Arc::clone(&runtime.config),
             live: Arc::clone(&runtime.live),
@@ -137,6 +144,7 @@ impl Node {
             tier: Arc::clone(&replica.tier),
         });
         let exporter = Exporter {
+            links: Arc::clone(&links),
             config: Arc::clone(&runtime.config),
             live: Arc::clone(&runtime.live),
             storage: Arc::clone(&runtime.storage),
@@ -191,9 +199,19 @@ impl Node {
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
         let dispatcher_handles =
-            Arc::new(apis::create(&runtime, &controller, &replica, &coordinator, &kafka, &schemas));
-        let node =
-            Node { runtime, controller, replica, coordinator, kafka, search, observed, dispatcher_handles, reactors };
+            Arc::new(apis::create(&runtime, &controller, &replica, &coordinator, &kafka, &schemas, &links));
+        let node = Node {
+            runtime,
+            controller,
+            replica,
+            coordinator,
+            kafka,
+            search,
+            links,
+            observed,
+            dispatcher_handles,
+            reactors,
+        };
         Ok((Arc::new(node), prepared.listeners, ready))
     }
 }

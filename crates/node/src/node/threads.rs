@@ -10,6 +10,7 @@ use chronik_controller::disk_watch::DiskMonitor;
 use chronik_kafka::dispatch::Dispatcher;
 use chronik_kafka::net::local::RelayedRequests;
 use chronik_kafka::net::processor::{AcceptedConnection, Processor};
+use chronik_link::{LinkHandles, SourceSettings};
 use chronik_replica::partition::appender;
 use chronik_replica::repair::{self, RepairHandles};
 use chronik_replica::replication::requests::CreateRequestHandler;
@@ -19,6 +20,7 @@ use chronik_runtime::task::{boxed, spawn_local};
 use chronik_runtime::thread::spawn_event_loop;
 use tokio::runtime::LocalRuntime;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::sync::oneshot;
 
 use super::Node;
 use crate::control_socket::ControlSocket;
@@ -33,6 +35,7 @@ pub(super) struct ReactorIndexes {
     replication: usize,
     tier: usize,
     control: usize,
+    links: usize,
     count: usize,
 }
 
@@ -41,7 +44,8 @@ impl ReactorIndexes {
         let replication = config.reactor_count();
         let tier = replication + usize::from(replicates);
         let control = tier + usize::from(config.tier.store.is_some());
-        ReactorIndexes { replication, tier, control, count: control + usize::from(config.cluster.is_some()) }
+        let links = control + usize::from(config.cluster.is_some());
+        ReactorIndexes { replication, tier, control, links, count: links + usize::from(!config.links.is_empty()) }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -54,7 +58,8 @@ impl ReactorIndexes {
             index if index < self.replication => format!("reactor-{index}"),
             index if index < self.tier => "replication".to_owned(),
             index if index < self.control => "tier".to_owned(),
-            _ => "control".to_owned(),
+            index if index < self.links => "control".to_owned(),
+            _ => "links".to_owned(),
         };
         (0..self.count).map(name).collect()
     }
@@ -165,6 +170,28 @@ impl Node {
         replication::spawn(handles, self.reactors.replication, handler)
     }
 
+    /// Starts the thread of the links, on a node that has one. They begin when `serving` ends.
+    pub(crate) fn spawn_links(
+        &self,
+        sources: Vec<SourceSettings>,
+        serving: oneshot::Receiver<()>,
+    ) -> io::Result<Option<JoinHandle<()>>> {
+        if self.runtime.config.links.is_empty() {
+            return Ok(None);
+        }
+        let handles = LinkHandles {
+            links: Arc::clone(&self.links),
+            sources,
+            shutdown: Arc::clone(&self.runtime.shutdown),
+            commit: Arc::clone(&self.runtime.commit),
+            cluster: self.controller.cluster.clone(),
+            cluster_client: Arc::clone(&self.controller.cluster_client),
+            socket_server: Arc::clone(&self.kafka.socket_server),
+            serving,
+        };
+        chronik_link::spawn(handles, self.reactors.links).map(Some)
+    }
+
     /// Starts the thread that repairs damaged records.
     pub(crate) fn spawn_repair(&self) -> io::Result<JoinHandle<()>> {
         repair::spawn(RepairHandles {
@@ -250,7 +277,7 @@ mod tests {
         assert_eq!(ReactorIndexes::new(&config, false).names(), ["reactor-0", "reactor-1"]);
         config.cluster = Some(ClusterConfig::new(Vec::new(), any, any));
         assert_eq!(ReactorIndexes::new(&config, true).names()[2..], ["replication", "control"]);
-        let with_store = ReactorIndexes { replication: 1, tier: 1, control: 2, count: 2 };
+        let with_store = ReactorIndexes { replication: 1, tier: 1, control: 2, links: 2, count: 2 };
         assert_eq!(with_store.names(), ["reactor-0", "tier"]);
     }
 }

@@ -64,6 +64,10 @@ pub enum ProduceError {
     NotLeader,
     #[error("the topic is being restored from a backup, and accepts records when that is complete")]
     Restoring,
+    #[error("the topic is a read-only mirror of link {0}: write to its source, or open it with chronik-server link promote")]
+    Mirror(String),
+    #[error("the topic is read-only (chronik.read.only): a link may have moved it to another cluster")]
+    ReadOnly,
     #[error("only the schema registry writes this topic; use its REST API")]
     StoresSchemas,
     /// The caller tries again with [`Partition::append_with_ids`].
@@ -163,6 +167,14 @@ impl Partition {
         }
         let Role::Leader(leader) = &mut *role else { return Err(ProduceError::NotLeader) };
         let leader_epoch = leader.leader_epoch();
+        // Read under the role's lock, so that no record follows the moment from which this node describes the config.
+        let current = self.settings();
+        if let Some(link) = &current.mirror_link {
+            return Err(ProduceError::Mirror(link.clone()));
+        }
+        if current.is_read_only && !batch.is_control() {
+            return Err(ProduceError::ReadOnly);
+        }
         let appended = self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged }, admission)?;
         if let Some(link) = link.filter(|_| !appended.duplicate) {
             // On its way to the followers while it is on its way to this node's disk.

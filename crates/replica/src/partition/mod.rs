@@ -14,6 +14,7 @@ mod gaps;
 mod lag;
 pub mod lead;
 pub(crate) mod load_frame;
+mod mirror;
 pub mod probe;
 mod purged;
 pub(crate) mod queue;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
 
 use chronik_runtime::clock::steady_ms;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
+use chronik_state::link::Cut;
 use chronik_state::metadata::configs::SyncPolicy;
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::metadata::survey::LogReport;
@@ -40,6 +41,8 @@ pub struct Assignment<'a> {
     pub agreed: AgreedPartition,
     /// A follower may truncate committed records of earlier leader epochs only.
     pub unclean_epoch: LeaderEpoch,
+    /// The records that `link reverse` has given up.
+    pub cut: Option<Cut>,
     /// For partitions with several replicas.
     pub queue: &'a Arc<ReplicationQueue>,
 }
@@ -86,7 +89,8 @@ impl Partition {
             self.link.get_or_init(|| Box::new(Link::to(assignment.queue)));
         }
         let mut role = self.role.lock();
-        let goes_on = role.is(&assignment);
+        // A partition without a leader keeps its leader epoch when it is reversed.
+        let goes_on = role.is(&assignment) && (assignment.cut.is_none() || assignment.leader != NO_LEADER);
         let after = if goes_on {
             match &mut *role {
                 Role::Leader(leader) => {
@@ -149,7 +153,11 @@ impl Partition {
     }
 
     fn take(&self, role: &mut Role, assignment: Assignment<'_>) -> Option<Proposal> {
-        let Assignment { broker_id, broker_epoch, mut leader, agreed, unclean_epoch, .. } = assignment;
+        let Assignment { broker_id, broker_epoch, mut leader, agreed, unclean_epoch, cut, .. } = assignment;
+        if let Err(error) = self.cut_tail(cut) {
+            tracing::error!(partition = %self.id, "the replica stays offline until this node restarts: its log cannot be truncated: {error}");
+            leader = NO_LEADER;
+        }
         let restarted = if leader == broker_id { self.continue_tier() } else { Ok(None) };
         if let Err(error) = &restarted {
             tracing::error!(partition = %self.id, "the partition stays offline until this node restarts: {error}");

@@ -39,7 +39,7 @@ fn assign(fixture: &ReplicaFixture, partition: &Arc<Partition>, leader: i32, lea
         min_in_sync_replicas: 1,
         quorum: Default::default(),
     };
-    partition.assign(Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, queue: fixture.replication.queue() });
+    partition.assign(Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, cut: None, queue: fixture.replication.queue() });
 }
 
 fn asked(partition: &Partition) -> Replicate {

@@ -2,6 +2,7 @@
 
 pub mod discovery;
 pub mod http;
+pub mod links;
 pub mod security;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,8 @@ use crate::config::security::SecurityConfig;
 /// Everything that a node needs to know before it opens its files and ports.
 #[derive(Clone, Debug)]
 pub struct Config {
+    /// The clusters from which this one copies topics.
+    pub links: Vec<links::LinkConfig>,
     /// The version of the program, with its commit, as the node reports it to other nodes.
     pub program: String,
     /// The node id, which clients see as the broker id.
@@ -367,6 +370,7 @@ impl Config {
 impl Default for Config {
     fn default() -> Self {
         Config {
+            links: Vec::new(),
             program: env!("CARGO_PKG_VERSION").to_owned(),
             node_id: 1,
             node_id_is_chosen: true,

@@ -243,6 +243,7 @@ impl Controller {
                 validate_topic_configs(configs).map_err(MetadataError::InvalidConfig)?;
                 self.check_tiering(name, configs)?;
                 self.check_schema_configs(name, 1, configs)?;
+                crate::link::check_link_configs(&self.image, name, configs)?;
                 match self.image.topic(name) {
                     Some(_) => crate::backup::check_restore_config(&self.image, name, configs),
                     None => Err(MetadataError::UnknownTopicOrPartition(format!("The topic '{name}' does not exist."))),

@@ -198,6 +198,16 @@ impl<'a> Edit<'a> {
         self.finish().map(|after| Record::PartitionChange(before.change_to(&after, log.topic, log.partition)))
     }
 
+    /// Returns the record with which the same leader goes on in a new leader epoch. Without a leader, the next election
+    /// begins that epoch. With `is_loss`, replicas may truncate the committed records of the epochs before it.
+    pub(crate) fn lead_anew(mut self, log: LogId, is_loss: bool) -> Option<Record> {
+        self.anew = true;
+        if is_loss {
+            self.declare_loss();
+        }
+        self.into_record(log)
+    }
+
     /// The move is called off: the partition is where it was. False, and nothing changes, if nobody there is in sync: their logs may lack
     /// what those have that were added.
     pub fn call_off_move(&mut self) -> bool {

@@ -129,6 +129,9 @@ impl Controller {
         if records.iter().filter_map(Record::finalizes).any(|level| level < commit_config::LEVEL) {
             records.splice(..0, self.image.drop_commit_settings());
         }
+        if records.iter().filter_map(Record::finalizes).any(|level| level < crate::link::LEVEL) {
+            records.splice(..0, self.image.drop_links());
+        }
         if command.validate_only {
             records.clear();
         }
@@ -199,6 +202,11 @@ impl Controller {
         }
         let has_site = self.image.brokers().any(|broker| broker.site.is_some());
         let is_set = |name| self.image.topics().any(|topic| topic.configs.contains_key(name));
+        if level < crate::link::LEVEL
+            && let Some(steps) = crate::link::needs_level_9(&self.image)
+        {
+            return Some(steps.into());
+        }
         if level < 8
             && let Some(steps) = super::schemas::needs_level_8(&self.image)
         {
@@ -224,7 +232,7 @@ impl Controller {
         }
         // Without tiered topics only the root of the store is left, which the downgrade drops.
         let mut image = self.image.clone();
-        self.image.drop_commit_settings().iter().for_each(|record| image.apply(record));
+        self.image.drop_commit_settings().iter().chain(&self.image.drop_links()).for_each(|record| image.apply(record));
         let mut records = image.to_records();
         records.retain(|record| !matches!(record, Record::Tier(_)) && record.level() > level);
         let broker_configs = records.iter().filter_map(|record| match record {

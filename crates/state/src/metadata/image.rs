@@ -13,6 +13,7 @@ use crate::access::quota::Quotas;
 use crate::group::topics::id_hash;
 use crate::access::users::Users;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, PartitionIndex, ProducerId, TopicId};
+use crate::link::Links;
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::features::implied_level;
 use crate::metadata::quorum::Quorum;
@@ -42,6 +43,7 @@ pub struct Image {
     partition_count: usize,
     leaderless: SharedMap<LogId, ()>,
     tier: Catalog,
+    links: Links,
     topic_set_hash: u64,
     next_producer_id: ProducerId,
     succession: Arc<[[u8; 16]]>,
@@ -181,6 +183,11 @@ impl Image {
         &self.tier
     }
 
+    /// Returns the mirrors, and the other state of links.
+    pub fn links(&self) -> &Links {
+        &self.links
+    }
+
     /// How many topics there are.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
@@ -277,8 +284,9 @@ impl Image {
     /// nothing, on every node alike.
     pub fn apply(&mut self, record: &Record) {
         self.tier.apply(record);
+        self.links.apply(record);
         match record {
-            Record::Tier(_) => {}
+            Record::Tier(_) | Record::Link(_) => {}
             Record::Cluster(record) => self.cluster_id = Some(record.cluster_id.as_str().into()),
             Record::FeatureLevel(record) => self.apply_feature(record),
             Record::Acl(acl) => self.acls.insert(acl),
@@ -331,6 +339,7 @@ impl Image {
         let origin = |(log, replicas): (LogId, &[BrokerId])| MoveOriginRecord { log, replicas: replicas.to_vec() };
         records.extend(self.move_origins().map(origin).map(Record::MoveOrigin));
         Catalog::default().records_towards(&self.tier, &mut records);
+        Links::default().records_towards(&self.links, &mut records);
         if self.next_producer_id > 0 {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next: self.next_producer_id }));
         }
@@ -367,6 +376,7 @@ impl Image {
             }
         }
         self.tier.records_towards(&after.tier, &mut records);
+        self.links.records_towards(&after.links, &mut records);
         if after.next_producer_id > self.next_producer_id {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next: after.next_producer_id }));
         }

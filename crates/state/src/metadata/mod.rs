@@ -193,6 +193,11 @@ impl Controller {
         self.settings.leads_all.is_none() && configs::allows_unclean_elections(&topic.configs, layers)
     }
 
+    /// Returns the value of a config for a topic that does not set it.
+    pub(crate) fn default_topic_config(&self, name: &str) -> String {
+        configs::effective(name, &ConfigMap::new(), layers(&self.settings, &self.image))
+    }
+
     /// Returns whether the deciding node has an object store.
     pub(crate) fn has_store(&self) -> bool {
         crate::tier::is_true(&self.settings.configs, crate::tier::STORE_CONFIG)

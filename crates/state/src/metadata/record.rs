@@ -56,6 +56,8 @@ pub enum Record {
     Rebalance(RebalanceRecord),
     /// The cluster moves a partition by itself.
     MoveOrigin(MoveOriginRecord),
+    /// A mirror, or something else that a link keeps, has changed.
+    Link(crate::link::LinkRecord),
 }
 
 impl Record {

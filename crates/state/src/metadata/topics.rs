@@ -111,6 +111,10 @@ impl Controller {
         let (mut records, mut placed) = (Vec::new(), 0);
         let mut grow = |topic: &TopicPartitions| {
             names.refuse(topic.name.as_str(), "Duplicate topic name.")?;
+            if let Some(link) = self.image.topic(&topic.name).and_then(|topic| topic.mirror_link()) {
+                let text = format!("The topic is a mirror of link {link}. Add the partitions at its source.");
+                return Err(MetadataError::PolicyViolation(text));
+            }
             let added = self.grow(topic, placed)?;
             placed += added.len();
             records.extend(added.into_iter().map(Record::Partition));
@@ -157,7 +161,7 @@ impl Controller {
         found.cloned()
     }
 
-    fn grow(&self, wanted: &TopicPartitions, placed: usize) -> Result<Vec<PartitionRecord>, MetadataError> {
+    pub(crate) fn grow(&self, wanted: &TopicPartitions, placed: usize) -> Result<Vec<PartitionRecord>, MetadataError> {
         let topic = self.image.topic(&wanted.name).ok_or_else(MetadataError::unknown_topic)?;
         if topic.stores_schemas() {
             return Err(MetadataError::InvalidPartitions("The topic of the schema registry has one partition.".into()));
@@ -323,6 +327,7 @@ impl CreationPart<'_, '_> {
         self.controller.change_leader_site(&topic.name, &configs)?;
         let replicas = self.replicas(topic, configs.get(LEADER_SITE_CONFIG).map(String::as_str))?;
         self.controller.check_schema_configs(&topic.name, replicas.len(), &configs)?;
+        crate::link::check_link_configs(&self.controller.image, &topic.name, &configs)?;
         crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;
         check_request_size(self.request.placed + replicas.len(), "")?;
         let created = CreatedTopic {

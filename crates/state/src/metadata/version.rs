@@ -11,12 +11,14 @@
 //!   level 6            elections by log ends, and more broker settings that change while a node runs
 //!   level 7            quorum commit, and sites
 //!   level 8            search across nodes, its index, and the schema registry
+//!   level 9            links between clusters, and read-only topics
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
 use alloc::format;
 
 use crate::ids::BrokerId;
+use crate::link;
 use crate::metadata::features::implied_level;
 use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{FeatureLevelRecord, Record};
@@ -39,7 +41,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 8 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 9 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -104,6 +106,12 @@ impl Record {
         match self {
             Record::Acl(_) | Record::RemoveAcl(_) => 5,
             Record::Tier(_) => 5,
+            Record::Link(_) => link::LEVEL,
+            Record::Config(config)
+                if [link::MIRROR_CONFIG, link::ORIGIN_CONFIG, link::READ_ONLY_CONFIG].contains(&&*config.name) =>
+            {
+                link::LEVEL
+            }
             Record::Broker(broker) if broker.site.is_some() => sites::LEVEL,
             Record::Config(config) if config.name == sites::LEADER_SITE_CONFIG => sites::LEVEL,
             Record::Config(config) if config.name == super::SEARCH_CONFIG => 8,

@@ -4,7 +4,7 @@
 //! not exist UNSUPPORTED_ENDPOINT_TYPE. Fenced brokers are told of where they are asked for (version 2).
 //!
 //! A tagged field asks for the stages and Raft roles that this node knows and for its own observations, also without a metadata leader
-//! (`chronik_wire::members`).
+//! (`chronik_wire::members`). Another asks for its view of the links (`chronik_wire::links`).
 //!
 //! KIP-700, KIP-919 (endpoint types), KIP-1073 (fenced brokers).
 
@@ -14,7 +14,7 @@ use chronik_state::metadata::Image;
 use chronik_wire::members::{MemberCommand, MemberReport};
 use chronik_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
-use chronik_wire::{ErrorCode, StrBytes, message};
+use chronik_wire::{ErrorCode, StrBytes, links, message};
 
 use super::ClusterApis;
 use crate::api::cluster::hidden_topics;
@@ -36,11 +36,17 @@ async fn handle(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> 
             let image = request.apis.metadata.image();
             let mut response = describe(&request, &body, &image);
             let is_asked = MemberCommand::from_fields(&body.unknown_tagged_fields).is_some();
-            if is_asked && let Err(error) = request.check(Operation::Describe, Resource::Cluster) {
+            let query = links::from_fields(&body.unknown_tagged_fields).zip(request.apis.links.as_ref());
+            if (is_asked || query.is_some())
+                && let Err(error) = request.check(Operation::Describe, Resource::Cluster)
+            {
                 return request.reply(&refused(error, "The state of the nodes needs Describe on the cluster.".into()));
             }
             if is_asked {
                 response.unknown_tagged_fields = own_report(&request, &image).await.to_fields();
+            } else if let Some((query, service)) = query {
+                let report = service.describe(query, &|topic| request.access().sees_topic(topic));
+                response.unknown_tagged_fields = links::to_fields(&report);
             }
             request.reply(&response)
         }

@@ -21,6 +21,8 @@ use crate::listeners::ClientListeners;
 
 /// The parts that the handlers of the cluster APIs use.
 pub struct ClusterApis {
+    /// Answers the requests of `chronik-server link`.
+    pub links: Option<Arc<dyn crate::links::LinkService>>,
     /// The id of the data directory (KIP-858).
     pub directory_id: [u8; 16],
     /// The configuration at the start.

@@ -4,7 +4,8 @@
 //! Errors, each for its partition: UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT (also where calling off would take an unclean
 //! election), NO_REASSIGNMENT_IN_PROGRESS, INVALID_REPLICATION_FACTOR (from version 1 on, where the number of replicas is to stay).
 //!
-//! A request without topics may carry a command of `chronik-server cluster` in a tagged field (`chronik_wire::members`).
+//! A request without topics may carry a command of `chronik-server cluster` in a tagged field (`chronik_wire::members`), or
+//! one of `chronik-server link` (`link_command.rs`).
 //!
 //! KIP-455, KIP-860 (version 1: `allow_replication_factor_change`).
 
@@ -31,6 +32,11 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
         let unknown_tagged_fields = request.apis.cluster_client.change_members(command).await.to_fields();
         return request
             .reply(&message!(AlterPartitionReassignmentsResponse { error_message: None, unknown_tagged_fields }));
+    }
+    if let Some(command) =
+        chronik_wire::links::from_fields(&body.unknown_tagged_fields).filter(|_| body.topics.is_empty())
+    {
+        return request.reply(&super::link_command::serve(&request, &command).await);
     }
     let wanted: Vec<Reassignment> = body
         .topics

@@ -5,7 +5,7 @@
 //! below the start changes nothing.
 //!
 //! Errors: REQUEST_TIMED_OUT (the records are gone on the leader, but a failover may bring them back), UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE (beyond the high
-//! watermark, or negative), POLICY_VIOLATION (the topic is compacted only), INVALID_TOPIC_EXCEPTION (the node's own topics).
+//! watermark, or negative), POLICY_VIOLATION (the topic is compacted only, or a mirror), INVALID_TOPIC_EXCEPTION (the node's own topics).
 //!
 //! KIP-107.
 
@@ -26,6 +26,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::PartitionApis;
 use crate::authorizer::{Operation, Resource};
+use crate::context::Caller;
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
@@ -49,10 +50,7 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
         let allowed = request.check(Operation::Delete, Resource::Topic(&topic.name));
         for asked in &topic.partitions {
             let deletion = match allowed {
-                Ok(()) => {
-                    delete(request.apis, request.thread(), &image, &topic.name, asked.partition_index, asked.offset)
-                        .await
-                }
+                Ok(()) => delete(&request, &image, &topic.name, asked.partition_index, asked.offset).await,
                 Err(denied) => Err(denied),
             };
             partitions.push((asked.partition_index, deletion));
@@ -100,19 +98,23 @@ impl Deletion {
 }
 
 async fn delete(
-    apis: &PartitionApis,
-    thread: &ThreadContext,
+    request: &Request<'_, PartitionApis>,
     image: &Image,
     topic: &str,
     index: i32,
     offset: i64,
 ) -> Result<Deletion, ErrorCode> {
+    let (apis, thread) = (request.apis, request.thread());
     let partition = apis.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
     let leader_epoch = partition.epoch_as_leader().ok_or(ErrorCode::NotLeaderOrFollower)?;
     if topic_name::is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);
     }
-    if !partition.settings().delete && !partition.settings().is_restoring {
+    let is_allowed = match partition.settings().mirror_link {
+        Some(_) => request.connection.caller == Caller::Node,
+        None => partition.settings().delete || partition.settings().is_restoring,
+    };
+    if !is_allowed {
         return Err(ErrorCode::PolicyViolation);
     }
     let high_watermark = partition.high_watermark();

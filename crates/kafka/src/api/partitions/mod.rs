@@ -6,6 +6,7 @@ pub(crate) mod delete_records;
 pub(crate) mod describe_log_dirs;
 pub(crate) mod describe_producers;
 pub(crate) mod elect_leaders;
+mod link_command;
 pub(crate) mod list_partition_reassignments;
 
 use std::sync::Arc;
@@ -19,6 +20,8 @@ use chronik_runtime::shutdown::Shutdown;
 
 /// The parts that the handlers of the partition APIs use.
 pub struct PartitionApis {
+    /// Answers the requests of `chronik-server link`.
+    pub links: Option<Arc<dyn crate::links::LinkService>>,
     /// The configuration at the start.
     pub config: Arc<Config>,
     /// Tells how full the disk is.

@@ -39,6 +39,8 @@ const PENDING_MAX: usize = 1024;
 
 /// A marker on its way to being committed.
 enum Pending {
+    /// A mirror has refused the records of the transaction, and a marker would take an offset of its source.
+    Needless,
     Appended(Arc<Partition>, AppendInfo),
     /// The group coordinator writes it, because it also ends the transaction's offsets.
     Offsets(JoinHandle<Result<(), ErrorCode>>),
@@ -85,6 +87,7 @@ async fn write_all(apis: &TransactionApis, thread: &ThreadContext, markers: &[Wr
         for pending in begun {
             let result = match pending {
                 Ok(Pending::Appended(partition, taken)) => committed(apis, &partition, taken, deadline).await,
+                Ok(Pending::Needless) => Ok(()),
                 Ok(Pending::Offsets(task)) => task.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
                 Err(code) => Err(code),
             };
@@ -117,6 +120,9 @@ fn begin(
         let (coordinator, thread) = (Arc::clone(&apis.group_coordinator), thread.clone());
         let write = async move { coordinator.write_marker(&thread, partition.id, marker).await.map_err(offsets_error) };
         return Ok(Pending::Offsets(task::spawn_local(write)));
+    }
+    if partition.settings().mirror_link.is_some() {
+        return Ok(Pending::Needless);
     }
     let taken = partition.append_marker(marker, now_ms(), None).map_err(|refused| Failure::from(refused).code)?;
     thread.confirm_at(taken.position, &partition, taken.end_offset);

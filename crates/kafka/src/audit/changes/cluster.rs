@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use chronik_wire::ErrorCode;
+use chronik_wire::links::{self, LinkCommand, LinkReply};
 use chronik_wire::members::{Action, Address, Cause, MemberCommand, MemberReport};
 use chronik_wire::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ElectLeadersRequest, ElectLeadersResponse,
@@ -17,6 +18,9 @@ pub(super) fn reassignments(exchange: &Exchange<'_>) {
     if let Some(command) = MemberCommand::from_fields(&body.unknown_tagged_fields).filter(|_| body.topics.is_empty()) {
         return member_command(exchange, &command, response);
     }
+    if let Some(command) = links::from_fields(&body.unknown_tagged_fields).filter(|_| body.topics.is_empty()) {
+        return link_command(exchange, &command, response);
+    }
     let topics = response.into_iter().flat_map(|response| &response.responses);
     // The response has the order of the request.
     let mut results = topics.flat_map(|topic| &topic.partitions);
@@ -29,6 +33,34 @@ pub(super) fn reassignments(exchange: &Exchange<'_>) {
                 None => format!("partition={index}"),
             });
         }
+    }
+}
+
+fn link_command(
+    exchange: &Exchange<'_>,
+    command: &LinkCommand,
+    response: Option<&AlterPartitionReassignmentsResponse>,
+) {
+    let action = match command.action() {
+        _ if command.dry_run => return,
+        links::Action::Unknown | links::Action::Report => return,
+        links::Action::Pause => "PauseMirror",
+        links::Action::Resume => "ResumeMirror",
+        links::Action::Promote => "PromoteMirror",
+        links::Action::Failover => "FailoverMirror",
+        links::Action::Resync => "ResyncMirror",
+        links::Action::Reverse => "ReverseMirror",
+    };
+    let reply = response.and_then(|response| links::from_fields::<LinkReply>(&response.unknown_tagged_fields));
+    let mut results = reply.into_iter().flat_map(|reply| reply.results);
+    for topic in &command.topics {
+        let code = first_error(
+            response.map(|response| response.error_code),
+            results.next().map(|result| result.error_code as i16),
+        );
+        exchange.record(action, ("Topic", &topic.name), code, &|| {
+            topic.source.iter().map(|source| format!("source_cluster={}", source.cluster_id)).collect()
+        });
     }
 }
 

@@ -77,6 +77,14 @@ impl Controller {
     }
 }
 
+impl Alteration<'_> {
+    /// Returns the quotas of an entity that had none before these changes.
+    pub(crate) fn as_record(&self) -> Result<QuotaRecord, MetadataError> {
+        let entity = Entity::parse(&self.entity)?;
+        Ok(QuotaRecord { limits: changed(Limits::default(), entity.scope, &self.changes)?, entity })
+    }
+}
+
 impl Quotas {
     /// Returns the entities that meet all conditions. With `strict`, they have no other entity types.
     pub fn describe(&self, filter: &[FilterComponent<'_>], strict: bool) -> Result<Vec<QuotaRecord>, MetadataError> {

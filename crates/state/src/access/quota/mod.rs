@@ -197,7 +197,7 @@ impl Quotas {
         })
     }
 
-    fn limits(&self, entity: &Entity) -> Limits {
+    pub(crate) fn limits(&self, entity: &Entity) -> Limits {
         self.find(entity.scope, &entity.name, &entity.client_id).copied().unwrap_or_default()
     }
 

@@ -32,6 +32,7 @@ pub use group::{GROUP_CONFIGS, GroupConfigKey, HEARTBEATS_AND_SESSIONS, describe
 pub use group_settings::{ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings};
 pub use offset_reset::OffsetReset;
 pub use rule::{ConfigType, Rule};
+pub(crate) use settings::effective;
 pub use settings::{
     CompressionType, SyncPolicy, ThrottledLeaders, TimestampType, TopicSettings, allows_unclean_elections,
     commits_by_quorum, min_in_sync_replicas,

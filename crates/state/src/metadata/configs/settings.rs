@@ -19,6 +19,10 @@ pub struct TopicSettings {
     pub delete: bool,
     /// A restore is filling the topic, so clients can neither produce nor fetch.
     pub is_restoring: bool,
+    /// The name of the link that alone appends to the topic.
+    pub mirror_link: Option<String>,
+    /// The topic refuses new records.
+    pub is_read_only: bool,
     /// The topic of the schema registry, to which clients cannot produce.
     pub stores_schemas: bool,
     /// Each key needs the id of a schema of the subject `TOPIC-key`.
@@ -147,6 +151,8 @@ impl TopicSettings {
             tier,
             delete: named("delete"),
             is_restoring: topic.contains_key(crate::backup::RESTORE_CONFIG),
+            mirror_link: topic.get(crate::link::MIRROR_CONFIG).cloned(),
+            is_read_only: crate::tier::is_true(topic, crate::link::READ_ONLY_CONFIG),
             stores_schemas: topic.contains_key(REGISTRY_CONFIG),
             validates_keys: matches!(validated, "key" | "both"),
             validates_values: matches!(validated, "true" | "value" | "both"),
@@ -233,7 +239,7 @@ pub(super) fn inherited(key: &'static TopicConfig, brokers: BrokerLayers<'_>) ->
 }
 
 /// What holds for the topic config `name` in the topic's unit.
-pub(super) fn effective(name: &str, topic: &ConfigMap, brokers: BrokerLayers<'_>) -> String {
+pub(crate) fn effective(name: &str, topic: &ConfigMap, brokers: BrokerLayers<'_>) -> String {
     let Some(key) = topic_config(name) else { return String::new() };
     if let Some(value) = topic.get(name).filter(|value| key.rule.check(name, key.config_type, value).is_ok()) {
         return value.clone();

@@ -64,6 +64,8 @@ fn settings_of_a_topic_nobody_configured() {
         tier: None,
         delete: true,
         is_restoring: false,
+        mirror_link: None,
+        is_read_only: false,
         stores_schemas: false,
         validates_keys: false,
         validates_values: false,
@@ -120,9 +122,14 @@ fn every_effective_config_reaches_the_settings() {
         let layers = BrokerLayers::of_node(&node);
         (TopicSettings::resolve(topic, layers), commits_by_quorum(topic, layers))
     };
-    // These are no settings of a replica: they permit a change of `remote.storage.enable`, choose leaders, or start the indexer.
-    let of_the_controller =
-        ["remote.log.delete.on.disable", crate::metadata::sites::LEADER_SITE_CONFIG, crate::metadata::SEARCH_CONFIG];
+    // These are no settings of a replica: they permit a change of `remote.storage.enable`, choose leaders, start the indexer,
+    // or inform the links of another cluster.
+    let of_the_controller = [
+        "remote.log.delete.on.disable",
+        crate::metadata::sites::LEADER_SITE_CONFIG,
+        crate::metadata::SEARCH_CONFIG,
+        crate::link::ORIGIN_CONFIG,
+    ];
     for key in TOPIC_CONFIGS.iter().filter(|key| key.effective && !of_the_controller.contains(&key.name)) {
         let needs_tiering = key.name.starts_with("local.") || key.name.starts_with("remote.log.");
         let mut topic = configs(if needs_tiering { &[("remote.storage.enable", "true")] } else { &[] });

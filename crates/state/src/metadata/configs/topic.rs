@@ -106,6 +106,12 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .doc("Which replicas a write with acks=all waits for. With in-sync, all in-sync replicas. With quorum, a majority of the replicas and at least min.insync.replicas, so that one slow follower of three does not delay producers. In a cluster that was founded with level 7 of chronik.version, quorum is the default for three or more replicas and chronik.sync=commit."),
     key(crate::metadata::sites::LEADER_SITE_CONFIG, String, "", Any).internal()
         .doc("The site in which the leaders of the topic run, as named in [cluster.datacenters]. While that site is down, another one leads."),
+    key(crate::link::MIRROR_CONFIG, String, "", Any).internal()
+        .doc("Set by a link on its mirror topics, to the name of the link. Clients cannot produce to such a topic."),
+    key(crate::link::ORIGIN_CONFIG, String, "", Any).internal()
+        .doc("Set on a mirror when it is opened, to the id of its source cluster. The links of that cluster leave the topic out."),
+    key(crate::link::READ_ONLY_CONFIG, Boolean, "false", Any).internal()
+        .doc("Whether the topic refuses new records. Open transactions can still end. chronik-server link promote sets it at the source."),
     key(crate::backup::RESTORE_CONFIG, String, "", Any).internal()
         .doc("Set by chronik-server backup restore until the topic is complete. Clients cannot produce or fetch while it is set."),
     key(crate::metadata::schemas::REGISTRY_CONFIG, Boolean, "false", Any).internal()

@@ -8,35 +8,51 @@ use chronik_client::messages::{
     OffsetCommitResponse, OffsetFetchRequest,
 };
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
 use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
-use chronik_tier::backup::{Group, GroupOffset};
+pub use chronik_tier::backup::{Group, GroupOffset};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::failure;
-use super::requests::{ask_coordinators, check, patiently};
+use crate::requests::{TransferError, ask_coordinators, check, patiently};
 
 const PARALLEL_GROUPS: usize = 8;
 /// So many offsets with the longest metadata fit into one batch of the coordinator.
 const OFFSETS_PER_REQUEST: usize = 200;
 
-pub(super) async fn read(cluster: &Cluster) -> Result<Vec<Group>, Failure> {
+/// The offsets that [`read`] returns.
+#[derive(Clone, Copy)]
+pub struct Wanted<'a> {
+    /// Chooses the topics.
+    pub topic: &'a dyn Fn(&str) -> bool,
+    /// Fails while a transaction has an undecided offset for a chosen topic (KIP-447).
+    pub is_stable: bool,
+}
+
+impl Wanted<'_> {
+    /// The last committed offsets of all topics.
+    pub const ALL: Wanted<'static> = Wanted { topic: &|_| true, is_stable: false };
+}
+
+/// Returns all groups that the client may describe, also those without a wanted offset.
+pub async fn read(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Vec<Group>, TransferError> {
     let listed = ask_coordinators(cluster, CONSUMER_OFFSETS, async |id| {
         let response = cluster.ask(To::Broker(id), &message!(ListGroupsRequest {}), Versions::new(0, 5), |_| 0).await?;
         check("list the groups", response.error_code, None).map(|()| response.groups)
     });
     let groups = stream::iter(listed.await?).map(|listed| async move {
         let (name, is_share_group) = (listed.group_id.to_string(), listed.group_type.eq_ignore_ascii_case("share"));
-        let mut offsets =
-            if is_share_group { start_offsets(cluster, &name).await? } else { committed(cluster, &name).await? };
-        offsets.retain(|found| found.offset >= 0);
+        let mut offsets = if is_share_group {
+            start_offsets(cluster, &name).await?
+        } else {
+            committed(cluster, &name, wanted).await?
+        };
+        offsets.retain(|found| found.offset >= 0 && (wanted.topic)(&found.topic));
         Ok(Group { name, is_share_group, offsets })
     });
     groups.buffered(PARALLEL_GROUPS).try_collect().await
 }
 
-pub(super) async fn restore(cluster: &Cluster, groups: &[Group]) -> Result<(), Failure> {
+/// Commits the offsets, which are ordered by topic within a group. Fails for a group with members.
+pub async fn restore(cluster: &Cluster, groups: &[Group]) -> Result<(), TransferError> {
     let requests = groups.iter().flat_map(|group| {
         let topics = group.offsets.chunk_by(|a, b| a.topic == b.topic);
         topics.flat_map(|offsets| offsets.chunks(OFFSETS_PER_REQUEST)).map(move |offsets| (group, offsets))
@@ -46,13 +62,14 @@ pub(super) async fn restore(cluster: &Cluster, groups: &[Group]) -> Result<(), F
     results.buffer_unordered(PARALLEL_GROUPS).try_collect().await
 }
 
-async fn committed(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, Failure> {
-    let request = message!(OffsetFetchRequest { group_id: group.into(), topics: None });
+async fn committed(cluster: &Cluster, group: &str, wanted: Wanted<'_>) -> Result<Vec<GroupOffset>, TransferError> {
+    let request =
+        message!(OffsetFetchRequest { group_id: group.into(), topics: None, require_stable: wanted.is_stable });
     let response =
         cluster.ask(To::Coordinator(group), &request, Versions::new(2, 7), |response| response.error_code).await?;
     let (action, mut offsets) = (format!("read the offsets of group `{group}`"), Vec::new());
     check(&action, response.error_code, None)?;
-    for topic in response.topics {
+    for topic in response.topics.into_iter().filter(|topic| (wanted.topic)(&topic.name)) {
         for found in topic.partitions {
             check(&action, found.error_code, None)?;
             let (topic, metadata) = (topic.name.to_string(), found.metadata.as_deref().unwrap_or_default().to_owned());
@@ -67,7 +84,7 @@ async fn committed(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, F
     Ok(offsets)
 }
 
-async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, Failure> {
+async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, TransferError> {
     let groups = vec![message!(DescribeShareGroupOffsetsRequestGroup { group_id: group.into(), topics: None })];
     let request = message!(DescribeShareGroupOffsetsRequest { groups });
     let asked = cluster.ask(To::Coordinator(group), &request, Versions::new(0, 0), |response| {
@@ -88,7 +105,7 @@ async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset
 }
 
 /// All `offsets` belong to one topic.
-async fn write(cluster: &Cluster, group: &Group, offsets: &[GroupOffset]) -> Result<(), Failure> {
+async fn write(cluster: &Cluster, group: &Group, offsets: &[GroupOffset]) -> Result<(), TransferError> {
     let name = &group.name;
     let code = if group.is_share_group {
         set_start_offsets(cluster, name, offsets).await?
@@ -96,17 +113,12 @@ async fn write(cluster: &Cluster, group: &Group, offsets: &[GroupOffset]) -> Res
         commit(cluster, name, offsets).await?
     };
     if let Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) = ErrorCode::from_code(code) {
-        let what = format!("cannot restore the offsets of group `{name}`, because it has members");
-        return Err(failure(
-            Exit::Refused,
-            &what,
-            "stop its consumers, or restore the groups under other names with --group-prefix",
-        ));
+        return Err(TransferError::HasMembers(name.clone()));
     }
     check(&format!("restore the offsets of group `{name}`"), code, None)
 }
 
-async fn commit(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Result<i16, Failure> {
+async fn commit(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Result<i16, TransferError> {
     // Without a leader epoch: those of the old cluster would make consumers suspect a truncation.
     let partitions = offsets.iter().map(|saved| {
         let committed_metadata = Some(saved.metadata.as_str().into());
@@ -125,7 +137,7 @@ async fn commit(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Resu
     Ok(code(&cluster.ask(To::Coordinator(group), &request, Versions::new(5, 9), code).await?))
 }
 
-async fn set_start_offsets(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Result<i16, Failure> {
+async fn set_start_offsets(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Result<i16, TransferError> {
     let mut topic =
         message!(alter::AlterShareGroupOffsetsRequestTopic { topic_name: offsets[0].topic.as_str().into() });
     topic.partitions.extend(offsets.iter().map(|saved| {

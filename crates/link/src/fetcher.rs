@@ -1,0 +1,289 @@
+//! Fetches the partitions that one broker of the source leads, over one connection.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use chronik_client::{ClusterError, NodeClient, OffsetQuery, Partition};
+use chronik_runtime::clock::now_ms;
+use chronik_state::link::{Report, Step};
+use chronik_transfer::epochs::{self, Question};
+use chronik_transfer::{TransferError, check};
+use chronik_wire::links::Cause;
+use chronik_wire::messages::fetch_response::PartitionData;
+use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use chronik_wire::messages::{FetchResponse, ListOffsetsRequest};
+use chronik_wire::{ErrorCode, Versions, message};
+use rustc_hash::FxHashMap;
+use tokio::time::{Instant, sleep};
+
+use crate::batches::Batches;
+use crate::copy::{Asked, PartitionCopy, SourceOffsets};
+use crate::link::{Link, source_trouble};
+use crate::observation::trouble;
+use crate::session::{Key, Position, Session};
+use crate::window::Window;
+
+/// These versions name a topic by its id, so they never read another topic of the same name.
+pub(crate) const FETCH: Versions = Versions::new(13, 14);
+/// These versions carry the leader epoch.
+const LIST_OFFSETS: Versions = Versions::new(4, 7);
+/// The time for which the source holds a fetch without records.
+const WAIT_MS: i32 = 500;
+/// The same while a partition is left out that may soon be ready.
+const SHORT_WAIT_MS: i32 = 50;
+/// A partition that a session leaves out of its responses counts as answered at this interval.
+const UNCHANGED_EVERY: Duration = Duration::from_millis(250);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
+const IDLE_PAUSE: Duration = Duration::from_millis(20);
+
+/// A copy, with its partition as the source's metadata describes it.
+pub(crate) type Assigned = (Rc<PartitionCopy>, Partition);
+type Work<'a> = (&'a Assigned, Asked);
+
+/// The work for one broker of the source.
+pub(crate) struct Fetcher {
+    pub(crate) link: Rc<Link>,
+    pub(crate) address: String,
+    /// The supervisor replaces it.
+    pub(crate) assigned: RefCell<Rc<[Assigned]>>,
+}
+
+struct Connection {
+    node: NodeClient,
+    session: Session,
+    window: Window,
+    unchanged_at: Instant,
+}
+
+impl Fetcher {
+    /// Runs until its task is aborted.
+    pub(crate) async fn run(self: Rc<Self>) {
+        loop {
+            let Err(error) = self.connect_and_fetch().await;
+            tracing::debug!(link = self.link.config().name, "the connection to the source has ended: {error}");
+            let (pause, failure) =
+                (if error.is_denied() { 8 * RECONNECT_PAUSE } else { RECONNECT_PAUSE }, source_trouble(error));
+            self.assigned().iter().for_each(|(copy, _)| copy.fail(failure.clone()));
+            self.link.leaders_changed.notify_one();
+            sleep(pause).await;
+        }
+    }
+
+    fn assigned(&self) -> Rc<[Assigned]> {
+        Rc::clone(&self.assigned.borrow())
+    }
+
+    async fn connect_and_fetch(&self) -> Result<std::convert::Infallible, TransferError> {
+        self.assigned().iter().for_each(|(copy, _)| copy.on_disconnect());
+        let began = Instant::now();
+        let connected = NodeClient::connect(&self.address, &self.link.source.settings).await;
+        let node =
+            connected.map_err(|error| ClusterError::NoBroker { tried: vec![(self.address.clone(), error.into())] })?;
+        let window = Window::new(began.elapsed(), self.link.config().throttle_bytes_per_second);
+        let mut connection = Connection { node, session: Session::default(), window, unchanged_at: began };
+        loop {
+            self.exchange(&mut connection).await?;
+        }
+    }
+
+    /// Sends each partition's next request.
+    async fn exchange(&self, connection: &mut Connection) -> Result<(), TransferError> {
+        let (assigned, image, now) = (self.assigned(), self.link.image(), (Instant::now(), now_ms()));
+        let (mut checks, mut starts, mut fetches, mut reports, mut stopped) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new(), 0);
+        for entry @ (copy, partition) in assigned.iter() {
+            let Some(asked) = copy.next(&image, partition.leader_epoch, now) else { continue };
+            match asked.step {
+                Step::Stop => stopped += 1,
+                Step::AwaitSourceLeader => {
+                    copy.fail(trouble(
+                        Cause::Unreachable,
+                        "the source's leader has an older leader epoch than the copy",
+                    ));
+                    self.link.leaders_changed.notify_one();
+                }
+                Step::Diverged(offset) => reports.push(copy.diverged(&image, offset)),
+                Step::CheckEpoch(_) => checks.push((entry, asked)),
+                Step::FindStart => starts.push((entry, asked)),
+                Step::Fetch(_) => fetches.push((entry, asked)),
+            }
+        }
+        drop(image);
+        if !checks.is_empty() {
+            reports.extend(self.check_epochs(&mut connection.node, &checks).await?);
+        }
+        if !starts.is_empty() {
+            self.find_starts(&mut connection.node, &starts).await?;
+        }
+        self.commit(&reports).await;
+        if !fetches.is_empty() {
+            let wait_ms = if fetches.len() + stopped == assigned.len() { WAIT_MS } else { SHORT_WAIT_MS };
+            self.fetch(connection, &fetches, wait_ms).await?;
+        } else if checks.is_empty() && starts.is_empty() {
+            sleep(if stopped == assigned.len() { RECONNECT_PAUSE } else { IDLE_PAUSE }).await;
+        }
+        Ok(())
+    }
+
+    async fn check_epochs(&self, node: &mut NodeClient, checks: &[Work<'_>]) -> Result<Vec<Report>, TransferError> {
+        let questions = checks.iter().map(|((copy, partition), asked)| {
+            let Step::CheckEpoch(epoch) = asked.step else { unreachable!("the caller has sorted the steps") };
+            Question { topic: &copy.source.topic, partition, epoch }
+        });
+        let questions: Vec<_> = questions.collect();
+        let response = node.ask(&epochs::request(&questions), epochs::VERSIONS).await?;
+        let (image, mut reports) = (self.link.image(), Vec::new());
+        for (((copy, _), asked), answer) in checks.iter().zip(epochs::answers(&questions, &response)) {
+            match answer {
+                Ok(end) if copy.expects(&image, *asked) => reports.extend(copy.on_epoch_end(&image, *asked, end)),
+                Ok(_) => {}
+                Err(error) => self.refused(copy, error),
+            }
+        }
+        Ok(reports)
+    }
+
+    async fn find_starts(&self, node: &mut NodeClient, starts: &[Work<'_>]) -> Result<(), TransferError> {
+        let topics = starts.chunk_by(|((a, _), _), ((b, _), _)| a.source.topic == b.source.topic).map(|works| {
+            let partitions = works.iter().map(|((_, partition), _)| {
+                message!(ListOffsetsPartition {
+                    partition_index: partition.index,
+                    current_leader_epoch: partition.leader_epoch,
+                    timestamp: OffsetQuery::EARLIEST.0
+                })
+            });
+            let ((copy, _), _) = works[0];
+            message!(ListOffsetsTopic { name: copy.source.topic.as_str().into(), partitions: partitions.collect() })
+        });
+        let response =
+            node.ask(&message!(ListOffsetsRequest { replica_id: -1, topics: topics.collect() }), LIST_OFFSETS).await?;
+        let found = response.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|found| ((topic.name.as_str(), found.partition_index), found))
+        });
+        let found: FxHashMap<_, _> = found.collect();
+        for ((copy, partition), _) in starts {
+            let (code, offset) = found
+                .get(&(&*copy.source.topic, partition.index))
+                .map_or((-1, 0), |found| (found.error_code, found.offset));
+            match check("read the log start", code, None) {
+                Ok(()) => copy.on_start(offset),
+                Err(error) => self.refused(copy, error),
+            }
+        }
+        Ok(())
+    }
+
+    async fn fetch(
+        &self,
+        connection: &mut Connection,
+        fetches: &[Work<'_>],
+        wait_ms: i32,
+    ) -> Result<(), TransferError> {
+        let bytes_max = connection.window.bytes() as i32;
+        let wanted = fetches.iter().map(|work @ (_, asked)| {
+            let Step::Fetch(offset) = asked.step else { unreachable!("the caller has sorted the steps") };
+            (key(work), Position { offset, leader_epoch: asked.source_epoch, bytes_max })
+        });
+        let (request, began) =
+            (connection.session.request(&wanted.collect::<Vec<_>>(), bytes_max, wait_ms), Instant::now());
+        let response = connection.node.ask(&request, FETCH).await?;
+        connection.session.on_response(if response.error_code == 0 { response.session_id } else { 0 });
+        if response.error_code != 0 && request.session_id != 0 {
+            return Ok(());
+        }
+        check("fetch", response.error_code, None)?;
+        let answers = by_key(&response);
+        let bytes = answers.values().map(|answer| records(answer).len()).sum();
+        connection.window.on_response(bytes, began.elapsed());
+        let notes_unchanged = connection.unchanged_at.elapsed() >= UNCHANGED_EVERY;
+        if notes_unchanged {
+            connection.unchanged_at = Instant::now();
+        }
+        let answered = fetches.iter().map(|work| (work, answers.get(&key(work)).copied()));
+        self.take(answered.filter(|(_, answer)| answer.is_some() || notes_unchanged).collect()).await;
+        self.link.throttle(bytes, began).await;
+        Ok(())
+    }
+
+    /// Appends the records of a response. A partition without an answer has not changed since its last one.
+    async fn take(&self, answered: Vec<(&Work<'_>, Option<&PartitionData>)>) {
+        let (mut waiting, mut reports) = (Vec::new(), Vec::new());
+        for (((copy, _), asked), answer) in answered {
+            let Some(batches) = answer.map_or(Some(Batches::default()), |answer| self.read(copy, *asked, answer))
+            else {
+                continue;
+            };
+            if let Some(report) = self.append(copy, *asked, &batches).await {
+                reports.push(report);
+                waiting.push((copy, *asked, batches));
+            }
+        }
+        let failure = self.commit(&reports).await;
+        for (copy, asked, batches) in waiting {
+            if self.append(copy, asked, &batches).await.is_some()
+                && let Some(error) = &failure
+            {
+                copy.fail(trouble(
+                    Cause::Refused,
+                    format_args!("the metadata leader does not store the state of the copy: {error}"),
+                ));
+            }
+        }
+    }
+
+    /// Returns the batches of an answer; `None` after an error.
+    fn read<'a>(&self, copy: &PartitionCopy, asked: Asked, answer: &'a PartitionData) -> Option<Batches<'a>> {
+        let Step::Fetch(offset) = asked.step else { return None };
+        if answer.error_code == ErrorCode::OffsetOutOfRange.code() {
+            copy.on_out_of_range();
+        }
+        check(&format!("fetch at offset {offset}"), answer.error_code, None)
+            .map_err(|error| self.refused(copy, error))
+            .ok()?;
+        if !copy.expects(&self.link.image(), asked) {
+            return None;
+        }
+        let PartitionData { log_start_offset, last_stable_offset, high_watermark, .. } = *answer;
+        copy.source_offsets.set(Some(SourceOffsets { log_start_offset, last_stable_offset, high_watermark }));
+        let aborted =
+            answer.aborted_transactions.iter().flatten().map(|aborted| (aborted.first_offset, aborted.producer_id));
+        Some(Batches::read(records(answer), offset, aborted.collect(), copy.partition.settings().max_unpacked_bytes))
+    }
+
+    async fn append(&self, copy: &PartitionCopy, asked: Asked, batches: &Batches<'_>) -> Option<Report> {
+        if batches.bytes() > 0 {
+            self.link.commit.wait_for_room(batches.bytes().min(1 << 20)).await;
+        }
+        let image = self.link.image();
+        copy.expects(&image, asked).then(|| copy.on_fetched(&self.link, &image, asked, batches))?
+    }
+
+    async fn commit(&self, reports: &[Report]) -> Option<TransferError> {
+        self.link.report(reports).await.err()
+    }
+
+    fn refused(&self, copy: &PartitionCopy, error: TransferError) {
+        if !error.is_denied() {
+            self.link.leaders_changed.notify_one();
+        }
+        copy.fail(source_trouble(error));
+    }
+}
+
+fn key(((copy, partition), _): &Work<'_>) -> Key {
+    (copy.source.topic_id.0, partition.index)
+}
+
+fn by_key(response: &FetchResponse) -> FxHashMap<Key, &PartitionData> {
+    let topics = response.responses.iter();
+    topics
+        .flat_map(|topic| {
+            topic.partitions.iter().map(|answer| ((topic.topic_id.to_bytes(), answer.partition_index), answer))
+        })
+        .collect()
+}
+
+fn records(answer: &PartitionData) -> &[u8] {
+    answer.records.as_deref().unwrap_or_default()
+}

@@ -1,0 +1,110 @@
+//! The parts that the tasks of one link share.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_client::{Cluster, ClusterError, Metadata as SourceMetadata, Topics};
+use chronik_controller::cluster::Cluster as Membership;
+use chronik_replica::partition::appender::Appender;
+use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::config::links::LinkConfig;
+use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::task::catch_panic;
+use chronik_state::link::Report;
+use chronik_state::metadata::Image;
+use chronik_transfer::TransferError;
+use chronik_wire::links::{Cause, Trouble};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
+
+use crate::clients::Client;
+use crate::commands;
+use crate::observation::trouble;
+use crate::status::{Links, Progress};
+
+const REPORTS_PER_REQUEST: usize = 1000;
+
+/// One link on this node.
+pub(crate) struct Link {
+    pub(crate) links: Arc<Links>,
+    /// Its place in the configuration.
+    pub(crate) index: usize,
+    pub(crate) source: Client,
+    pub(crate) local: Rc<Client>,
+    pub(crate) appender: Rc<Appender>,
+    pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    /// `None` on a single node.
+    pub(crate) membership: Option<Arc<Membership>>,
+    /// A fetch has shown that the source's leaders may have changed.
+    pub(crate) leaders_changed: Notify,
+    /// The time until which the throttle is used up.
+    pub(crate) throttled_until: Cell<Instant>,
+    /// Held while group offsets are read and written, so that older ones never replace those of a promotion.
+    pub(crate) offsets_turn: tokio::sync::Mutex<()>,
+}
+
+impl Link {
+    pub(crate) fn config(&self) -> &LinkConfig {
+        &self.links.config.links[self.index]
+    }
+
+    pub(crate) fn progress(&self) -> &Progress {
+        &self.links.progress[self.index]
+    }
+
+    pub(crate) fn image(&self) -> Arc<Image> {
+        self.links.metadata.image()
+    }
+
+    pub(crate) fn is_metadata_leader(&self) -> bool {
+        self.membership.as_ref().is_none_or(|membership| membership.leads())
+    }
+
+    /// Returns the client of the source, and its metadata at present.
+    pub(crate) async fn source_metadata(&self, topics: Topics<'_>) -> Result<(Cluster, SourceMetadata), ClusterError> {
+        let cluster = self.source.cluster().await?;
+        let metadata = cluster.metadata(topics).await.inspect_err(|_| self.source.disconnect())?;
+        Ok((cluster, metadata))
+    }
+
+    /// Sends reports to the metadata leader. The metadata shows which of them it has committed.
+    pub(crate) async fn report(&self, reports: &[Report]) -> Result<(), TransferError> {
+        for reports in reports.chunks(REPORTS_PER_REQUEST) {
+            chronik_transfer::links::command(&self.local.cluster().await?, &commands::of_reports(reports)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns when the throttle allows another fetch, after one of `bytes` that was sent at `began`.
+    pub(crate) async fn throttle(&self, bytes: usize, began: Instant) {
+        if let Some(rate) = self.config().throttle_bytes_per_second.filter(|_| bytes > 0) {
+            let until =
+                self.throttled_until.get().max(began) + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
+            self.throttled_until.set(until);
+            sleep_until(until).await;
+        }
+    }
+}
+
+/// Runs a task of a link. Its panic stops the node, where it would otherwise end the copy without a word.
+pub(crate) async fn or_stop(shutdown: Arc<Shutdown>, task: impl Future<Output = ()>) {
+    if let Err(reason) = catch_panic(std::pin::pin!(task)).await {
+        shutdown.fail(&format_args!("a task of a link panicked; this is a bug: {reason}"));
+    }
+}
+
+/// Returns the trouble that a failed request to the source is shown as.
+pub(crate) fn source_trouble(error: impl Into<TransferError>) -> Trouble {
+    match error.into() {
+        TransferError::Cluster(error) if matches!(error.cause(), ClusterError::Version { .. }) => trouble(
+            Cause::Unsupported,
+            format_args!("{error}; a source needs topic ids, as Kafka has them from 3.1 on"),
+        ),
+        error if error.is_denied() => trouble(Cause::Denied, error),
+        TransferError::Cluster(error) => trouble(Cause::Unreachable, error.cause()),
+        error => trouble(Cause::Unreachable, error),
+    }
+}

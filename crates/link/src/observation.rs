@@ -1,0 +1,109 @@
+//! The results of the last requests for one mirror partition, and the status that follows from them.
+
+use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
+use chronik_state::link::MirrorPartition;
+use chronik_wire::links::{Cause, PartitionState, Trouble};
+
+/// A source that has not answered for so long is unreachable. An election takes less.
+const SILENCE_MS: i64 = 5_000;
+/// A transaction that holds the copy back for so long is reported.
+const TRANSACTION_MS: i64 = 10_000;
+/// The longest text of a source that the status shows.
+const DETAIL_CHARACTERS_MAX: usize = 600;
+
+/// The view of the partition's leader, in one leader epoch.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Observation {
+    pub(crate) leader_epoch: LeaderEpoch,
+    pub(crate) began_ms: TimestampMs,
+    /// The source's high watermark in its last answer, and the time of that answer.
+    pub(crate) source_end: Option<(Offset, TimestampMs)>,
+    pub(crate) complete_ms: TimestampMs,
+    pub(crate) checked_epoch: Option<LeaderEpoch>,
+    /// The source's last stable offset while the copy waits there, and the start of that wait.
+    pub(crate) held: Option<(Offset, TimestampMs)>,
+    /// The failure of the last request or append.
+    pub(crate) failure: Option<Trouble>,
+}
+
+/// Returns a trouble whose detail may contain text of the source.
+pub(crate) fn trouble(cause: Cause, detail: impl std::fmt::Display) -> Trouble {
+    Trouble { cause: cause.into(), detail: printable(detail) }
+}
+
+/// Returns a text of bounded length, without control characters.
+pub(crate) fn printable(text: impl std::fmt::Display) -> String {
+    let replace = |letter: char| if chronik_runtime::text::is_unprintable(letter) { ' ' } else { letter };
+    text.to_string().chars().take(DETAIL_CHARACTERS_MAX).map(replace).collect()
+}
+
+/// Returns the status of a partition. `observed` is `None` while it is not fetched.
+pub(crate) fn state(
+    stored: &MirrorPartition,
+    observed: Option<&Observation>,
+    (index, high_watermark): (i32, Offset),
+    now_ms: TimestampMs,
+) -> PartitionState {
+    let since = |time_ms: TimestampMs| u64::try_from(now_ms - time_ms).unwrap_or(0);
+    let source_end = observed.and_then(|observed| observed.source_end);
+    let keeps_up =
+        source_end.is_some_and(|(end, answered_ms)| end <= high_watermark && now_ms - answered_ms < SILENCE_MS);
+    let complete_ms = observed.map_or(0, |observed| observed.complete_ms).max(stored.complete_ms);
+    let troubles =
+        stored_trouble(stored, index).into_iter().chain(observed.and_then(|observed| observed.trouble(index, now_ms)));
+    PartitionState {
+        index,
+        high_watermark,
+        source_end_offset: source_end.map(|(end, _)| end),
+        behind_ms: (complete_ms > 0)
+            .then(|| if keeps_up && stored.diverged_at.is_none() { 0 } else { since(complete_ms) }),
+        silence_ms: source_end.map(|(_, answered_ms)| since(answered_ms)),
+        checked_epoch: observed.and_then(|observed| observed.checked_epoch),
+        missed_offsets: stored.missed_offsets,
+        trouble: troubles.min_by_key(Trouble::cause),
+        ..PartitionState::default()
+    }
+}
+
+/// Returns the worst trouble that stays until an operator acts.
+pub(crate) fn stored_trouble(stored: &MirrorPartition, index: i32) -> Option<Trouble> {
+    let MirrorPartition { missed_offsets, missed_until, .. } = stored;
+    let (cause, detail) = match stored.diverged_at {
+        Some(offset) => {
+            (Cause::Diverged, format!("the source has other records than the copy from offset {offset} on, or earlier"))
+        }
+        None if stored.is_stale => (
+            Cause::Stale,
+            "the copy was further behind than delete.retention.ms, and may have keys that the source has deleted"
+                .to_owned(),
+        ),
+        None if *missed_offsets > 0 => (
+            Cause::Overtaken,
+            format!("the source has deleted {missed_offsets} offsets below {missed_until} before they were copied"),
+        ),
+        None => return None,
+    };
+    Some(trouble(cause, format_args!("partition {index}: {detail}")))
+}
+
+impl Observation {
+    fn trouble(&self, index: i32, now_ms: TimestampMs) -> Option<Trouble> {
+        let silence_ms = now_ms - self.source_end.map_or(self.began_ms, |(_, answered_ms)| answered_ms);
+        let (cause, detail) = match (&self.failure, self.held) {
+            (Some(failure), _) if failure.cause() != Cause::Unreachable || silence_ms >= SILENCE_MS => {
+                (failure.cause(), failure.detail.clone())
+            }
+            // A throttle may wait between two requests.
+            _ if silence_ms >= 3 * SILENCE_MS => (Cause::Unreachable, "the source's leader does not answer".to_owned()),
+            (_, Some((offset, since_ms))) if now_ms - since_ms >= TRANSACTION_MS => {
+                let seconds = (now_ms - since_ms) / 1000;
+                (
+                    Cause::OpenTransaction,
+                    format!("a transaction of the source has held the copy at offset {offset} for {seconds} s"),
+                )
+            }
+            _ => return None,
+        };
+        Some(trouble(cause, format_args!("partition {index}: {detail}")))
+    }
+}

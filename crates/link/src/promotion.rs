@@ -1,0 +1,198 @@
+//! Carries out the promotions of a link, on the metadata leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use chronik_client::{Cluster, To, Topic as SourceTopic, Topics};
+use chronik_runtime::clock::{now_ms, steady_ms};
+use chronik_state::ids::{LogId, TimestampMs, TopicId};
+use chronik_state::link::{
+    Command, Fence, MIRROR_CONFIG, Mirror, Next, PartitionEnds, Phase, Promotion, READ_ONLY_CONFIG,
+};
+use chronik_state::metadata::{Controller, Decision};
+use chronik_transfer::configs::{self, Described, TOPIC};
+use chronik_transfer::epochs::{self, Question};
+use chronik_transfer::{TransferError, check};
+use chronik_wire::messages::IncrementalAlterConfigsRequest;
+use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use chronik_wire::{ErrorCode, Versions, message};
+use tokio::time::sleep;
+
+use crate::link::Link;
+use crate::observation::printable;
+use crate::offsets::{self, Written};
+
+const ROUND_EVERY: Duration = Duration::from_millis(250);
+/// Only Chronik describes this config.
+const CHRONIK_CONFIG: &str = "chronik.sync";
+
+/// The promotions, by their topic and the time at which they began.
+type Promotions = BTreeMap<(TopicId, TimestampMs), Promotion>;
+type Obstacles = BTreeMap<TopicId, String>;
+
+/// Runs for as long as the node does.
+pub(crate) async fn run(link: Rc<Link>) {
+    let (mut images, mut promotions) = (link.links.metadata.subscribe(), Promotions::new());
+    loop {
+        images.mark_unchanged();
+        let image = link.image();
+        let promoting = image.mirrors_of(&link.config().name).filter(|(_, mirror)| mirror.phase == Phase::Promoting);
+        let mirrors: Vec<(TopicId, &Mirror)> = promoting.map(|(topic, mirror)| (topic.id, mirror)).collect();
+        let mut obstacles = Obstacles::new();
+        let mut before = std::mem::take(&mut promotions);
+        if !mirrors.is_empty() && link.is_metadata_leader() {
+            let keys = mirrors.iter().map(|(id, mirror)| (*id, mirror.since_ms));
+            promotions = keys.map(|key| (key, before.remove(&key).unwrap_or_default())).collect();
+            if let Err(error) = round(&link, &mirrors, &mut promotions, &mut obstacles).await {
+                promotions.clear();
+                mirrors.iter().for_each(|(id, _)| _ = obstacles.entry(*id).or_insert_with(|| printable(&error)));
+            }
+        }
+        *link.progress().obstacles.lock() = obstacles;
+        let is_idle = mirrors.is_empty();
+        drop(image);
+        sleep(ROUND_EVERY).await;
+        if is_idle {
+            let _ = images.changed().await;
+        }
+    }
+}
+
+async fn round(
+    link: &Link,
+    mirrors: &[(TopicId, &Mirror)],
+    promotions: &mut Promotions,
+    obstacles: &mut Obstacles,
+) -> Result<(), TransferError> {
+    let names: Vec<&str> = mirrors.iter().map(|(_, mirror)| mirror.source.topic.as_str()).collect();
+    let (source, metadata) = link.source_metadata(Topics::Named(&names)).await?;
+    let mut found = Vec::new();
+    for (id, mirror) in mirrors {
+        let topic =
+            metadata.topics.get(&mirror.source.topic).filter(|topic| topic.id.to_bytes() == mirror.source.topic_id.0);
+        match topic {
+            Some(topic) => found.push((*id, *mirror, topic)),
+            None => _ = obstacles.insert(*id, "the source does not list the topic".to_owned()),
+        }
+    }
+    let topics: Vec<&SourceTopic> = found.iter().map(|(.., topic)| *topic).collect();
+    let fences = fences(&source, &topics).await?;
+    // A partition that was added before the fence has to be copied too.
+    let now = source.metadata(Topics::Named(&names)).await?.topics;
+    let questions = topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| Question {
+            topic: &topic.name,
+            partition,
+            epoch: partition.leader_epoch,
+        })
+    });
+    let mut ends = epochs::ask(&source, &questions.collect::<Vec<_>>()).await.into_iter();
+    let (view, image, now_ms) = (offsets::leaders_view(link).await?, link.image(), steady_ms());
+    let (mut need_offsets, mut ready) = (BTreeSet::new(), Vec::new());
+    for ((id, mirror, topic), fence) in found.into_iter().zip(fences) {
+        let count = now
+            .get(&topic.name)
+            .map_or(0, |topic| topic.partitions.len())
+            .max(image.topic_by_id(id).map_or(0, |topic| topic.partitions.len()));
+        let source_ends = topic
+            .partitions
+            .iter()
+            .zip(&mut ends)
+            .map(|(partition, end)| Some((partition.leader_epoch, end.ok()??.end_offset)));
+        let mut source_ends: Vec<_> = source_ends.collect();
+        source_ends.resize(count.max(source_ends.len()), None);
+        let partitions = (0..).zip(source_ends).map(|(partition, source)| {
+            let log = LogId { topic: id, partition };
+            let copy = view.get(&log).map(|state| (state.high_watermark, state.checked_epoch));
+            PartitionEnds { source, copy, stored: image.links().partition(log) }
+        });
+        let promotion = promotions.entry((id, mirror.since_ms)).or_default();
+        match fence.map(|fence| promotion.on_ends(fence, &partitions.collect::<Vec<_>>(), now_ms)) {
+            Err(error) => _ = obstacles.insert(id, printable(format_args!("{error}; the link's user needs AlterConfigs there, or set {READ_ONLY_CONFIG}=true on the source's topic"))),
+            Ok(Next::Wait(obstacle)) => _ = obstacles.insert(id, obstacle.to_string()),
+            Ok(Next::CopyOffsets) => _ = need_offsets.insert(id),
+            Ok(Next::Open) => ready.push((id, mirror.since_ms)),
+        }
+    }
+    open(link, &ready).await?;
+    if !need_offsets.is_empty() {
+        let _turn = link.offsets_turn.lock().await;
+        for note in offsets::copy(link, &source, &need_offsets, &mut Written::default(), true).await? {
+            tracing::warn!(link = link.config().name, "promoting: {}", printable(note));
+        }
+        promotions
+            .iter_mut()
+            .filter(|((id, _), _)| need_offsets.contains(id))
+            .for_each(|(_, promotion)| promotion.on_offsets_copied());
+    }
+    Ok(())
+}
+
+/// Makes the topics of a Chronik source read-only. Returns for each topic how far that is.
+async fn fences(source: &Cluster, topics: &[&SourceTopic]) -> Result<Vec<Result<Fence, TransferError>>, TransferError> {
+    let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let is_read_only = |described: &Described| {
+        described.own.get(READ_ONLY_CONFIG).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    };
+    let mut fences = Vec::new();
+    for (name, described) in names.iter().zip(configs::describe(source, TOPIC, &names).await?) {
+        fences.push(match described {
+            Ok(found) if !found.effective.contains_key(CHRONIK_CONFIG) || found.own.contains_key(MIRROR_CONFIG) => {
+                Ok(Fence::Unavailable)
+            }
+            Ok(found) if is_read_only(&found) => Ok(Fence::Confirmed),
+            Ok(_) => make_read_only(source, name).await,
+            Err(error) => Err(error),
+        });
+    }
+    let leaders = topics.iter().zip(&fences).filter(|(_, fence)| matches!(fence, Ok(Fence::Confirmed)));
+    let leaders: BTreeSet<i32> =
+        leaders.flat_map(|(topic, _)| &topic.partitions).filter_map(|partition| partition.leader).collect();
+    for leader in leaders {
+        for (fence, described) in
+            fences.iter_mut().zip(configs::describe_at(source, To::Broker(leader), TOPIC, &names).await?)
+        {
+            if matches!(fence, Ok(Fence::Confirmed)) && !described.is_ok_and(|found| is_read_only(&found)) {
+                *fence = Ok(Fence::Pending);
+            }
+        }
+    }
+    Ok(fences)
+}
+
+async fn make_read_only(source: &Cluster, name: &str) -> Result<Fence, TransferError> {
+    let configs = vec![message!(AlterableConfig { name: READ_ONLY_CONFIG.into(), value: Some("true".into()) })];
+    let resources = vec![message!(AlterConfigsResource { resource_type: TOPIC, resource_name: name.into(), configs })];
+    let response = source
+        .ask(To::Any, &message!(IncrementalAlterConfigsRequest { resources }), Versions::new(0, 1), |_| 0)
+        .await?;
+    match response.responses.first() {
+        // The source is below the level of links.
+        Some(result) if result.error_code == ErrorCode::InvalidConfig.code() => return Ok(Fence::Unavailable),
+        Some(result) => check("make the source read-only", result.error_code, result.error_message.as_deref())?,
+        None => {}
+    }
+    Ok(Fence::Pending)
+}
+
+async fn open(link: &Link, ready: &[(TopicId, TimestampMs)]) -> Result<(), TransferError> {
+    if ready.is_empty() {
+        return Ok(());
+    }
+    let decide = |controller: &Controller| {
+        let opened = ready.iter().filter_map(|&(id, promoting_since_ms)| {
+            controller.change_mirror(id, &Command::Open { promoting_since_ms }, now_ms()).ok()
+        });
+        let records: Vec<_> = opened.filter(|records| !records.is_empty()).collect();
+        Decision { reply: records.len(), records: records.concat() }
+    };
+    let topics = link
+        .links
+        .metadata
+        .submit(link.appender.reactor(), decide)
+        .await
+        .map_err(|error| TransferError::NotYet(error.to_string()))?;
+    tracing::info!(link = link.config().name, topics, "mirrors promoted: they accept producers");
+    Ok(())
+}

@@ -1,0 +1,230 @@
+//! The state of a node's links, for `link status`, metrics and promotions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use chronik_controller::metadata::Metadata;
+use chronik_kafka::links::LinkService;
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::Config;
+use chronik_state::ids::{LogId, TopicId};
+use chronik_state::link::{Finding, Mirror, Phase};
+use chronik_state::metadata::{Controller, Decision, Image, MetadataError, Topic};
+use chronik_wire::links::{
+    self as wire, Cause, LinkCommand, LinkQuery, LinkReport, LinkState, PartitionState, SourceTopic, TopicState,
+    Trouble,
+};
+use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
+
+use crate::commands;
+use crate::observation::{self, Observation, trouble};
+
+/// The links of a node. Every node has this part, also without a link in its configuration.
+pub struct Links {
+    pub(crate) config: Arc<Config>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    /// In the order of the configuration.
+    pub(crate) progress: Vec<Progress>,
+}
+
+/// The observations of one link.
+#[derive(Default)]
+pub(crate) struct Progress {
+    pub(crate) copied_bytes: AtomicU64,
+    /// Of the partitions that this node fetches.
+    pub(crate) observations: Mutex<FxHashMap<LogId, Arc<Mutex<Observation>>>>,
+    /// `None` unless this node is the metadata leader.
+    pub(crate) round: Mutex<Option<Round>>,
+    /// The groups, ACLs and quotas that were left out.
+    pub(crate) notes: Mutex<Vec<String>>,
+    pub(crate) obstacles: Mutex<BTreeMap<TopicId, String>>,
+}
+
+/// The result of the last round for the topics of a link.
+#[derive(Clone, Default)]
+pub(crate) struct Round {
+    pub(crate) source_cluster_id: String,
+    pub(crate) trouble: Option<Trouble>,
+    /// By local name, with the id that the topic of this name had then.
+    pub(crate) findings: BTreeMap<String, (Option<TopicId>, Finding)>,
+}
+
+impl Links {
+    /// Creates the part. [`spawn`](crate::spawn) starts the copies.
+    pub fn new(config: Arc<Config>, metadata: Arc<Metadata>, partitions: Arc<PartitionRegistry>) -> Links {
+        let progress = config.links.iter().map(|_| Progress::default()).collect();
+        Links { config, metadata, partitions, progress }
+    }
+
+    /// Returns this node's view, with the topics that `sees_topic` accepts.
+    pub fn report(&self, sees_topic: &dyn Fn(&str) -> bool) -> LinkReport {
+        let image = self.metadata.image();
+        let mut report = LinkReport { node_id: self.config.node_id, ..LinkReport::default() };
+        let mirrors = image.links().mirrors().filter_map(|(id, mirror)| Some((image.topic_by_id(id)?, mirror)));
+        let seen = mirrors.filter(|(topic, _)| sees_topic(&topic.name));
+        report.topics.extend(seen.map(|(topic, mirror)| self.topic_state(&image, topic, mirror)));
+        for (link, progress) in self.config.links.iter().zip(&self.progress) {
+            let round = progress.round.lock();
+            report.links.push(LinkState {
+                name: link.name.clone(),
+                bootstrap: link.bootstrap.clone(),
+                copied_bytes: progress.copied_bytes.load(Ordering::Relaxed),
+                has_round: round.is_some(),
+                source_cluster_id: round.iter().map(|round| round.source_cluster_id.as_str()).collect(),
+                trouble: round.as_ref().and_then(|round| round.trouble.clone()),
+                notes: if round.is_some() { progress.notes.lock().clone() } else { Vec::new() },
+            });
+            for (name, (id, finding)) in
+                round.iter().flat_map(|round| &round.findings).filter(|(name, _)| sees_topic(name))
+            {
+                let topic = image.topic(name);
+                let is_mirror = topic.and_then(|topic| topic.mirror_link()) == Some(&link.name);
+                if !is_mirror && !is_about_mirror(finding) && topic.map(|topic| topic.id) == *id {
+                    let source = SourceTopic { link: link.name.clone(), ..SourceTopic::default() };
+                    report.topics.push(TopicState {
+                        name: name.clone(),
+                        source,
+                        trouble: Some(trouble_of(finding)),
+                        ..TopicState::default()
+                    });
+                }
+            }
+        }
+        report
+    }
+
+    fn topic_state(&self, image: &Image, topic: &Topic, mirror: &Mirror) -> TopicState {
+        let source = SourceTopic {
+            link: mirror.source.link.clone(),
+            cluster_id: mirror.source.cluster_id.clone(),
+            name: mirror.source.topic.clone(),
+            topic_id: mirror.source.topic_id.0.to_vec(),
+            partitions: 0,
+        };
+        let mut state = TopicState {
+            name: topic.name.to_string(),
+            topic_id: topic.id.0.to_vec(),
+            source,
+            phase: phase_of(mirror.phase).into(),
+            since_ms: mirror.since_ms,
+            partition_count: topic.partitions.len() as i32,
+            ..TopicState::default()
+        };
+        let logs = || topic.partitions.iter().map(|(index, _)| LogId { topic: topic.id, partition: *index });
+        if mirror.phase.is_open() {
+            state.partitions.extend(logs().filter_map(|log| opened_partition(image, log)));
+            return state;
+        }
+        let progress = self
+            .config
+            .links
+            .iter()
+            .position(|link| link.name == mirror.source.link)
+            .map(|index| &self.progress[index]);
+        state.partitions.extend(logs().filter_map(|log| self.led_partition(image, log, progress)));
+        // A partition without a leader has no other reporter.
+        let stored = logs().filter_map(|log| observation::stored_trouble(image.links().partition(log), log.partition));
+        state.trouble = stored.min_by_key(Trouble::cause);
+        let Some(progress) = progress else { return state };
+        if let Some(round) = &*progress.round.lock() {
+            let found = round.findings.get(&*topic.name).filter(|(id, _)| *id == Some(topic.id));
+            let finding = found
+                .map(|(_, finding)| finding)
+                .filter(|finding| !matches!(finding, Finding::NameTaken | Finding::Reversible));
+            if let Some(Finding::SourceGone(Some(successor)) | Finding::OtherCluster(Some(successor))) = finding {
+                state.successor = Some(SourceTopic {
+                    cluster_id: successor.cluster_id.clone(),
+                    topic_id: successor.topic_id.0.to_vec(),
+                    partitions: successor.partitions,
+                    ..state.source.clone()
+                });
+            }
+            state.trouble = state.trouble.take().into_iter().chain(finding.map(trouble_of)).min_by_key(Trouble::cause);
+            let obstacle = progress.obstacles.lock().get(&topic.id).cloned();
+            state.obstacle = obstacle.filter(|_| mirror.phase == Phase::Promoting).unwrap_or_default();
+        }
+        state
+    }
+
+    fn led_partition(&self, image: &Image, log: LogId, progress: Option<&Progress>) -> Option<PartitionState> {
+        let partition = self.partitions.partition(log)?;
+        let leader_epoch = partition.epoch_as_leader()?;
+        let observed = progress.and_then(|progress| Some(progress.observations.lock().get(&log)?.lock().clone()));
+        let observed = observed.filter(|observed| observed.leader_epoch == leader_epoch);
+        let position = (log.partition, partition.high_watermark());
+        let mut state = observation::state(image.links().partition(log), observed.as_ref(), position, now_ms());
+        if progress.is_none() {
+            let detail = format!(
+                "node {} leads partition {}, and its configuration lacks the link",
+                self.config.node_id, log.partition
+            );
+            state.trouble = Some(trouble(Cause::NotConfigured, detail));
+        }
+        Some(state)
+    }
+}
+
+impl LinkService for Links {
+    fn describe(&self, query: LinkQuery, sees_topic: &dyn Fn(&str) -> bool) -> LinkReport {
+        if !query.only_copied_keys {
+            return self.report(sees_topic);
+        }
+        let copied_keys = self.metadata.image().links().copied_keys().collect();
+        LinkReport { node_id: self.config.node_id, copied_keys, ..LinkReport::default() }
+    }
+
+    fn decide(&self, controller: &Controller, command: &LinkCommand) -> Decision<Vec<Result<bool, MetadataError>>> {
+        commands::decide(controller, command)
+    }
+}
+
+fn opened_partition(image: &Image, log: LogId) -> Option<PartitionState> {
+    let stored = image.links().partition(log);
+    let marks = stored.marks.iter().map(|mark| wire::Mark {
+        leader_epoch: mark.leader_epoch,
+        start_offset: mark.start_offset,
+        source_epoch: mark.source_epoch,
+        has_batches: mark.has_batches,
+    });
+    Some(PartitionState {
+        index: log.partition,
+        opened_epoch: Some(stored.opened_epoch?),
+        marks: marks.collect(),
+        ..PartitionState::default()
+    })
+}
+
+fn phase_of(phase: Phase) -> wire::Phase {
+    match phase {
+        Phase::Copying => wire::Phase::Copying,
+        Phase::Paused => wire::Phase::Paused,
+        Phase::Promoting => wire::Phase::Promoting,
+        Phase::Promoted => wire::Phase::Promoted,
+        Phase::FailedOver => wire::Phase::FailedOver,
+    }
+}
+
+fn is_about_mirror(finding: &Finding) -> bool {
+    matches!(finding, Finding::SourceGone(_) | Finding::OtherCluster(_))
+}
+
+/// Returns the trouble that a finding of the metadata leader is shown as.
+pub(crate) fn trouble_of(finding: &Finding) -> Trouble {
+    match finding {
+        Finding::SourceGone(None) => trouble(Cause::SourceGone, "the source has deleted the topic"),
+        Finding::SourceGone(Some(_)) => {
+            trouble(Cause::SourceGone, "the source has deleted the topic, and has created another with its name")
+        }
+        Finding::OtherCluster(_) => {
+            trouble(Cause::OtherCluster, "the link reaches another cluster than the one that the topic was copied from")
+        }
+        Finding::Denied => trouble(Cause::Denied, "the source denies Describe or DescribeConfigs on the topic"),
+        Finding::NameTaken => trouble(Cause::NameTaken, "this cluster has another topic with that name"),
+        Finding::Reversible => trouble(Cause::Reversible, "the source has opened its mirror of this cluster's topic"),
+        Finding::Refused(why) => trouble(Cause::Refused, why.trim_end_matches('.')),
+    }
+}

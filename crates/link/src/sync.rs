@@ -1,0 +1,203 @@
+//! The rounds of a link on the metadata leader: topics, configs, ACLs and quotas, and beside them the offsets of groups.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use chronik_client::{Cluster, Topics};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::ids::random_id;
+use chronik_state::ids::TopicId;
+use chronik_state::link::{self, Finding, OtherCluster, Phase, SourceCluster, SourceTopic};
+use chronik_transfer::TransferError;
+use chronik_transfer::configs::{self, TOPIC};
+use chronik_wire::links::{Cause, Trouble};
+use chronik_wire::{ApiKey, ErrorCode};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::access;
+use crate::fetcher::FETCH;
+use crate::link::{Link, source_trouble};
+use crate::observation::{printable, trouble};
+use crate::offsets::{self, Written};
+use crate::status::{Round, trouble_of};
+
+/// A node looks at this interval whether it has become the metadata leader, and repeats a round that has failed.
+const RETRY_EVERY: Duration = Duration::from_secs(1);
+const NOTES_MAX: usize = 20;
+/// The longest cluster id. Kafka's have 22 characters.
+const CLUSTER_ID_BYTES_MAX: usize = 255;
+
+/// Runs for as long as the node does.
+pub(crate) async fn run(link: Rc<Link>) {
+    let group_notes = RefCell::default();
+    tokio::join!(sync_topics(&link, &group_notes), sync_groups(&link, &group_notes));
+}
+
+async fn sync_topics(link: &Link, group_notes: &RefCell<Vec<String>>) {
+    let interval = link.config().sync_interval;
+    loop {
+        let before = link.progress().round.lock().clone().unwrap_or_default();
+        let after = match link.is_metadata_leader() {
+            true => round(link, group_notes)
+                .await
+                .unwrap_or_else(|failure| Some(Round { trouble: Some(failure), ..before.clone() })),
+            false => None,
+        };
+        after.iter().for_each(|after| log_changes(&link.config().name, &before, after));
+        let is_retried = after
+            .as_ref()
+            .is_none_or(|round| round.trouble.as_ref().is_some_and(|trouble| trouble.cause() == Cause::Unreachable));
+        *link.progress().round.lock() = after;
+        sleep(if is_retried { interval.min(RETRY_EVERY) } else { interval }).await;
+    }
+}
+
+/// Returns `None` if this node cannot commit metadata.
+async fn round(link: &Link, group_notes: &RefCell<Vec<String>>) -> Result<Option<Round>, Trouble> {
+    let (config, level) = (link.config(), link.image().chronik_version());
+    if level < link::LEVEL {
+        let detail = format!(
+            "links need chronik.version {}, and this cluster is at {level}; run chronik-server cluster upgrade",
+            link::LEVEL
+        );
+        return Err(trouble(Cause::Unsupported, detail));
+    }
+    let (cluster, source) = read_source(link).await.map_err(source_trouble)?;
+    if !(1..=CLUSTER_ID_BYTES_MAX).contains(&source.cluster_id.len())
+        || source.topics.iter().any(|topic| topic.id.is_zero())
+    {
+        return Err(trouble(
+            Cause::Unsupported,
+            "the source has no cluster id or no topic ids, as Kafka has them from 3.1 on",
+        ));
+    }
+    // Denials have to hold before a new mirror shows its records.
+    let notes = access::copy(link, &cluster, &source.cluster_id).await;
+    *link.progress().notes.lock() = notes.iter().chain(&*group_notes.borrow()).take(NOTES_MAX).map(printable).collect();
+    let decided = link.links.metadata.submit_at(link.appender.reactor(), |controller, offset| {
+        let decision = controller.sync_topics(
+            &config.name,
+            &config.selection,
+            &source,
+            &mut || TopicId(random_id()),
+            (offset, now_ms()),
+        );
+        let image = controller.image();
+        let findings = decision
+            .reply
+            .into_iter()
+            .map(|(name, finding)| (name.clone(), (image.topic(&name).map(|topic| topic.id), finding)));
+        let trouble = image.check_source(&config.name, &source.cluster_id).err().map(|OtherCluster(known)| {
+            match known == source.cluster_id {
+                true => trouble(Cause::OtherCluster, "the link reaches this cluster itself"),
+                false => trouble(
+                    Cause::OtherCluster,
+                    format_args!(
+                        "the link reaches cluster {}, and its mirrors are copies from cluster {known}",
+                        source.cluster_id
+                    ),
+                ),
+            }
+        });
+        let round = Round { source_cluster_id: source.cluster_id.clone(), trouble, findings: findings.collect() };
+        chronik_state::metadata::Decision { records: decision.records, reply: round }
+    });
+    match decided.await {
+        Ok(round) => Ok(Some(round)),
+        Err(
+            chronik_controller::metadata::SubmitError::NotController | chronik_controller::metadata::SubmitError::Lost,
+        ) => Ok(None),
+        Err(error) => Err(trouble(Cause::Refused, error)),
+    }
+}
+
+/// Reads the topics that the link selects or has a mirror of.
+async fn read_source(link: &Link) -> Result<(Cluster, SourceCluster), TransferError> {
+    let (image, config) = (link.image(), link.config());
+    let (cluster, mut metadata) = link.source_metadata(Topics::All).await?;
+    cluster.version(ApiKey::Fetch, FETCH).await?;
+    let mirrored: BTreeSet<&str> =
+        image.mirrors_of(&config.name).map(|(_, mirror)| mirror.source.topic.as_str()).collect();
+    let named = config.selection.topics.iter().map(String::as_str).filter(|name| !name.contains(['*', '?']));
+    let missing: BTreeSet<&str> =
+        mirrored.iter().copied().chain(named).filter(|name| !metadata.topics.contains_key(*name)).collect();
+    let mut source =
+        SourceCluster { cluster_id: metadata.cluster_id.take().unwrap_or_default(), ..SourceCluster::default() };
+    if !missing.is_empty() {
+        // A listing leaves out the topics that the user may not describe.
+        let asked = cluster.metadata(Topics::Named(&Vec::from_iter(missing))).await?;
+        let denied = asked.refused.into_iter().filter(|(_, code)| *code == ErrorCode::TopicAuthorizationFailed.code());
+        source.denied.extend(denied.map(|(name, _)| name));
+        metadata.topics.extend(asked.topics);
+    }
+    metadata
+        .topics
+        .retain(|name, topic| mirrored.contains(name.as_str()) || config.selection.includes(name, topic.is_internal));
+    let names: Vec<&str> = metadata.topics.keys().map(String::as_str).collect();
+    for (topic, described) in metadata.topics.values().zip(configs::describe(&cluster, TOPIC, &names).await?) {
+        match described {
+            Ok(mut described) => {
+                described.effective.retain(|name, _| link::INHERITED_CONFIGS.contains(&name.as_str()));
+                source.topics.push(SourceTopic {
+                    name: topic.name.clone(),
+                    id: TopicId(topic.id.to_bytes()),
+                    is_internal: topic.is_internal,
+                    partitions: topic.partitions.len() as i32,
+                    own: described.own,
+                    effective: described.effective,
+                });
+            }
+            Err(error) if error.is_denied() => _ = source.denied.insert(topic.name.clone()),
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok((cluster, source))
+}
+
+async fn sync_groups(link: &Link, notes: &RefCell<Vec<String>>) {
+    let mut written = Written::default();
+    loop {
+        sleep(link.config().sync_interval).await;
+        let Some(topics) = sound_mirrors(link) else {
+            written = Written::default();
+            continue;
+        };
+        let _turn = link.offsets_turn.lock().await;
+        let copied = async { offsets::copy(link, &link.source.cluster().await?, &topics, &mut written, false).await };
+        notes.replace(
+            copied.await.unwrap_or_else(|error| vec![format!("the offsets of groups are not copied: {error}")]),
+        );
+    }
+}
+
+/// Returns the mirrors whose source the last round has found; `None` if it has failed, or this node runs none.
+fn sound_mirrors(link: &Link) -> Option<BTreeSet<TopicId>> {
+    let (image, round) = (link.image(), link.progress().round.lock());
+    let round = round.as_ref().filter(|round| round.trouble.is_none())?;
+    let mirrors = image.mirrors_of(&link.config().name).filter(|(topic, mirror)| {
+        let finding = round.findings.get(&*topic.name).map(|(_, finding)| finding);
+        mirror.phase != Phase::Paused && !matches!(finding, Some(Finding::SourceGone(_) | Finding::Denied))
+    });
+    Some(mirrors.map(|(topic, _)| topic.id).collect())
+}
+
+fn log_changes(link: &str, before: &Round, after: &Round) {
+    match (before.trouble.as_ref().map(Trouble::cause), &after.trouble) {
+        (cause, Some(now)) if cause != Some(now.cause()) => {
+            warn!(link, state = now.cause().name(), "the link copies nothing: {}", now.detail)
+        }
+        (cause, None) if cause.is_some() || before.source_cluster_id != after.source_cluster_id => {
+            info!(link, cluster_id = printable(&after.source_cluster_id), "the link has reached its source");
+        }
+        _ => {}
+    }
+    let new = after.findings.iter().filter(|(name, found)| before.findings.get(*name) != Some(found));
+    for (name, (_, finding)) in new.take(NOTES_MAX) {
+        let found = trouble_of(finding);
+        warn!(link, topic = printable(name), state = found.cause().name(), "the topic is not copied: {}", found.detail);
+    }
+}

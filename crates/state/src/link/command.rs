@@ -1,0 +1,239 @@
+//! The metadata leader's decisions on an operator's commands for one mirror, and on the reports of its leaders.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use super::configs::{config_record, is_read_only};
+use super::mirror::{Cut, LinkRecord, Mark, Mirror, MirrorPartition, Phase, Source};
+use super::topics::make_mirror;
+use super::{LEVEL, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG};
+use crate::ids::{LeaderEpoch, LogId, Offset, TimestampMs, TopicId};
+use crate::metadata::elect::Edit;
+use crate::metadata::record::{Record, RemoveTopicRecord};
+use crate::metadata::{Controller, CreatableTopic, Decision, MetadataError, Topic};
+use crate::rule::{Rule, upheld};
+
+/// A change of one mirror.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Command {
+    Pause,
+    /// Ends a pause or a promotion, accepts missed offsets and tombstones, and checks a diverged partition again.
+    Resume,
+    /// Begins a [`Promotion`](super::Promotion).
+    Promote,
+    /// Ends the promotion that began at this time.
+    Open {
+        promoting_since_ms: TimestampMs,
+    },
+    Failover,
+    /// Replaces the topic by an empty mirror with this id, of the same source or of its successor.
+    Resync {
+        new_id: TopicId,
+        successor: Option<Successor>,
+    },
+    Reverse(Reversal),
+}
+
+/// The topic that has the name of a mirror's source now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Successor {
+    pub cluster_id: String,
+    pub topic_id: TopicId,
+    pub partitions: i32,
+}
+
+/// Makes a read-only topic the mirror of the topic that was opened from it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reversal {
+    pub source: Source,
+    pub source_partitions: i32,
+    /// The time at which the source was opened.
+    pub opened_ms: TimestampMs,
+    /// One for each partition. With `None`, an empty mirror with `new_id` replaces the topic.
+    pub kept: Option<Vec<Kept>>,
+    pub new_id: TopicId,
+}
+
+/// The part of a partition that a reversal keeps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Kept {
+    pub offset: Offset,
+    /// The epoch of the new source that ends at `offset`.
+    pub source_epoch: LeaderEpoch,
+    /// The leader epoch in which the partition was compared.
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// The state that the leader of a mirror partition asks to commit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Report {
+    pub log: LogId,
+    pub leader_epoch: LeaderEpoch,
+    pub partition: MirrorPartition,
+}
+
+impl Controller {
+    /// Commits the reports that continue the stored state. Their senders see the result in the metadata.
+    pub fn report_mirrors(&self, reports: Vec<Report>) -> Decision<()> {
+        let (image, mut seen) = (self.image(), BTreeSet::new());
+        let is_current = |Report { log, leader_epoch, partition }: &Report| {
+            let leads =
+                image.partition(log.topic, log.partition).is_some_and(|held| held.leader_epoch == *leader_epoch);
+            let follows = partition.revision == image.links().partition(*log).revision + 1;
+            let is_mirror = image.links().mirror(log.topic).is_some_and(|mirror| !mirror.phase.is_open());
+            is_mirror && ((leads && follows) || !upheld(Rule::LateReportsChangeNothing)) && seen.insert(*log)
+        };
+        let records =
+            reports.into_iter().filter(is_current).map(|report| partition_record(report.log, report.partition));
+        Decision { records: records.collect(), reply: () }
+    }
+
+    /// Returns the records of a command for the topic with this id; none if it repeats an earlier one.
+    pub fn change_mirror(
+        &self,
+        id: TopicId,
+        command: &Command,
+        now_ms: TimestampMs,
+    ) -> Result<Vec<Record>, MetadataError> {
+        let refuse = |text: &str| Err(MetadataError::InvalidRequest(text.into()));
+        if self.image().chronik_version() < LEVEL {
+            return refuse("Links need chronik.version 9. Upgrade all nodes, then run: chronik-server cluster upgrade");
+        }
+        let topic = self.image().topic_by_id(id).ok_or_else(MetadataError::unknown_topic)?;
+        let mirror = match (self.image().links().mirror(id), command) {
+            (Some(mirror), Command::Reverse(reversal)) if !mirror.phase.is_open() => {
+                return if mirror.source == reversal.source {
+                    Ok(Vec::new())
+                } else {
+                    refuse("The topic is a mirror already.")
+                };
+            }
+            (_, Command::Reverse(reversal)) => return self.reverse(topic, reversal, now_ms),
+            (Some(mirror), _) if !mirror.phase.is_open() => mirror,
+            (Some(_), Command::Promote | Command::Failover | Command::Open { .. }) => return Ok(Vec::new()),
+            _ => return refuse("The topic is not a mirror."),
+        };
+        let enter = |phase| {
+            let mirror = (mirror.phase != phase).then(|| Mirror { phase, since_ms: now_ms, ..Mirror::clone(mirror) });
+            Vec::from_iter(mirror.map(|mirror| Record::Link(LinkRecord::Mirror { topic: id, mirror: Some(mirror) })))
+        };
+        match command {
+            Command::Pause => Ok(enter(Phase::Paused)),
+            Command::Promote => Ok(enter(Phase::Promoting)),
+            Command::Resume => Ok([enter(Phase::Copying), self.forget_findings(topic)].concat()),
+            Command::Open { promoting_since_ms }
+                if (mirror.phase, mirror.since_ms) == (Phase::Promoting, *promoting_since_ms) =>
+            {
+                Ok([enter(Phase::Promoted), self.open(topic, mirror)].concat())
+            }
+            Command::Failover => Ok([enter(Phase::FailedOver), self.open(topic, mirror)].concat()),
+            Command::Resync { new_id, successor } => {
+                let (mut source, mut partitions) = (mirror.source.clone(), topic.partitions.len() as i32);
+                if let Some(successor) = successor {
+                    (source.cluster_id, source.topic_id) = (successor.cluster_id.clone(), successor.topic_id);
+                    partitions = successor.partitions;
+                }
+                self.replace(topic, *new_id, partitions, Mirror { source, phase: Phase::Copying, since_ms: now_ms })
+            }
+            Command::Open { .. } | Command::Reverse(_) => refuse("The promotion was cancelled."),
+        }
+    }
+
+    fn forget_findings(&self, topic: &Topic) -> Vec<Record> {
+        let forget = |log| {
+            let stored = self.image().links().partition(log);
+            let next = MirrorPartition { diverged_at: None, missed_offsets: 0, is_stale: false, ..stored.clone() };
+            (next != *stored).then(|| partition_record(log, MirrorPartition { revision: next.revision + 1, ..next }))
+        };
+        logs(topic).filter_map(forget).collect()
+    }
+
+    /// Opens a mirror in new leader epochs. These end the appends of the link, and tell copied records from produced ones.
+    fn open(&self, topic: &Topic, mirror: &Mirror) -> Vec<Record> {
+        let mut records = alloc::vec![
+            config_record(&topic.name, MIRROR_CONFIG, None),
+            config_record(&topic.name, ORIGIN_CONFIG, Some(&mirror.source.cluster_id)),
+        ];
+        for (log, partition) in logs(topic).zip(topic.partitions.values()) {
+            let stored = self.image().links().partition(log);
+            let opened_epoch = Some(partition.leader_epoch + 1);
+            records.push(partition_record(log, MirrorPartition { opened_epoch, ..stored.clone() }));
+            if upheld(Rule::OpeningLeadsAnew) {
+                records.extend(Edit::of(partition).lead_anew(log, false));
+            }
+        }
+        records
+    }
+
+    fn reverse(&self, topic: &Topic, reversal: &Reversal, now_ms: TimestampMs) -> Result<Vec<Record>, MetadataError> {
+        if !is_read_only(&topic.configs) {
+            let text =
+                format!("The topic needs {READ_ONLY_CONFIG}=true, so that it gets no record after the comparison.");
+            return Err(MetadataError::InvalidRequest(text));
+        }
+        let mirror = Mirror { source: reversal.source.clone(), phase: Phase::Copying, since_ms: now_ms };
+        let Some(kept) = &reversal.kept else {
+            return self.replace(topic, reversal.new_id, reversal.source_partitions, mirror);
+        };
+        let epochs = topic.partitions.values().map(|partition| partition.leader_epoch);
+        let is_unchanged =
+            epochs.eq(kept.iter().map(|kept| kept.leader_epoch)) || !upheld(Rule::ReversalNeedsTheSameLeaders);
+        if !is_unchanged || kept.iter().any(|kept| kept.offset < 0) {
+            let text = "A leader of the topic has changed since the comparison. Repeat the command.";
+            return Err(MetadataError::InvalidRequest(text.into()));
+        }
+        let mut records = make_mirror(topic.id, &topic.name, mirror);
+        records.extend([READ_ONLY_CONFIG, ORIGIN_CONFIG].map(|name| config_record(&topic.name, name, None)));
+        for ((log, partition), kept) in logs(topic).zip(topic.partitions.values()).zip(kept) {
+            let next = MirrorPartition {
+                revision: self.image().links().partition(log).revision + 1,
+                marks: alloc::vec![Mark {
+                    leader_epoch: -1,
+                    start_offset: 0,
+                    source_epoch: kept.source_epoch,
+                    has_batches: false
+                }],
+                complete_ms: reversal.opened_ms.clamp(1, now_ms.max(1)),
+                cut: Some(Cut { offset: kept.offset, leader_epoch: partition.leader_epoch + 1 }),
+                ..MirrorPartition::default()
+            };
+            records.push(partition_record(log, next));
+            records.extend(Edit::of(partition).lead_anew(log, true));
+        }
+        Ok(records)
+    }
+
+    /// Deletes a topic and creates an empty mirror with its name, replication factor and configs, in one step.
+    fn replace(
+        &self,
+        topic: &Topic,
+        new_id: TopicId,
+        partitions: i32,
+        mirror: Mirror,
+    ) -> Result<Vec<Record>, MetadataError> {
+        let removal = Record::RemoveTopic(RemoveTopicRecord { topic_id: topic.id });
+        let mut after = self.clone();
+        after.apply(&removal);
+        let is_kept = |name: &str| ![MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG].contains(&name);
+        let configs = topic.configs.iter().filter(|(name, _)| is_kept(name));
+        let creatable = CreatableTopic {
+            name: topic.name.to_string(),
+            topic_id: new_id,
+            partitions: partitions.max(0),
+            replication_factor: topic.replication_factor() as i16,
+            assignments: Vec::new(),
+            configs: configs.map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
+        };
+        Ok([alloc::vec![removal], after.create_mirror(creatable, mirror)?].concat())
+    }
+}
+
+fn logs(topic: &Topic) -> impl Iterator<Item = LogId> {
+    topic.partitions.iter().map(|(index, _)| LogId { topic: topic.id, partition: *index })
+}
+
+fn partition_record(log: LogId, partition: MirrorPartition) -> Record {
+    Record::Link(LinkRecord::Partition { log, partition: Some(partition) })
+}

@@ -1,0 +1,109 @@
+//! The topic configs that a link copies, and the rules for the configs that links set.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{LEVEL, Links, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG};
+use crate::metadata::configs::{ConfigMap, topic_config};
+use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
+use crate::metadata::schemas::VALIDATE_CONFIG;
+use crate::metadata::{Image, MetadataError, Topic, topic_name};
+
+/// A mirror also gets these from the defaults of the source's brokers: other values would delete or refuse other records.
+pub const INHERITED_CONFIGS: [&str; 7] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.message.bytes",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// The result of copying one config of a source topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConfigFate {
+    Copied,
+    /// It is copied, and has no effect here.
+    WithoutEffect,
+    /// It concerns the replicas or the storage, which each cluster sets for itself.
+    Local,
+    /// This server lacks the config, or refuses its value.
+    Unsupported,
+}
+
+/// Returns the result of copying a config with this value.
+pub fn config_fate(name: &str, value: &str) -> ConfigFate {
+    match topic_config(name) {
+        _ if is_local(name) => ConfigFate::Local,
+        Some(key) if key.rule.check(name, key.config_type, value).is_err() => ConfigFate::Unsupported,
+        Some(key) if key.effective => ConfigFate::Copied,
+        Some(_) => ConfigFate::WithoutEffect,
+        None => ConfigFate::Unsupported,
+    }
+}
+
+pub(super) fn is_local(name: &str) -> bool {
+    ["min.insync.replicas", "unclean.leader.election.enable"].contains(&name)
+        || ["remote.", "local.retention."].iter().any(|prefix| name.starts_with(prefix))
+        || name.contains(".replication.throttled.")
+        || (name.starts_with("chronik.") && name != VALIDATE_CONFIG)
+}
+
+pub(super) fn is_read_only(configs: &ConfigMap) -> bool {
+    crate::tier::is_true(configs, READ_ONLY_CONFIG)
+}
+
+/// Returns the record that sets or deletes a config of a topic.
+pub(super) fn config_record(topic: &str, name: &str, value: Option<&str>) -> Record {
+    let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.into() };
+    Record::Config(ConfigRecord { resource, name: name.into(), value: value.map(Into::into) })
+}
+
+impl Topic {
+    /// Returns the name of the link that writes this topic, if it is a mirror.
+    pub fn mirror_link(&self) -> Option<&str> {
+        self.configs.get(MIRROR_CONFIG).map(String::as_str)
+    }
+}
+
+impl Image {
+    /// Returns the records that remove all traces of former mirrors, before a downgrade below [`LEVEL`].
+    pub(crate) fn drop_links(&self) -> Vec<Record> {
+        let opened = self.topics().filter(|topic| topic.configs.contains_key(ORIGIN_CONFIG));
+        let mut records = opened.map(|topic| config_record(&topic.name, ORIGIN_CONFIG, None)).collect();
+        self.links().records_towards(&Links::default(), &mut records);
+        records
+    }
+}
+
+/// Checks the new `configs` that a client gives to a topic.
+pub(crate) fn check_link_configs(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), MetadataError> {
+    let used = [MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG].into_iter().find(|name| configs.contains_key(*name));
+    let link = image.topic(topic).and_then(|topic| topic.mirror_link());
+    let objection = match used {
+        _ if link != configs.get(MIRROR_CONFIG).map(String::as_str) => format!(
+            "Only a link sets and deletes {MIRROR_CONFIG}. To open a mirror for producers, run: chronik-server link promote"
+        ),
+        Some(name) if image.chronik_version() < LEVEL => format!(
+            "{name} needs chronik.version {LEVEL}, and the cluster is at {}. Upgrade all nodes, then run: chronik-server \
+             cluster upgrade",
+            image.chronik_version()
+        ),
+        Some(name) if topic_name::is_internal(topic) => format!("The internal topic {topic} cannot have {name}."),
+        _ => return Ok(()),
+    };
+    Err(MetadataError::InvalidConfig(objection))
+}
+
+/// Returns the steps before a downgrade below [`LEVEL`], if there are any.
+pub(crate) fn needs_level_9(image: &Image) -> Option<&'static str> {
+    let is_set = |name| image.topics().any(|topic| topic.configs.contains_key(name));
+    if is_set(MIRROR_CONFIG) {
+        return Some(
+            "Mirror topics need level 9. Promote or delete them, and remove the links from the nodes' files first.",
+        );
+    }
+    is_set(READ_ONLY_CONFIG).then_some("Read-only topics need level 9. Delete chronik.read.only from the topics first.")
+}

@@ -1,0 +1,151 @@
+//! The planned opening of one mirror, which loses no record.
+//!
+//! ```text
+//!   source closed ──▶ copy reaches its end ──▶ group offsets copied ──▶ the same ends once more ──▶ open
+//! ```
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::mirror::MirrorPartition;
+use crate::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
+use crate::rule::{Rule, upheld};
+
+/// The time for which the ends of a source that cannot be made read-only have to stand still.
+pub const QUIET_MS: i64 = 3_000;
+
+/// Whether the source refuses producers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fence {
+    /// The leader of each partition has shown `chronik.read.only`, before its end was read.
+    Confirmed,
+    /// The source has that config, and a leader does not show it yet.
+    Pending,
+    /// The source lacks that config, or is a mirror itself. The operator stops the producers.
+    Unavailable,
+}
+
+/// One partition on both sides.
+#[derive(Debug, Clone, Copy)]
+pub struct PartitionEnds<'a> {
+    /// The epoch of the source's leader, and its log end offset. That includes open transactions and uncommitted records.
+    pub source: Option<(LeaderEpoch, Offset)>,
+    /// The high watermark of the mirror, and its leader's [`Copier::checked_epoch`](super::Copier::checked_epoch).
+    pub copy: Option<(Offset, Option<LeaderEpoch>)>,
+    pub stored: &'a MirrorPartition,
+}
+
+/// The reason why a mirror does not open yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    FenceIsPending,
+    Diverged(PartitionIndex),
+    /// It is stale, or has missed offsets.
+    Incomplete(PartitionIndex),
+    NoSourceLeader(PartitionIndex),
+    NoLeader(PartitionIndex),
+    /// The offsets that are left, in all partitions.
+    Behind(i64),
+    Unchecked(PartitionIndex),
+    SourceIsWritten,
+}
+
+/// The next step of a promotion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Next {
+    Wait(Obstacle),
+    /// Copy the offsets of the groups, call [`Promotion::on_offsets_copied`], and read the ends again.
+    CopyOffsets,
+    Open,
+}
+
+/// The state of a promotion on the metadata leader. Its successor begins anew.
+#[derive(Debug, Clone, Default)]
+pub struct Promotion {
+    /// The source's ends that the copy has reached, and the time since which they stand.
+    ends: Option<(Vec<Offset>, TimestampMs)>,
+    has_offsets: bool,
+}
+
+impl Promotion {
+    /// Takes one reading of all partitions of the source, by their indexes.
+    pub fn on_ends(&mut self, fence: Fence, partitions: &[PartitionEnds<'_>], now_ms: TimestampMs) -> Next {
+        let ends = match reached_ends(fence, partitions) {
+            Ok(ends) => ends,
+            Err(obstacle) => {
+                *self = Promotion::default();
+                return Next::Wait(obstacle);
+            }
+        };
+        if self.ends.as_ref().is_none_or(|(before, _)| *before != ends) {
+            *self = Promotion { ends: Some((ends, now_ms)), has_offsets: false };
+        }
+        let is_recent = self.ends.as_ref().is_some_and(|(_, since_ms)| now_ms - since_ms < QUIET_MS);
+        match self.has_offsets || !upheld(Rule::PromotionCopiesOffsets) {
+            _ if fence == Fence::Unavailable && is_recent && upheld(Rule::SourceEndStandsStill) => {
+                Next::Wait(Obstacle::SourceIsWritten)
+            }
+            true => Next::Open,
+            false => Next::CopyOffsets,
+        }
+    }
+
+    /// The offsets of the groups were read after [`Next::CopyOffsets`], and are committed here.
+    pub fn on_offsets_copied(&mut self) {
+        self.has_offsets = true;
+    }
+}
+
+fn reached_ends(fence: Fence, partitions: &[PartitionEnds<'_>]) -> Result<Vec<Offset>, Obstacle> {
+    if fence == Fence::Pending && upheld(Rule::PromotionWaitsForTheFence) {
+        return Err(Obstacle::FenceIsPending);
+    }
+    let (mut ends, mut behind, mut unchecked) = (Vec::new(), 0_i64, None);
+    for (index, PartitionEnds { source, copy, stored }) in (0..).zip(partitions) {
+        if stored.diverged_at.is_some() {
+            return Err(Obstacle::Diverged(index));
+        }
+        if (stored.is_stale || stored.missed_offsets > 0) && upheld(Rule::PromotionNeedsAWholeCopy) {
+            return Err(Obstacle::Incomplete(index));
+        }
+        let (source_epoch, end_offset) = source.ok_or(Obstacle::NoSourceLeader(index))?;
+        let (high_watermark, checked_epoch) = copy.ok_or(Obstacle::NoLeader(index))?;
+        behind = behind.saturating_add(end_offset.saturating_sub(high_watermark).max(0));
+        if (checked_epoch != Some(source_epoch) || high_watermark > end_offset)
+            && upheld(Rule::PromotionWaitsForTheCheck)
+        {
+            unchecked.get_or_insert(index);
+        }
+        ends.push(end_offset);
+    }
+    match unchecked {
+        _ if behind > 0 && upheld(Rule::PromotionWaitsForTheEnd) => Err(Obstacle::Behind(behind)),
+        Some(index) => Err(Obstacle::Unchecked(index)),
+        None => Ok(ends),
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Obstacle::FenceIsPending => write!(f, "the source has not made the topic read-only yet"),
+            Obstacle::Diverged(index) => write!(f, "partition {index} has diverged from its source"),
+            Obstacle::Incomplete(index) => write!(f, "partition {index} is stale or has missed offsets"),
+            Obstacle::NoSourceLeader(index) => write!(f, "the source's leader of partition {index} does not answer"),
+            Obstacle::NoLeader(index) => write!(f, "partition {index} has no leader here that copies it"),
+            Obstacle::Behind(offsets) => {
+                write!(f, "{offsets} offsets are not copied yet; stop the producers, and let their transactions end")
+            }
+            Obstacle::Unchecked(index) => write!(f, "partition {index} is being compared with its source's leader"),
+            Obstacle::SourceIsWritten => write!(f, "the source's end has to stand still for {} s", QUIET_MS / 1000),
+        }
+    }
+}
+
+/// Returns the offset that a group gets on a mirror. One beyond the copy would skip the first records after a failover.
+pub fn copied_group_offset(committed: Offset, high_watermark: Offset) -> Offset {
+    match upheld(Rule::GroupOffsetsStayWithinTheCopy) {
+        true => crate::backup::restored_group_offset(committed, high_watermark),
+        false => committed,
+    }
+}

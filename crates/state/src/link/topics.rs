@@ -1,0 +1,278 @@
+//! Creates the mirrors of a link, and keeps their partitions and configs equal to those of the source.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use super::command::Successor;
+use super::configs::{ConfigFate, INHERITED_CONFIGS, config_fate, config_record, is_local, is_read_only};
+use super::mirror::{LinkRecord, Mirror, Phase, Source};
+use super::selection::Selection;
+use super::{LEVEL, MIRROR_CONFIG, ORIGIN_CONFIG};
+use crate::backup::RESTORE_CONFIG;
+use crate::ids::{Offset, TimestampMs, TopicId};
+use crate::metadata::configs::ConfigMap;
+use crate::metadata::record::{ConfigResource, ConfigResourceKind, Record};
+use crate::metadata::schemas::FIXED_CONFIGS;
+use crate::metadata::{
+    AlterConfigs, Controller, CreatableTopic, CreateTopics, Decision, Image, MetadataError, ResourceConfigs, Topic,
+    TopicPartitions,
+};
+use crate::rule::{Rule, upheld};
+
+/// After so many records a round leaves the other new topics to the next one.
+const RECORDS_PER_ROUND: usize = 2_000;
+
+/// The source, as its metadata describes it.
+#[derive(Debug, Clone, Default)]
+pub struct SourceCluster {
+    pub cluster_id: String,
+    /// At least the selected topics and those with a mirror.
+    pub topics: Vec<SourceTopic>,
+    /// The names whose metadata or configs the link may not read.
+    pub denied: BTreeSet<String>,
+}
+
+/// One topic of the source.
+#[derive(Debug, Clone, Default)]
+pub struct SourceTopic {
+    pub name: String,
+    pub id: TopicId,
+    pub is_internal: bool,
+    pub partitions: i32,
+    /// The configs that are set on the topic.
+    pub own: ConfigMap,
+    /// The values in effect, at least of [`INHERITED_CONFIGS`].
+    pub effective: ConfigMap,
+}
+
+/// The reason why a topic is not copied.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Finding {
+    /// The source lacks the topic of a mirror. It may have another of that name.
+    SourceGone(Option<Successor>),
+    /// The source is another cluster than that of the mirror. It may have a topic of that name.
+    OtherCluster(Option<Successor>),
+    Denied,
+    /// A topic of this cluster has the name, and is no mirror of this source topic.
+    NameTaken,
+    /// The source's topic was a mirror of this cluster, and was opened. `link reverse` makes ours follow it.
+    Reversible,
+    /// This cluster refuses the topic, its partitions or its configs.
+    Refused(String),
+}
+
+/// The cluster from which the mirrors of a link were copied, if the link now reaches another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OtherCluster(pub String);
+
+impl Image {
+    /// Returns the mirrors of a link that are not open.
+    pub fn mirrors_of<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a Topic, &'a Mirror)> {
+        let closed =
+            self.links().mirrors().filter(move |(_, mirror)| mirror.source.link == link && !mirror.phase.is_open());
+        closed.filter_map(|(id, mirror)| Some((&**self.topic_by_id(id)?, &**mirror)))
+    }
+
+    /// Checks that the link may copy from the cluster with this id: it is not this one, and is that of all mirrors.
+    pub fn check_source(&self, link: &str, cluster_id: &str) -> Result<(), OtherCluster> {
+        let mut known = self.mirrors_of(link).map(|(_, mirror)| mirror.source.cluster_id.as_str());
+        let other = known.find(|known| *known != cluster_id && upheld(Rule::OtherClusterIsRefused));
+        other.or(self.cluster_id().filter(|own| *own == cluster_id)).map_or(Ok(()), |id| Err(OtherCluster(id.into())))
+    }
+}
+
+impl Controller {
+    /// Decides one round of a link, at `next_offset` of the metadata log. Replies with the findings by local topic name.
+    pub fn sync_topics(
+        &self,
+        link: &str,
+        selection: &Selection,
+        source: &SourceCluster,
+        new_id: &mut dyn FnMut() -> TopicId,
+        (next_offset, now_ms): (Offset, TimestampMs),
+    ) -> Decision<BTreeMap<String, Finding>> {
+        let image = self.image();
+        let partitions = image.mirrors_of(link).map(|(topic, _)| topic.partitions.len()).sum();
+        let mut round = Round { controller: self.clone(), records: Vec::new(), selection, partitions };
+        let mut findings = BTreeMap::new();
+        if image.chronik_version() < LEVEL {
+            return Decision { records: Vec::new(), reply: findings };
+        }
+        let is_refused = image.check_source(link, &source.cluster_id).is_err();
+        let by_name: BTreeMap<&str, &SourceTopic> = source.topics.iter().map(|topic| (&*topic.name, topic)).collect();
+        for (topic, mirror) in image.mirrors_of(link) {
+            let found = by_name.get(&*mirror.source.topic);
+            let successor = || found.map(|found| found.as_successor(&source.cluster_id));
+            let finding = match found {
+                _ if is_refused && mirror.source.cluster_id != source.cluster_id => {
+                    Some(Finding::OtherCluster(successor()))
+                }
+                Some(found) if found.id == mirror.source.topic_id || !upheld(Rule::MirrorsKeepTheirSource) => {
+                    let follows = mirror.phase.copies().then(|| round.follow(topic, found, next_offset));
+                    follows.and_then(Result::err).map(refused)
+                }
+                None if source.denied.contains(&mirror.source.topic) => Some(Finding::Denied),
+                _ => Some(Finding::SourceGone(successor())),
+            };
+            findings.extend(finding.map(|finding| (topic.name.to_string(), finding)));
+        }
+        // On the way back both topics have been opened from each other. The last promotion has closed the former source.
+        for (id, mirror) in
+            image.links().mirrors().filter(|(_, mirror)| mirror.source.link == link && mirror.phase.is_open())
+        {
+            let found = by_name.get(&*mirror.source.topic).filter(|found| found.id == mirror.source.topic_id);
+            let is_opened = found.is_some_and(|found| found.is_opened_from(image) && !is_read_only(&found.own));
+            let closed = image.topic_by_id(id).filter(|topic| is_opened && is_read_only(&topic.configs));
+            findings.extend(closed.map(|topic| (topic.name.to_string(), Finding::Reversible)));
+        }
+        // An opened topic counts too: its source must not return as a new mirror.
+        let copied: BTreeSet<TopicId> = image.links().mirrors().map(|(_, mirror)| mirror.source.topic_id).collect();
+        let is_new =
+            |topic: &&SourceTopic| selection.includes(&topic.name, topic.is_internal) && !copied.contains(&topic.id);
+        for topic in source.topics.iter().filter(is_new).filter(|topic| !is_refused && topic.is_original()) {
+            let name = selection.mirror_name(&topic.name, topic.is_internal);
+            let source = Source {
+                link: link.into(),
+                cluster_id: source.cluster_id.clone(),
+                topic: topic.name.clone(),
+                topic_id: topic.id,
+            };
+            let mirror = Mirror { source, phase: Phase::Copying, since_ms: now_ms };
+            let finding = match image.topic(&name) {
+                _ if topic.is_opened_from(image) => Some(Finding::Reversible),
+                Some(taken) if !upheld(Rule::NamesAreNotMerged) => {
+                    round.take(make_mirror(taken.id, &name, mirror));
+                    None
+                }
+                Some(_) => Some(Finding::NameTaken),
+                None if round.records.len() >= RECORDS_PER_ROUND => None,
+                None => round.create(&name, new_id(), topic, mirror).err().map(refused),
+            };
+            if let Some(finding) = finding {
+                findings.entry(name).or_insert(finding);
+            }
+        }
+        for name in source.denied.iter().filter(|name| !is_refused && selection.includes(name, false)) {
+            let name = selection.mirror_name(name, false);
+            if image.topic(&name).is_none() {
+                findings.entry(name).or_insert(Finding::Denied);
+            }
+        }
+        Decision { records: round.records, reply: findings }
+    }
+
+    /// Returns the records that create a topic, and make it a mirror.
+    pub(super) fn create_mirror(&self, topic: CreatableTopic, mirror: Mirror) -> Result<Vec<Record>, MetadataError> {
+        let marks = make_mirror(topic.topic_id, &topic.name, mirror);
+        let Decision { mut records, reply } =
+            self.create_topics(&CreateTopics { topics: alloc::vec![topic], validate_only: false });
+        reply.into_iter().try_for_each(|created| created.map(drop))?;
+        records.extend(marks);
+        Ok(records)
+    }
+
+    /// Returns the configs that a mirror takes from its source.
+    fn copied_configs(&self, topic: &SourceTopic) -> ConfigMap {
+        let inherited = topic.effective.iter().filter(|(name, value)| {
+            INHERITED_CONFIGS.contains(&name.as_str()) && self.default_topic_config(name) != **value
+        });
+        let is_copied = |(name, value): &(&String, &String)| {
+            matches!(config_fate(name, value), ConfigFate::Copied | ConfigFate::WithoutEffect)
+        };
+        let copied = inherited.chain(&topic.own).filter(is_copied).map(|(name, value)| (name.clone(), value.clone()));
+        let fixed = FIXED_CONFIGS.iter().filter(|_| topic.is_internal);
+        copied.chain(fixed.map(|(name, value)| (name.to_string(), value.to_string()))).collect()
+    }
+}
+
+impl SourceTopic {
+    /// Returns whether producers write this topic. A mirror of a mirror would let two sites copy each other without end.
+    fn is_original(&self) -> bool {
+        let is_mirror = self.own.contains_key(MIRROR_CONFIG) && upheld(Rule::MirrorsAreNotCopied);
+        !is_mirror && !self.own.contains_key(RESTORE_CONFIG)
+    }
+
+    fn is_opened_from(&self, image: &Image) -> bool {
+        self.own.get(ORIGIN_CONFIG).map(String::as_str) == image.cluster_id()
+    }
+
+    fn as_successor(&self, cluster_id: &str) -> Successor {
+        Successor { cluster_id: cluster_id.into(), topic_id: self.id, partitions: self.partitions }
+    }
+}
+
+/// Each change of a round is decided on those before it.
+struct Round<'a> {
+    controller: Controller,
+    records: Vec<Record>,
+    selection: &'a Selection,
+    /// Of all mirrors of the link.
+    partitions: usize,
+}
+
+impl Round<'_> {
+    fn create(&mut self, name: &str, id: TopicId, topic: &SourceTopic, mirror: Mirror) -> Result<(), MetadataError> {
+        let added = self.admit(topic.partitions.max(0) as usize)?;
+        let configs = self.controller.copied_configs(topic).into_iter().map(|(name, value)| (name, Some(value)));
+        let creatable = CreatableTopic {
+            name: name.into(),
+            topic_id: id,
+            partitions: topic.partitions.max(0),
+            replication_factor: -1,
+            assignments: Vec::new(),
+            configs: configs.collect(),
+        };
+        self.take(self.controller.create_mirror(creatable, mirror)?);
+        self.partitions += added;
+        Ok(())
+    }
+
+    fn follow(&mut self, topic: &Topic, source: &SourceTopic, next_offset: Offset) -> Result<(), MetadataError> {
+        let name = topic.name.to_string();
+        if source.partitions.max(0) as usize > topic.partitions.len() {
+            let added = self.admit(source.partitions as usize - topic.partitions.len())?;
+            let wanted = TopicPartitions { name: name.clone(), count: source.partitions, assignments: None };
+            self.take(self.controller.grow(&wanted, 0)?.into_iter().map(Record::Partition).collect());
+            self.partitions += added;
+        }
+        let mut configs = ConfigMap::clone(&topic.configs);
+        configs.retain(|name, _| is_local(name));
+        configs.extend(self.controller.copied_configs(source));
+        if configs != *topic.configs {
+            let resource = ConfigResource { kind: ConfigResourceKind::Topic, name };
+            let configs = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();
+            let command =
+                AlterConfigs { resources: alloc::vec![ResourceConfigs { resource, configs }], validate_only: false };
+            let Decision { records, reply } = self.controller.alter_configs(&command, next_offset);
+            reply.into_iter().collect::<Result<(), _>>()?;
+            self.take(records);
+        }
+        Ok(())
+    }
+
+    fn admit(&self, added: usize) -> Result<usize, MetadataError> {
+        let limit = self.selection.partitions_max;
+        (self.partitions + added <= limit).then_some(added).ok_or_else(|| {
+            MetadataError::PolicyViolation(format!(
+                "The link would have more than {limit} partitions (max_partitions)."
+            ))
+        })
+    }
+
+    fn take(&mut self, records: Vec<Record>) {
+        records.iter().for_each(|record| self.controller.apply(record));
+        self.records.extend(records);
+    }
+}
+
+/// Returns the records that close a topic to producers, and give it to a link.
+pub(super) fn make_mirror(topic: TopicId, name: &str, mirror: Mirror) -> Vec<Record> {
+    let config = config_record(name, MIRROR_CONFIG, Some(&mirror.source.link));
+    alloc::vec![config, Record::Link(LinkRecord::Mirror { topic, mirror: Some(mirror) })]
+}
+
+fn refused(error: MetadataError) -> Finding {
+    Finding::Refused(error.to_string())
+}

@@ -1,0 +1,73 @@
+//! Reads the configs of topics, brokers, groups and client metrics.
+
+use std::collections::BTreeMap;
+
+use chronik_client::messages::DescribeConfigsRequest;
+use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
+use chronik_client::{Cluster, To, Versions, message};
+use chronik_state::metadata::configs::{ConfigMap, ConfigSource};
+
+use crate::requests::{TransferError, check, not_yet};
+
+/// Kafka's resource types.
+pub const TOPIC: i8 = 2;
+pub const BROKER: i8 = 4;
+pub const CLIENT_METRICS: i8 = 16;
+pub const GROUP: i8 = 32;
+
+const RESOURCES_PER_REQUEST: usize = 500;
+
+/// The configs of one resource.
+#[derive(Clone, Debug, Default)]
+pub struct Described {
+    /// Those that are set on the resource itself, without the throttles of moves.
+    pub own: ConfigMap,
+    /// The values in effect.
+    pub effective: ConfigMap,
+}
+
+/// One result for each name, in their order.
+pub type Descriptions = Vec<Result<Described, TransferError>>;
+
+/// Describes resources at any broker. A broker has to be described alone, and is asked itself.
+pub async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str]) -> Result<Descriptions, TransferError> {
+    let broker = names.first().filter(|_| resource_type == BROKER).and_then(|name| name.parse().ok());
+    describe_at(cluster, broker.map_or(To::Any, To::Broker), resource_type, names).await
+}
+
+/// Describes resources as one broker knows them.
+pub async fn describe_at(
+    cluster: &Cluster,
+    to: To<'_>,
+    resource_type: i8,
+    names: &[&str],
+) -> Result<Descriptions, TransferError> {
+    let source = match (resource_type, to) {
+        (BROKER, To::Broker(_)) => ConfigSource::DynamicBroker,
+        (BROKER, _) => ConfigSource::DynamicDefaultBroker,
+        (GROUP, _) => ConfigSource::DynamicGroup,
+        (CLIENT_METRICS, _) => ConfigSource::DynamicClientMetrics,
+        _ => ConfigSource::DynamicTopic,
+    };
+    let mut described = BTreeMap::new();
+    for names in names.chunks(RESOURCES_PER_REQUEST) {
+        let resource = |name: &&str| {
+            message!(DescribeConfigsResource { resource_type, resource_name: (*name).into(), configuration_keys: None })
+        };
+        let request = message!(DescribeConfigsRequest { resources: names.iter().map(resource).collect() });
+        for result in cluster.ask(to, &request, Versions::new(1, 4), |_| 0).await?.results {
+            let (name, mut found) = (result.resource_name.to_string(), Described::default());
+            for config in result.configs {
+                let entry = || Some((config.name.to_string(), config.value.as_ref()?.to_string()));
+                let is_own = config.config_source == source.code() && !config.name.contains(".replication.throttled.");
+                found.own.extend(entry().filter(|_| is_own));
+                found.effective.extend(entry());
+            }
+            let checked =
+                check(&format!("read the configs of `{name}`"), result.error_code, result.error_message.as_deref());
+            described.insert(name, checked.map(|()| found));
+        }
+    }
+    let missing = |name| Err(not_yet(&format!("`{name}` was not described")));
+    Ok(names.iter().map(|name| described.remove(*name).unwrap_or_else(|| missing(name))).collect())
+}

@@ -1,0 +1,345 @@
+//! The commands and the status of links (docs/format.md). They are protobuf messages in a tagged field of the API that needs
+//! the same right:
+//!
+//! | API | request | response |
+//! |---|---|---|
+//! | AlterPartitionReassignments, without topics | [`LinkCommand`] | [`LinkReply`] |
+//! | DescribeCluster, which each node answers itself | [`LinkQuery`] | [`LinkReport`] |
+//!
+//! Another broker ignores the field, changes nothing, and answers without it. Topic ids have 16 bytes.
+
+use kafka_wire_core::{TaggedField, TaggedFields};
+use prost::{Enumeration, Message};
+
+const TAG: u32 = 10_020;
+
+/// Returns the tagged fields of a request or response that carries one of these messages.
+pub fn to_fields(message: &impl Message) -> TaggedFields {
+    TaggedFields::from_sorted(vec![TaggedField::new(TAG, message.encode_to_vec().into())]).unwrap_or_default()
+}
+
+/// Returns the message in the fields; none if it is absent or cannot be decoded.
+pub fn from_fields<M: Message + Default>(fields: &TaggedFields) -> Option<M> {
+    M::decode(&fields.iter().find(|field| field.tag() == TAG)?.data()[..]).ok()
+}
+
+/// The same change of several mirrors, each for itself.
+#[derive(Clone, PartialEq, Message)]
+pub struct LinkCommand {
+    #[prost(enumeration = "Action", tag = "1")]
+    pub action: i32,
+    #[prost(message, repeated, tag = "2")]
+    pub topics: Vec<TopicCommand>,
+    /// Checks the command, and changes nothing.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+    /// For [`Action::Report`].
+    #[prost(message, repeated, tag = "4")]
+    pub reports: Vec<PartitionReport>,
+}
+
+/// The verb of a [`LinkCommand`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Action {
+    Unknown = 0,
+    Pause = 1,
+    Resume = 2,
+    Promote = 3,
+    Failover = 4,
+    Resync = 5,
+    Reverse = 6,
+    /// Only from a node: the leaders of mirror partitions store their state.
+    Report = 7,
+}
+
+/// One topic of a command.
+#[derive(Clone, PartialEq, Message)]
+pub struct TopicCommand {
+    /// The command fails unless the name and the id belong to the same topic.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub topic_id: Vec<u8>,
+    /// For [`Action::Reverse`], the opened topic. For [`Action::Resync`], the successor of a source that is gone.
+    #[prost(message, optional, tag = "3")]
+    pub source: Option<SourceTopic>,
+    /// For [`Action::Reverse`]: one for each partition, or none to copy the topic again.
+    #[prost(message, repeated, tag = "4")]
+    pub kept: Vec<Kept>,
+    /// For [`Action::Reverse`]: the time at which the source was opened.
+    #[prost(sint64, tag = "5")]
+    pub opened_ms: i64,
+}
+
+/// A topic of another cluster.
+#[derive(Clone, PartialEq, Message)]
+pub struct SourceTopic {
+    #[prost(string, tag = "1")]
+    pub link: String,
+    #[prost(string, tag = "2")]
+    pub cluster_id: String,
+    #[prost(string, tag = "3")]
+    pub name: String,
+    #[prost(bytes = "vec", tag = "4")]
+    pub topic_id: Vec<u8>,
+    /// 0 where it is not needed.
+    #[prost(sint32, tag = "5")]
+    pub partitions: i32,
+}
+
+/// The part of a partition that a reversal keeps.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct Kept {
+    #[prost(sint64, tag = "1")]
+    pub offset: i64,
+    #[prost(sint32, tag = "2")]
+    pub source_epoch: i32,
+    #[prost(sint32, tag = "3")]
+    pub leader_epoch: i32,
+}
+
+/// The state that the leader of a mirror partition asks to commit.
+#[derive(Clone, PartialEq, Message)]
+pub struct PartitionReport {
+    #[prost(sint32, tag = "1")]
+    pub leader_epoch: i32,
+    /// As it stands in the metadata log.
+    #[prost(bytes = "vec", tag = "2")]
+    pub record: Vec<u8>,
+}
+
+/// The results of a command, in the order of its topics. An error of the whole command is that of the response.
+#[derive(Clone, PartialEq, Message)]
+pub struct LinkReply {
+    #[prost(message, repeated, tag = "1")]
+    pub results: Vec<TopicResult>,
+}
+
+/// The result for one topic.
+#[derive(Clone, PartialEq, Message)]
+pub struct TopicResult {
+    /// Kafka's.
+    #[prost(sint32, tag = "1")]
+    pub error_code: i32,
+    #[prost(string, tag = "2")]
+    pub error_message: String,
+    /// False if the command repeats an earlier one.
+    #[prost(bool, tag = "3")]
+    pub has_changed: bool,
+}
+
+/// Asks a node for its view of the links.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct LinkQuery {
+    /// Asks for [`LinkReport::copied_keys`] in the place of the links and topics.
+    #[prost(bool, tag = "1")]
+    pub only_copied_keys: bool,
+}
+
+/// One node's view of the links.
+#[derive(Clone, PartialEq, Message)]
+pub struct LinkReport {
+    #[prost(sint32, tag = "1")]
+    pub node_id: i32,
+    /// The links in this node's configuration.
+    #[prost(message, repeated, tag = "2")]
+    pub links: Vec<LinkState>,
+    /// The mirrors and former mirrors, and the selected topics without a mirror, as far as the caller may describe them.
+    #[prost(message, repeated, tag = "3")]
+    pub topics: Vec<TopicState>,
+    /// The ACLs and quotas that the links of this cluster have created.
+    #[prost(string, repeated, tag = "4")]
+    pub copied_keys: Vec<String>,
+}
+
+/// One link on one node.
+#[derive(Clone, PartialEq, Message)]
+pub struct LinkState {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(string, repeated, tag = "2")]
+    pub bootstrap: Vec<String>,
+    #[prost(uint64, tag = "3")]
+    pub copied_bytes: u64,
+    /// This node is the metadata leader, and has ended a round of the link. Only then the fields below are set.
+    #[prost(bool, tag = "4")]
+    pub has_round: bool,
+    #[prost(string, tag = "5")]
+    pub source_cluster_id: String,
+    /// The reason why the link copies nothing.
+    #[prost(message, optional, tag = "6")]
+    pub trouble: Option<Trouble>,
+    /// The groups, ACLs and quotas that the last round could not copy, each as a sentence.
+    #[prost(string, repeated, tag = "7")]
+    pub notes: Vec<String>,
+}
+
+/// A reason why records are not copied.
+#[derive(Clone, PartialEq, Message)]
+pub struct Trouble {
+    #[prost(enumeration = "Cause", tag = "1")]
+    pub cause: i32,
+    /// A sentence without a full stop. It may contain text of the source.
+    #[prost(string, tag = "2")]
+    pub detail: String,
+}
+
+/// The kind of a [`Trouble`], the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
+#[repr(i32)]
+pub enum Cause {
+    Unknown = 0,
+    /// The link reaches another cluster than that of its mirrors, or this cluster.
+    OtherCluster = 1,
+    /// The source lacks topic ids, or this cluster lacks the level of links.
+    Unsupported = 2,
+    SourceGone = 3,
+    Diverged = 4,
+    /// The source refuses the login, or a right.
+    Denied = 5,
+    /// A batch has an old format, or is damaged.
+    Unreadable = 6,
+    /// The leader of a mirror partition lacks the link in its configuration.
+    NotConfigured = 7,
+    /// This cluster refuses the topic, or cannot store its records.
+    Refused = 8,
+    NameTaken = 9,
+    /// The source, or a leader of it, does not answer.
+    Unreachable = 10,
+    Stale = 11,
+    /// The source has deleted records before they were copied.
+    Overtaken = 12,
+    /// An open transaction of the source has held the copy back for long.
+    OpenTransaction = 13,
+    /// The source's topic was opened from this cluster's.
+    Reversible = 14,
+}
+
+impl Cause {
+    /// Returns the name of the state in `link status`, in metrics and in the HTTP API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Cause::Unknown => "UNKNOWN",
+            Cause::OtherCluster => "OTHER_CLUSTER",
+            Cause::Unsupported => "UNSUPPORTED",
+            Cause::SourceGone => "SOURCE_GONE",
+            Cause::Diverged => "DIVERGED",
+            Cause::Denied => "DENIED",
+            Cause::Unreadable => "UNREADABLE",
+            Cause::NotConfigured => "NOT_CONFIGURED",
+            Cause::Refused => "REFUSED",
+            Cause::NameTaken => "NAME_TAKEN",
+            Cause::Unreachable => "UNREACHABLE",
+            Cause::Stale => "STALE",
+            Cause::Overtaken => "OVERTAKEN",
+            Cause::OpenTransaction => "OPEN_TRANSACTION",
+            Cause::Reversible => "REVERSIBLE",
+        }
+    }
+}
+
+/// The stage in the life of a mirror.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Phase {
+    /// The link has no mirror of this name.
+    NotCopied = 0,
+    Copying = 1,
+    Paused = 2,
+    Promoting = 3,
+    Promoted = 4,
+    FailedOver = 5,
+}
+
+impl Phase {
+    /// Returns the name of the state of a topic without a [`Trouble`].
+    pub fn name(self) -> &'static str {
+        match self {
+            Phase::NotCopied => "NOT_COPIED",
+            Phase::Copying => "COPYING",
+            Phase::Paused => "PAUSED",
+            Phase::Promoting => "PROMOTING",
+            Phase::Promoted => "PROMOTED",
+            Phase::FailedOver => "FAILED_OVER",
+        }
+    }
+}
+
+/// One topic of a link.
+#[derive(Clone, PartialEq, Message)]
+pub struct TopicState {
+    /// The name in this cluster.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// Empty with [`Phase::NotCopied`].
+    #[prost(bytes = "vec", tag = "2")]
+    pub topic_id: Vec<u8>,
+    /// With [`Phase::NotCopied`] it has only the link.
+    #[prost(message, required, tag = "3")]
+    pub source: SourceTopic,
+    #[prost(enumeration = "Phase", tag = "4")]
+    pub phase: i32,
+    /// The start of the phase.
+    #[prost(sint64, tag = "5")]
+    pub since_ms: i64,
+    #[prost(sint32, tag = "6")]
+    pub partition_count: i32,
+    /// Of a mirror, the partitions that this node leads. Of an opened topic, all that it had when it opened.
+    #[prost(message, repeated, tag = "7")]
+    pub partitions: Vec<PartitionState>,
+    /// From here on: the findings of the metadata leader.
+    #[prost(message, optional, tag = "8")]
+    pub trouble: Option<Trouble>,
+    /// The topic that has the name of the source now, with [`Cause::SourceGone`] or [`Cause::OtherCluster`].
+    #[prost(message, optional, tag = "9")]
+    pub successor: Option<SourceTopic>,
+    /// The reason why a promotion has not ended.
+    #[prost(string, tag = "10")]
+    pub obstacle: String,
+}
+
+/// One partition of a mirror, or of an opened topic.
+#[derive(Clone, PartialEq, Message)]
+pub struct PartitionState {
+    #[prost(sint32, tag = "1")]
+    pub index: i32,
+    /// From here to `trouble`: only of a mirror.
+    #[prost(sint64, tag = "2")]
+    pub high_watermark: i64,
+    /// The source's high watermark in its last answer; none before this leader has one.
+    #[prost(sint64, optional, tag = "3")]
+    pub source_end_offset: Option<i64>,
+    /// The copy has every record that the source had so long ago. 0 while it keeps up; none before the first fetch.
+    #[prost(uint64, optional, tag = "4")]
+    pub behind_ms: Option<u64>,
+    /// The time since the source's last answer to this leader.
+    #[prost(uint64, optional, tag = "5")]
+    pub silence_ms: Option<u64>,
+    /// The epoch of the source leader that was found to continue the copy.
+    #[prost(sint32, optional, tag = "6")]
+    pub checked_epoch: Option<i32>,
+    #[prost(sint64, tag = "7")]
+    pub missed_offsets: i64,
+    /// The worst one.
+    #[prost(message, optional, tag = "8")]
+    pub trouble: Option<Trouble>,
+    /// From here on: only of an opened topic. The first leader epoch whose records come from producers.
+    #[prost(sint32, optional, tag = "9")]
+    pub opened_epoch: Option<i32>,
+    #[prost(message, repeated, tag = "10")]
+    pub marks: Vec<Mark>,
+}
+
+/// From `start_offset` on, the leader of `leader_epoch` has appended batches that the source wrote in `source_epoch`.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct Mark {
+    #[prost(sint32, tag = "1")]
+    pub leader_epoch: i32,
+    #[prost(sint64, tag = "2")]
+    pub start_offset: i64,
+    #[prost(sint32, tag = "3")]
+    pub source_epoch: i32,
+    #[prost(bool, tag = "4")]
+    pub has_batches: bool,
+}
