@@ -1,5 +1,6 @@
 //! Loads the node's configuration for the commands that act on its data directory.
 
+use chronik_command::connection::link::{source_settings, source_warnings};
 use chronik_config::{LoadedConfig, Problem, process_variables};
 
 use crate::arguments::{NodeArguments, OldFlags};
@@ -18,6 +19,20 @@ pub(crate) fn load(node: &NodeArguments, old: &OldFlags) -> Result<LoadedConfig,
             Err(Exit::Configuration)
         }
     }
+}
+
+/// Returns the connection settings for each link's source, and prints the problems of their `client_config` files.
+pub(crate) fn link_sources(loaded: &LoadedConfig) -> Result<Vec<chronik_client::Settings>, Exit> {
+    let (mut sources, mut problems) = (Vec::new(), Vec::new());
+    for link in &loaded.node.links {
+        problems.extend(source_warnings(link));
+        match source_settings(link) {
+            Ok(source) => sources.push(source),
+            Err(errors) => problems.extend(errors),
+        }
+    }
+    print::problems(&problems);
+    if sources.len() == loaded.node.links.len() { Ok(sources) } else { Err(Exit::Configuration) }
 }
 
 /// Loads the configuration with `variables` as the environment, and prints nothing.

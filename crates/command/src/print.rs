@@ -6,8 +6,8 @@ use std::io::{IsTerminal, Write};
 
 use chronik_config::schema::{KEYS, Key};
 use chronik_config::{
-    Address, LISTENERS_TABLE, Listener, LoadedConfig, Located, Origin, PEER_ID_FIELD, PEERS_TABLE, PEERS_VARIABLE,
-    Peer, Problem, SERVICES, Settings, Severity, Value, variable_names,
+    Address, LINKS_TABLE, LISTENERS_TABLE, Link, Listener, LoadedConfig, Located, Origin, PEER_ID_FIELD, PEERS_TABLE,
+    PEERS_VARIABLE, Peer, Problem, SERVICES, Settings, Severity, Value, variable_names,
 };
 use serde_json::{Map, Value as Json, json};
 
@@ -58,7 +58,8 @@ pub fn settings(settings: &Settings, origin: bool, output: Output) -> Exit {
         });
         let peers = settings.peers.iter().flatten().flat_map(|peer| peer_rows(peer, origin));
         let listeners = settings.listeners.iter().flat_map(|listener| listener_rows(listener, origin));
-        table(&header, keys.chain(peers).chain(listeners).collect());
+        let links = settings.links.iter().flat_map(|link| link_rows(link, origin));
+        table(&header, keys.chain(peers).chain(listeners).chain(links).collect());
         return Exit::Done;
     }
     let mut root = Map::new();
@@ -73,8 +74,11 @@ pub fn settings(settings: &Settings, origin: bool, output: Output) -> Exit {
     if !settings.listeners.is_empty() {
         root.insert(
             LISTENERS_TABLE.to_owned(),
-            settings.listeners.iter().map(|listener| listener_json(listener, origin)).collect(),
+            settings.listeners.iter().map(|listener| fields_json(&listener.fields, origin)).collect(),
         );
+    }
+    for link in &settings.links {
+        table_of(&mut root, LINKS_TABLE).insert(link.name.value.clone(), fields_json(&link.fields, origin));
     }
     document(&Json::Object(root), output);
     Exit::Done
@@ -124,9 +128,15 @@ fn listener_rows(listener: &Listener, origin: bool) -> impl Iterator<Item = Vec<
     })
 }
 
-fn listener_json(listener: &Listener, origin: bool) -> Json {
-    listener
-        .fields
+fn link_rows(link: &Link, origin: bool) -> impl Iterator<Item = Vec<String>> {
+    link.fields.iter().map(move |(field, listed)| {
+        let row = [format!("{LINKS_TABLE}.{}.{field}", link.name.value), listed.value.to_string()];
+        row.into_iter().chain(origin.then(|| listed.origin.to_string())).collect()
+    })
+}
+
+fn fields_json(fields: &[(&str, Located<Value>)], origin: bool) -> Json {
+    fields
         .iter()
         .map(|(field, listed)| (*field, value_json(Some(&listed.value), origin.then_some(&listed.origin))))
         .collect()

@@ -214,6 +214,7 @@ fn host_port(address: &Address) -> Option<HostPort> {
 fn only_in_cluster(settings: &Settings, has_refused_sites: bool) -> Vec<Problem> {
     let is_of_use = |key: &Key| one_leader::is_configured(settings) && key.path() == schema::REPLICA_LAG.path();
     let set = KEYS.iter().filter(|key| key.only_in_cluster && settings.entry(key).origin != Origin::Default && !is_of_use(key));
+    let set = set.filter(|key| !datacenters::is_for_links(settings, key));
     let set = set.filter(|key| !has_refused_sites || key.table != schema::datacenters::TABLE);
     let problem = |key: &&Key| {
         let entry = settings.entry(key);

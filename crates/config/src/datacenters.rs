@@ -3,16 +3,12 @@
 use chronik_state::metadata::sites::Site;
 
 use crate::one_leader;
-use crate::problem::{Code, Problem};
+use crate::problem::{Code, Place, Problem};
 use crate::schema::datacenters::{LOCAL, REMOTES, REPLICATION_MODE, TABLE};
+use crate::schema::links::LINKS_TABLE;
 use crate::schema::{Key, VOTERS};
 use crate::settings::{Settings, invalid, place_of, text};
 use crate::value::Value;
-
-/// The advice for `links`, and for the mode that has them.
-pub(crate) const WITHOUT_LINKS: &str = "links between separate clusters are not supported. For one cluster over three or \
-    more sites, use `replication_mode = \"sync\"` without `links` (docs/operate/sites.md). To copy a cluster: \
-    chronik-server backup";
 
 const KEYS: [&Key; 3] = [&LOCAL, &REMOTES, &REPLICATION_MODE];
 
@@ -21,38 +17,53 @@ pub(crate) fn is_synchronous(settings: &Settings) -> bool {
     text(settings, &REPLICATION_MODE).is_some_and(|mode| mode == "sync")
 }
 
-/// Returns the site of the node; none if it has none, or a problem was reported.
-pub(crate) fn site(settings: &Settings, problems: &mut Vec<Problem>) -> Option<Site> {
-    // A key whose value could not be read is not missing.
-    if problems.iter().any(|problem| problem.what.contains(&format!("`{TABLE}."))) {
-        return None;
-    }
-    let first = KEYS.into_iter().find(|key| settings.entry(key).value.is_some())?;
-    checked(settings, first).map_err(|problem| problems.push(*problem)).ok()
+/// Returns whether `key` names separate clusters. A single node can have such a key, and all nodes have the same value.
+pub(crate) fn is_for_links(settings: &Settings, key: &Key) -> bool {
+    key.table == TABLE && !is_synchronous(settings)
 }
 
-fn checked(settings: &Settings, first: &Key) -> Result<Site, Box<Problem>> {
-    let error = |code, key: &Key, what: &str| {
-        Problem::error(code, what.to_owned())
-            .at(place_of(&settings.entry(key).origin, &text(settings, key).unwrap_or_default()))
-    };
-    if text(settings, &REPLICATION_MODE).is_some() && !is_synchronous(settings) {
-        let what = "`replication_mode = \"async\"` is not supported";
-        return Err(error(Code::Contradiction, &REPLICATION_MODE, what).fix(WITHOUT_LINKS).into());
+/// Returns the site of the node; none if its cluster does not span sites, or a problem was reported.
+pub(crate) fn site(settings: &Settings, problems: &mut Vec<Problem>) -> Option<Site> {
+    // A key whose value could not be read is not missing.
+    let is_about_key = |what: &str| what.contains(&format!("`{TABLE}.")) && !what.contains(LINKS_TABLE);
+    if problems.iter().any(|problem| is_about_key(&problem.what)) {
+        return None;
     }
+    let first = KEYS.into_iter().find(|key| settings.entry(key).value.is_some());
+    let place = first.map(|key| place(settings, key)).or_else(|| Some(settings.links.first()?.name.place.clone()))?;
+    checked(settings, place).map_err(|problem| problems.push(*problem)).ok().filter(|_| is_synchronous(settings))
+}
+
+fn place(settings: &Settings, key: &Key) -> Place {
+    place_of(&settings.entry(key).origin, &text(settings, key).unwrap_or_default())
+}
+
+/// `table` is the place for errors about the table as a whole.
+fn checked(settings: &Settings, table: Place) -> Result<Site, Box<Problem>> {
+    let error = |code, key: &Key, what: &str| Problem::error(code, what.to_owned()).at(place(settings, key));
+    let is_asynchronous = text(settings, &REPLICATION_MODE).map_or(!settings.links.is_empty(), |mode| mode == "async");
     if one_leader::is_configured(settings) {
-        return Err(error(
+        let why = match is_asynchronous {
+            true => "links run on a single node, or in a cluster that elects its leaders",
+            false => "sites need elections and quorum commit: no other site could take over from a configured leader",
+        };
+        return Err(Problem::error(
             Code::Contradiction,
-            first,
             "[cluster.datacenters] does not work with one configured leader",
         )
-        .why("sites need elections and quorum commit: no other site could take over from a configured leader")
+        .at(table)
+        .why(why)
         .fix("list the nodes in [[peers]] in the place of `followers` and `receiver`, or remove [cluster.datacenters]")
         .into());
     }
     if let Some(missing) = KEYS.into_iter().find(|key| settings.entry(key).value.is_none()) {
-        return Err(error(Code::Missing, first, &format!("[cluster.datacenters] needs `{}`", missing.name))
-            .fix("set all three keys, for example local = \"a\", remotes = [\"b\", \"c\"] and replication_mode = \"sync\"")
+        let example = match is_asynchronous {
+            true => "local = \"west\", remotes = [\"east\"] and replication_mode = \"async\"",
+            false => "local = \"a\", remotes = [\"b\", \"c\"] and replication_mode = \"sync\"",
+        };
+        return Err(Problem::error(Code::Missing, format!("[cluster.datacenters] needs `{}`", missing.name))
+            .at(table)
+            .fix(format!("set all three keys, for example {example}"))
             .into());
     }
     let site = names(settings)?;
@@ -62,10 +73,19 @@ fn checked(settings: &Settings, first: &Key) -> Result<Site, Box<Problem>> {
             .fix(format!("remove {} from `remotes`, or correct `local`", site.local))
             .into());
     }
+    if is_asynchronous && site.remotes.is_empty() {
+        return Err(error(Code::Missing, &REMOTES, "`remotes` is empty")
+            .fix("list the other clusters' sites, or remove [cluster.datacenters]")
+            .into());
+    }
+    if is_asynchronous {
+        return Ok(site);
+    }
     if site.remotes.len() < 2 {
         return Err(error(Code::Contradiction, &REMOTES, "`replication_mode = \"sync\"` needs at least three sites")
             .why("of two sites, one has at least half of the voters and replicas, and its loss would stop the cluster")
-            .fix("add a third site, for which one node is enough. To spread replicas over two places without that promise, use `rack`")
+            .fix("add a third site, for which one node is enough. To spread replicas over two places without that promise, use `rack`.\n\
+                  For two separate clusters with a link between them, set `replication_mode = \"async\"`")
             .into());
     }
     if settings.integer(&VOTERS) < 3 {

@@ -1,6 +1,7 @@
 //! Parses the configuration file as strict TOML against the schema, and reports all problems at once.
 
 pub(crate) mod encoding;
+mod links;
 mod listeners;
 mod older;
 mod older_tables;
@@ -18,8 +19,9 @@ use crate::layer::Layer;
 use crate::listeners::LISTENERS_TABLE;
 use crate::peers::PEERS_TABLE;
 use crate::problem::{Code, FilePlace, Place, Problem, without_secret};
+use crate::schema::links::LINKS_TABLE;
 use crate::schema::{self, KAFKA, KEYS, Key};
-use crate::settings::{Assignment, Listener, Origin, Peer};
+use crate::settings::{Assignment, Link, Listener, Origin, Peer};
 use crate::value::{Kind, Reason, Value, ValueError};
 
 /// As many errors of syntax are told.
@@ -48,7 +50,7 @@ pub(crate) fn read(path: &Path) -> Layer {
 /// Reads the text of a file that is called `name` in what is said about it.
 pub(crate) fn parse(name: &str, text: &str) -> Layer {
     let (document, errors) = DeTable::parse_recoverable(text);
-    let mut reader = Reader { name, text, assignments: Vec::new(), peers: None, listeners: Vec::new(), problems: Vec::new() };
+    let mut reader = Reader { name, text, assignments: Vec::new(), peers: None, listeners: Vec::new(), links: Vec::new(), problems: Vec::new() };
     // A line of nothing but brackets has thousands, of which the first say it all.
     for error in errors.iter().take(SYNTAX_ERRORS_MAX) {
         reader.syntax(error);
@@ -59,7 +61,7 @@ pub(crate) fn parse(name: &str, text: &str) -> Layer {
     }
     reader.problems.sort_by_key(|(offset, _)| *offset);
     let problems = reader.problems.into_iter().map(|(_, problem)| problem).collect();
-    Layer { assignments: reader.assignments, peers: reader.peers, listeners: reader.listeners, problems, ..Layer::default() }
+    Layer { assignments: reader.assignments, peers: reader.peers, listeners: reader.listeners, links: reader.links, problems, ..Layer::default() }
 }
 
 struct Reader<'a> {
@@ -69,6 +71,7 @@ struct Reader<'a> {
     /// None in a file that lists none.
     peers: Option<Vec<Peer>>,
     listeners: Vec<Listener>,
+    links: Vec<Link>,
     /// With the offset in the file, to be told in its order.
     problems: Vec<(usize, Problem)>,
 }
@@ -117,6 +120,8 @@ impl Reader<'_> {
                 self.peers(name, value);
             } else if path == LISTENERS_TABLE {
                 self.listeners(value);
+            } else if path == LINKS_TABLE {
+                self.links(value);
             } else if let Some(key) = KEYS.iter().find(|key| key.table == table && key.has_name(name.get_ref())) {
                 match entries.iter().find(|(other, _)| other.get_ref() == key.name && name.get_ref() != key.name) {
                     Some((_, current)) => self.two_names(key, value, current),
@@ -328,9 +333,6 @@ struct Advice {
 /// What the writer of an unknown key may have meant, from the surest guess to none.
 fn advise(table: &str, written: &str, value: &DeValue<'_>) -> Advice {
     let plain = |fix: String| Advice { label: String::new(), fix };
-    if (table, written) == (schema::datacenters::TABLE, "links") {
-        return plain(crate::datacenters::WITHOUT_LINKS.to_owned());
-    }
     if let Some(fix) = foreign::moved(written) {
         return plain(fix.to_owned());
     }
@@ -379,6 +381,7 @@ fn names_in(table: &str) -> Vec<String> {
         }
     }
     names.extend([PEERS_TABLE, LISTENERS_TABLE].into_iter().filter(|_| table.is_empty()).map(str::to_owned));
+    names.extend((table == schema::datacenters::TABLE).then(|| "links".to_owned()));
     names
 }
 

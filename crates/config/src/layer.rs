@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::problem::{Code, Place, Problem};
-use crate::settings::{Assignment, Listener, Peer, place_of};
+use crate::settings::{Assignment, Link, Listener, Peer, place_of};
 use crate::value::Value;
 use crate::{raft_peers, schema};
 
@@ -14,6 +14,7 @@ pub(crate) struct Layer {
     /// The nodes of the cluster, if it lists them.
     pub(crate) peers: Option<Vec<Peer>>,
     pub(crate) listeners: Vec<Listener>,
+    pub(crate) links: Vec<Link>,
     /// The same as earlier servers had it: others only, and of them what Raft needs.
     pub(crate) raft_peers: Option<raft_peers::RaftPeers>,
     /// Where it says that the node is in no cluster.

@@ -12,7 +12,7 @@
 //! - `settings`
 //! - `acl`, `addresses`, `node_security`, `one_address`, `one_host`, `store`
 //! - `discovery`, `http`, `one_leader`, `peers`, `security`
-//! - `datacenters`, `listeners`, `raft_peers`
+//! - `datacenters`, `links`, `listeners`, `raft_peers`
 //! - `layer`, `shared`
 //! - `old_names`, `own_id`
 //! - `own_addresses`
@@ -33,6 +33,7 @@ mod foreign;
 mod http;
 pub mod jaas;
 mod layer;
+mod links;
 mod listeners;
 mod load;
 mod log_targets;
@@ -68,6 +69,7 @@ pub use environment::{CLIENT_CONFIG_VARIABLE, process_variables, variable_names}
 pub use file::encoding::{NotUtf8, decode_text};
 pub use flags::Flags;
 pub use http::HttpAddresses;
+pub use links::links_as_toml;
 pub use listeners::{LISTENERS_TABLE, listeners_as_toml};
 pub use load::{
     CheckedText, ClientAddresses, LoadedConfig, check_text, client_addresses, invalid_flag, load, load_store,
@@ -75,7 +77,8 @@ pub use load::{
 pub use log_targets::renamed_log_targets;
 pub use peers::{PEER_ID_FIELD, PEERS_TABLE, PEERS_VARIABLE, SERVICES, node_addresses, peers_as_toml};
 pub use problem::{Code, FilePlace, Place, Problem, Severity};
+pub use schema::links::LINKS_TABLE;
 pub use secret_file::{exposed_secret, unusable_file};
-pub use settings::{Entry, Listener, Located, Origin, Peer, Settings};
+pub use settings::{Entry, Link, Listener, Located, Origin, Peer, Settings};
 pub use shared::OWN_HOST;
 pub use value::{Address, Kind, Value, ValueError, bytes_text, duration_text};

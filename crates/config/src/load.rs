@@ -17,7 +17,7 @@ use crate::schema::{self, KEYS};
 use crate::settings::{Assignment, Origin, Peer, Settings};
 use crate::value::{Address, Value, ValueError};
 use crate::{
-    addresses, discovery, environment, file, http, listeners, node, node_security, one_address, one_leader, own_id, peers, raft_peers,
+    addresses, datacenters, discovery, environment, file, http, links, listeners, node, node_security, one_address, one_leader, own_id, peers, raft_peers,
     security, store,
 };
 
@@ -165,6 +165,7 @@ pub(crate) fn lay(layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
     let mut problems = Vec::new();
     settings.peers = layers.iter().rev().find_map(|layer| layer.peers.clone());
     settings.listeners = layers.iter().flat_map(|layer| layer.listeners.clone()).collect();
+    settings.links = layers.iter().flat_map(|layer| layer.links.clone()).collect();
     let node_id = layers.iter().rev().find_map(Layer::node_id);
     let raft_peers = layers.iter().rev().find_map(|layer| layer.raft_peers.clone());
     for assignment in peers::of_itself(settings.peers.as_deref().unwrap_or_default(), node_id) {
@@ -224,7 +225,7 @@ pub fn check_text(text: &str) -> CheckedText {
     let may_stand = |key: &&&schema::Key| {
         let is_detected = matches!(settings.entry(key).origin, Origin::Detected(_));
         let is_left_to_cluster = settings.discovers() && key.path() == schema::NODE_ID.path() && !broker.node_id_is_chosen;
-        (settings.is_cluster() || !key.only_in_cluster) && !is_detected && !is_left_to_cluster
+        (settings.is_cluster() || !key.only_in_cluster || datacenters::is_for_links(&settings, key)) && !is_detected && !is_left_to_cluster
     };
     let values = KEYS.iter().filter(may_stand).filter_map(|key| {
         let value = settings.entry(key).value.as_ref()?;
@@ -233,8 +234,9 @@ pub fn check_text(text: &str) -> CheckedText {
     let peers = settings.peers.iter().map(|peers| ("", peers::PEERS_TABLE, peers::peers_as_toml(peers)));
     let values: Vec<_> = values.collect();
     let listeners = (!settings.listeners.is_empty()).then(|| ("", listeners::LISTENERS_TABLE, listeners::listeners_as_toml(&settings.listeners)));
+    let links = (!settings.links.is_empty()).then(|| (schema::datacenters::TABLE, "links", links::links_as_toml(&settings.links)));
     CheckedText {
-        values: values.into_iter().chain(peers).chain(listeners).collect(),
+        values: values.into_iter().chain(peers).chain(listeners).chain(links).collect(),
         is_valid: !problems.iter().any(|problem| problem.severity == Severity::Error),
         problems: problems.iter().map(Problem::to_string).collect(),
         node: broker,

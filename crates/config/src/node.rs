@@ -11,7 +11,7 @@ use crate::problem::{Code, Problem};
 use crate::schema::{self, KEYS};
 use crate::settings::{Origin, Settings, place_of};
 use crate::value::Value;
-use crate::{cluster, listeners, one_leader, security};
+use crate::{cluster, links, listeners, one_leader, security};
 
 /// Reads the settings into the broker's form; what cannot be is added to `problems`.
 /// `resolve` knows the addresses of hosts.
@@ -56,6 +56,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
             .map(|_| number(settings.integer(&schema::MAX_LEVEL))),
         cluster,
         one_leader,
+        links: links::config(settings, problems),
         stops_on_hangup: false,
         tier: crate::store::of_node(settings, problems),
         metrics: MetricsConfig {

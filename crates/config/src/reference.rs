@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::foreign::{Fate, OLD_FLAGS, OLD_VARIABLES};
 use crate::problem::Code;
+use crate::schema::links::LINK_KEYS;
 use crate::schema::{KEYS, Key};
 
 #[test]
@@ -13,7 +14,7 @@ fn the_reference_page_is_current() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate/configuration.md");
     let page = std::fs::read_to_string(&path).expect("the page is there");
     let mut current = page.clone();
-    for (name, content) in [("live keys", live_keys()), ("keys", keys()), ("old names", old_names())] {
+    for (name, content) in [("live keys", live_keys()), ("keys", keys()), ("link keys", link_keys()), ("old names", old_names())] {
         current = with_section(&current, name, &content);
     }
     if std::env::var_os("UPDATE_DOCS").is_some() {
@@ -60,24 +61,33 @@ fn keys() -> String {
     page
 }
 
+fn link_keys() -> String {
+    let row = |key: &&Key| format!("| `{}` | {} | {} |\n", key.name, value_and_default(key), key.about);
+    format!("| key | value | default | description |\n|---|---|---|---|\n{}", LINK_KEYS.iter().map(row).collect::<String>())
+}
+
 fn live_keys() -> String {
     KEYS.iter().filter(|key| key.is_reloadable()).map(|key| format!("- `{}`\n", key.toml_path())).collect()
 }
 
-fn row(key: &Key) -> String {
-    let name = if key.is_kafka() { format!("\"{}\"", key.name) } else { key.name.to_owned() };
+fn value_and_default(key: &Key) -> String {
     let bounds = match key.kind.bounds() {
         bounds if bounds.is_empty() => String::new(),
         bounds => format!(", {bounds}"),
     };
     let default = key.default.map_or_else(|| key.unset.to_owned(), |default| format!("`{default}`"));
+    format!("{}{bounds} | {default}", key.kind.describe())
+}
+
+fn row(key: &Key) -> String {
+    let name = if key.is_kafka() { format!("\"{}\"", key.name) } else { key.name.to_owned() };
     let names = [key.flag.map(str::to_owned), key.short_variable.map(str::to_owned), Some(key.variable())];
     let names = names.into_iter().flatten().map(|name| format!("`{name}`")).collect::<Vec<_>>().join("<br>");
     let former = match (key.former_name, key.former_variable()) {
         (Some(name), Some(variable)) => format!(" The names of version 0.1, `{name}` and `{variable}`, remain valid."),
         _ => String::new(),
     };
-    format!("| `{name}` | {}{bounds} | {default} | {}{former} | {names} |", key.kind.describe(), key.about)
+    format!("| `{name}` | {} | {}{former} | {names} |", value_and_default(key), key.about)
 }
 
 fn old_names() -> String {

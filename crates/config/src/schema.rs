@@ -7,6 +7,7 @@ pub mod audit;
 pub(crate) mod datacenters;
 pub(crate) mod discovery;
 pub(crate) mod nodes;
+pub(crate) mod links;
 pub mod security;
 pub(crate) mod tier;
 

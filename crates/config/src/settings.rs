@@ -29,7 +29,7 @@ pub enum Origin {
     Detected(String),
 }
 
-/// The value and origin of every key, and the lists of peers and listeners.
+/// The value and origin of every key, and the lists of peers, listeners and links.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// By table and name.
@@ -38,6 +38,8 @@ pub struct Settings {
     pub peers: Option<Vec<Peer>>,
     /// The entries of `[[listeners]]`.
     pub listeners: Vec<Listener>,
+    /// The tables of `[cluster.datacenters.links]`, in the order of their names.
+    pub links: Vec<Link>,
     /// The ID of the cluster that the data directory has joined. Its members may differ from `peers`.
     pub member_of: Option<String>,
     /// Whether `node_id` was left to detection, which reports its own errors.
@@ -66,6 +68,7 @@ impl Settings {
             entries: KEYS.iter().map(entry).collect(),
             peers: None,
             listeners: Vec::new(),
+            links: Vec::new(),
             member_of: None,
             detects_node_id: false,
             has_default_wal_port: false,
@@ -228,6 +231,15 @@ pub struct Located<T> {
     pub(crate) place: Place,
     /// The source of the value.
     pub origin: Origin,
+}
+
+/// A table of `[cluster.datacenters.links]` whose keys could all be read.
+#[derive(Clone, Debug)]
+pub struct Link {
+    /// The name of the remote site.
+    pub name: Located<String>,
+    /// The name and value of each key that is set or has a default.
+    pub fields: Vec<(&'static str, Located<Value>)>,
 }
 
 /// An entry of `[[listeners]]` that has all required fields.

@@ -2,10 +2,11 @@
 
 use std::net::IpAddr;
 
-use crate::listeners;
+use crate::schema::links::LINKS_TABLE;
 use crate::schema::{self, KEYS, Key};
 use crate::settings::{Listener, Origin, Settings};
 use crate::value::{Address, Value};
+use crate::{datacenters, links, listeners};
 
 /// Tables whose keys should be the same on all nodes.
 const TABLES: [&str; 8] =
@@ -23,9 +24,13 @@ pub(crate) fn as_toml(settings: &Settings) -> String {
     let mut lines = String::new();
     for key in KEYS {
         let entry = settings.entry(key);
-        if let Some(value) = entry.value.as_ref().filter(|_| entry.origin != Origin::Default && is_shared(key)) {
+        let is_shared = is_shared(key) || datacenters::is_for_links(settings, key);
+        if let Some(value) = entry.value.as_ref().filter(|_| entry.origin != Origin::Default && is_shared) {
             lines += &format!("{} = {}\n", key.toml_path(), value.as_toml());
         }
+    }
+    if !settings.links.is_empty() {
+        lines += &format!("{LINKS_TABLE} = {}\n", links::links_as_toml(&settings.links));
     }
     if !settings.listeners.is_empty() {
         lines.extend(settings.listeners.iter().filter_map(|listener| {

@@ -23,6 +23,8 @@ pub(crate) struct Card {
     pub(crate) is_secured: bool,
     /// Where the other nodes find this one; none for a single node.
     pub(crate) nodes: Option<String>,
+    /// One line for each link to another cluster.
+    pub(crate) links: Vec<String>,
     /// Where health and metrics are, or why not; empty for nothing to tell.
     pub(crate) http: String,
     /// The URL of the console, if it is served.
@@ -49,6 +51,7 @@ impl Card {
             access: super::access::lines(config),
             is_secured: config.security.protocol != chronik_security::Protocol::Plaintext,
             nodes: nodes(config),
+            links: config.links.iter().map(|link| format!("copies from {} at {}", link.name, link.bootstrap.join(", "))).collect(),
             http: String::new(),
             console: None,
             data_dir: absolute(&config.data_dir),
@@ -79,6 +82,9 @@ impl Card {
         row("kafka", &format!("{}  (listening on {}; advertised: {})", self.connect, self.listening, self.advertised));
         if let Some(nodes) = &self.nodes {
             row("nodes", nodes);
+        }
+        for (index, line) in self.links.iter().enumerate() {
+            row(if index == 0 { "links" } else { "" }, line);
         }
         if !self.http.is_empty() {
             row("http", &self.http);
@@ -177,6 +183,14 @@ mod tests {
         let text = Card::new(&config, &[SocketAddr::from(([0, 0, 0, 0], 9092))], "abc", "defaults".to_owned()).text();
         assert!(text.contains("node 2 of 2, cluster abc\n"), "{text}");
         assert!(text.contains("\n  nodes   0.0.0.0:9291, 0.0.0.0:5001  (listening for records and for metadata)\n"), "{text}");
+    }
+
+    #[test]
+    fn each_link_has_a_line() {
+        let text = "[cluster.datacenters]\nlocal = \"a\"\nremotes = [\"b\", \"c\"]\nreplication_mode = \"async\"\n\
+                    links.c.bootstrap = [\"c1:9092\"]\nlinks.b.bootstrap = [\"b1:9092\", \"b2:9092\"]\n";
+        let text = Card::new(&chronik_config::check_text(text).node, &[], "abc", "defaults".to_owned()).text();
+        assert!(text.contains("\n  links   copies from b at b1:9092, b2:9092\n          copies from c at c1:9092\n"), "{text}");
     }
 
     #[test]

@@ -50,6 +50,10 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
         }
         refuse::warn_old_cluster(command);
     }
+    let sources = match crate::configuration::link_sources(&loaded) {
+        Ok(sources) => sources,
+        Err(exit) => return exit,
+    };
     let mut config = loaded.node.clone();
     crate::private::restrict_new_files();
     let log_level = match logging::begin(&loaded.settings) {
@@ -94,7 +98,7 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
         // It may wait for others, or have a log to replay, and is to say so.
         ports.serve(&observer);
     }
-    let ended = chronik_node::run(config.clone(), &observer, |ready| {
+    let ended = chronik_node::run(config.clone(), sources, &observer, |ready| {
         tell_ready(&loaded, &config, ready, &ports);
         ports.serve(&observer);
     });
@@ -127,6 +131,7 @@ fn tell_ready(loaded: &LoadedConfig, config: &Config, ready: &Ready, ports: &htt
             advertised = card.advertised,
             access = card.access.join("; "),
             nodes = card.nodes,
+            links = (!card.links.is_empty()).then(|| card.links.join("; ")),
             http = card.http,
             console = card.console,
             data = card.data_dir,

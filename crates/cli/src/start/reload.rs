@@ -110,7 +110,9 @@ impl Reload {
         let peers = |settings: &Settings| settings.peers.as_deref().map(chronik_config::peers_as_toml);
         let has_other_peers = peers(&self.running) != peers(&loaded.settings);
         let has_other_listeners = chronik_config::listeners_as_toml(&self.running.listeners) != chronik_config::listeners_as_toml(&loaded.settings.listeners);
-        if live.is_empty() && fixed.is_empty() && !has_other_peers && !has_other_listeners {
+        let has_other_links = chronik_config::links_as_toml(&self.running.links) != chronik_config::links_as_toml(&loaded.settings.links);
+        let needs_restart = !fixed.is_empty() || has_other_peers || has_other_listeners || has_other_links;
+        if live.is_empty() && !needs_restart {
             info!("SIGHUP: configuration reloaded, no changes");
         }
         for key in &live {
@@ -134,6 +136,9 @@ impl Reload {
         if has_other_listeners {
             warn!("SIGHUP: [[listeners]] differ in the configuration; the change takes effect when the node restarts");
         }
+        if has_other_links {
+            warn!("SIGHUP: [cluster.datacenters.links] differ in the configuration; the change takes effect when the node restarts");
+        }
         if !says_more {
             self.log_level.change(&loaded.settings);
         }
@@ -146,7 +151,7 @@ impl Reload {
         while !self.observer.reconfigure(&config).await {
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        !fixed.is_empty() || has_other_peers || has_other_listeners
+        needs_restart
     }
 }
 

@@ -8,6 +8,7 @@ mod access;
 mod brokers;
 mod dev;
 pub mod failure;
+pub mod link;
 pub mod node_login;
 mod properties;
 pub mod security;
