@@ -16,6 +16,7 @@ use crate::complete::NamesArguments;
 use crate::consume::arguments::ConsumeArguments;
 use crate::exit;
 use crate::group::arguments::GroupCommand;
+use crate::link::arguments::LinkCommand;
 use crate::produce::arguments::ProduceArguments;
 use crate::quota::arguments::QuotaCommand;
 use crate::repair::RepairArguments;
@@ -91,6 +92,9 @@ pub(crate) enum Command {
     /// Back up a cluster to an object store or a directory, and restore it
     #[command(subcommand)]
     Backup(Box<BackupCommand>),
+    /// Show the links that copy topics from other clusters; pause, promote, fail over, reverse and verify their mirrors
+    #[command(subcommand, visible_alias = "links")]
+    Link(Box<LinkCommand>),
     /// Measure the performance of a Kafka-compatible broker
     #[command(subcommand)]
     Bench(BenchCommand),
@@ -146,6 +150,7 @@ impl Command {
             Command::Transaction(command) => command.complete(before),
             Command::Bench(command) => command.complete(before),
             Command::Backup(command) => command.complete(before),
+            Command::Link(command) => command.complete(before),
             Command::Compact(CompactArguments { config, data_dir, .. })
             | Command::Repair(RepairArguments { config, data_dir, .. }) => {
                 take(config, &mut before.config);

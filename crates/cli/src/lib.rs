@@ -7,7 +7,7 @@
 //! - `configuration`
 //! - `acl`, `certs`, `compact`, `consume`, `produce`, `schema`, `setting`, `user`
 //! - `bench`, `partitions`, `repair`, `search`, `topic`
-//! - `cluster`, `group`, `transaction`
+//! - `cluster`, `group`, `link`, `transaction`
 //! - `complete`, `quota`, `start`
 //! - `command_line`
 
@@ -21,6 +21,7 @@ mod complete;
 mod configuration;
 mod consume;
 mod group;
+mod link;
 mod members_note;
 mod partitions;
 mod produce;
@@ -89,6 +90,7 @@ pub fn main() -> ExitCode {
         Command::Produce(arguments) => produce::run(&arguments, &old),
         Command::Consume(arguments) => consume::run(&arguments, &old),
         Command::Backup(command) => chronik_backup::run(&command, &old),
+        Command::Link(command) => link::run(&command, &old),
         Command::Bench(command) => bench::run(&command, &old),
         Command::Version { output } => version::print(output.output),
         Command::Completions { shell } => complete::script(shell, &command_line()),
@@ -135,7 +137,7 @@ fn config_command(command: ConfigCommand, old: &OldFlags) -> Exit {
 }
 
 fn check(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
-    match load(node, old) {
+    match load(node, old).and_then(|loaded| configuration::link_sources(&loaded).map(|_| loaded)) {
         Ok(loaded) => {
             let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note::members_note(&loaded)];
             print::problems(private::exposed(&loaded.node.data_dir).as_slice());

@@ -46,6 +46,7 @@ const ALL: [Exit; 13] = [
 const REMOTE: &[Exit] = &[Done, Failed, Usage, Configuration, Unreachable, Denied, Interrupted];
 const LOCAL: &[Exit] = &[Done, Usage];
 const MEMBER_CHANGE: &[Exit] = &[Denied, Refused, StillRunning, Unhealthy];
+const MIRROR_CHANGE: &[Exit] = &[NotFound, Refused, Partly, Unhealthy];
 
 /// Commands, and the codes that each can return. A command with subcommands has the codes of all of them.
 const CODES: &[(&str, &[&[Exit]])] = &[
@@ -110,6 +111,15 @@ const CODES: &[(&str, &[&[Exit]])] = &[
     ("backup verify", &[REMOTE, &[Denied, NotFound]]),
     ("backup restore", &[REMOTE, &[Denied, NotFound, Refused, Unhealthy]]),
     ("backup delete", &[REMOTE, &[Denied, NotFound, Refused]]),
+    ("link status", &[REMOTE, &[NotFound, Unhealthy]]),
+    ("link pause", &[REMOTE, MIRROR_CHANGE]),
+    ("link resume", &[REMOTE, MIRROR_CHANGE]),
+    ("link promote", &[REMOTE, MIRROR_CHANGE, &[StillRunning]]),
+    ("link failover", &[REMOTE, MIRROR_CHANGE]),
+    ("link resync", &[REMOTE, MIRROR_CHANGE]),
+    ("link reverse", &[REMOTE, MIRROR_CHANGE]),
+    ("link check", &[REMOTE, &[NotFound, Refused, Unhealthy]]),
+    ("link verify", &[REMOTE, &[NotFound, Refused, Unhealthy, Incomplete]]),
     ("bench produce", &[REMOTE, &[Denied, NotFound, Unhealthy]]),
     ("bench consume", &[REMOTE, &[Denied, NotFound, Unhealthy]]),
     ("bench end-to-end", &[REMOTE, &[Denied, NotFound, Unhealthy]]),

@@ -4,13 +4,14 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `request`
-//! - `acls`, `activity`, `credentials`, `partitions`, `quotas`, `sizes`, `status`
-//! - `groups`, `moves`, `topics`, `transactions`
+//! - `acls`, `activity`, `credentials`, `links`, `partitions`, `quotas`, `sizes`
+//! - `groups`, `moves`, `status`, `topics`, `transactions`
 
 pub mod acls;
 pub mod activity;
 pub mod credentials;
 pub mod groups;
+pub mod links;
 pub mod moves;
 pub mod partitions;
 pub mod quotas;

@@ -139,6 +139,8 @@ mod tests {
             ("chronik-server bench consume --topic ", Some(Names::Topics)),
             ("chronik-server cluster move --topic ", Some(Names::Topics)),
             ("chronik-server setting set --group ", Some(Names::Groups)),
+            ("chronik-server link promote orders ", Some(Names::Topics)),
+            ("chronik-server link status --link ", None),
             ("chronik-server topic ", None),
             ("chronik-server ", None),
         ] {

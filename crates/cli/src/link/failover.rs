@@ -1,0 +1,43 @@
+//! `link failover`: names the loss, asks, and opens the mirrors without a word to the source.
+
+use chronik_client::Cluster;
+use chronik_client::links::Action;
+use chronik_operations::links::{MirrorStatus, is_mirror};
+
+use super::arguments::ChangeArguments;
+use super::change::{self, Words};
+use super::loss;
+use crate::confirm::confirm;
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::print;
+use crate::text::{escaped, listed};
+
+const WORDS: Words =
+    Words { verb: "fail over", changed: "failed over", dry_run: "would fail over", unchanged: "already open" };
+
+pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Result<Exit, Failure> {
+    let status = change::mirrors_and_opened(arguments, cluster).await?;
+    let closed: Vec<&MirrorStatus> = status.topics.iter().filter(|mirror| is_mirror(mirror.topic.phase())).collect();
+    for mirror in &closed {
+        let name = escaped(&mirror.topic.name);
+        print::remark(&format!("topic `{name}` loses {}", loss::of(&[mirror])));
+        if let Some(trouble) = &mirror.trouble {
+            print::remark(&format!("  {}: {}", mirror.state, escaped(&trouble.detail)));
+        }
+    }
+    let is_fed = |link: &str| closed.iter().any(|mirror| mirror.topic.source.link == link && mirror.trouble.is_none());
+    for link in status.links.iter().filter(|link| link.state == "UP" && is_fed(&link.name)) {
+        print::remark(&format!(
+            "note: the source of link `{}` answers, and a failover does not stop its producers. `chronik-server link \
+             promote` loses nothing",
+            escaped(&link.name)
+        ));
+    }
+    if !closed.is_empty() && !arguments.dry_run {
+        let names: Vec<&str> = closed.iter().map(|mirror| mirror.topic.name.as_str()).collect();
+        confirm(cluster, &format!("fail over {}", listed("topic", &names)), arguments.yes).await?;
+    }
+    let changed = change::send(cluster, (Action::Failover, &WORDS), &status.topics, |_| None, arguments.dry_run).await;
+    Ok(change::finish(arguments, changed))
+}

@@ -1,0 +1,168 @@
+//! `link promote`: begins promotions and waits for them. The cluster does the work whether or not a command follows it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chronik_client::Cluster;
+use chronik_client::links::{Action, Phase};
+use chronik_config::{Code, Problem};
+use chronik_operations::links::{MirrorStatus, gather, is_mirror, way_out};
+use tokio::time::{Instant, sleep};
+
+use super::arguments::PromoteArguments;
+use super::change::{self, Words};
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::interrupt::interrupted;
+use crate::listing::Changed;
+use crate::print;
+use crate::text::{counted, escaped};
+
+const WORDS: Words =
+    Words { verb: "promote", changed: "promoting", dry_run: "would be promoted", unchanged: "promoting" };
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The least time between two reports of obstacles.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
+/// The topics of one report.
+const REPORTED_MAX: usize = 10;
+/// The failed readings of the status in a row that end the wait.
+const FAILURES_MAX: u32 = 3;
+
+/// A promotion that has not ended.
+struct Pending<'a> {
+    /// The topic before the command.
+    before: &'a MirrorStatus,
+    row: &'a mut Changed,
+    obstacle: Option<String>,
+}
+
+pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Result<Exit, Failure> {
+    let (change, began) = (&arguments.change, Instant::now());
+    let topics = change::mirrors_and_opened(change, cluster).await?.topics;
+    let mut changed = change::send(cluster, (Action::Promote, &WORDS), &topics, |_| None, change.dry_run).await;
+    let mut pending = Vec::new();
+    for (before, row) in topics.iter().zip(&mut changed).filter(|(_, (_, result))| result.is_ok()) {
+        match before.topic.phase() {
+            phase if is_mirror(phase) => pending.push(Pending { before, row, obstacle: obstacle(before) }),
+            Phase::FailedOver => row.1 = Ok("already open by a failover"),
+            _ => row.1 = Ok("already promoted"),
+        }
+    }
+    if change.dry_run || arguments.no_wait {
+        report(&pending).iter().for_each(|line| print::remark(line));
+        return Ok(change::finish(change, changed));
+    }
+    cluster.lift_deadline();
+    let timeout = change.connection.brokers.timeout.map(|timeout| timeout.saturating_sub(began.elapsed()));
+    let ended = tokio::select! {
+        biased;
+        Ok(()) = interrupted() => Ok(Exit::Interrupted),
+        () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => Ok(Exit::StillRunning),
+        polled = poll(cluster, &mut pending) => polled.map(|()| Exit::Done),
+    };
+    if !pending.is_empty() {
+        report(&pending).iter().for_each(|line| print::remark(line));
+        print::remark(&format!(
+            "the cluster continues the promotion of {}. `chronik-server link status` shows it, and `chronik-server link \
+             resume` cancels it",
+            counted(pending.len(), "topic")
+        ));
+    }
+    for promotion in pending {
+        promotion.row.0["obstacle"] = promotion.obstacle.into();
+    }
+    let exit = change::finish(change, changed);
+    ended.map(|ended| if ended == Exit::Done { exit } else { ended })
+}
+
+/// Returns when `pending` is empty. Each promotion leaves it with its result in its row.
+async fn poll(cluster: &Cluster, pending: &mut Vec<Pending<'_>>) -> Result<(), Failure> {
+    let (mut pause, mut failures, mut reported, mut reported_at) = (PAUSE_MIN, 0, Vec::new(), Instant::now());
+    while !pending.is_empty() {
+        sleep(pause).await;
+        pause = PAUSE_MAX.min(pause + pause / 8);
+        let status = match gather(cluster).await {
+            Ok(status) => status,
+            Err(error) if error.is_denied() || failures + 1 == FAILURES_MAX => return Err(error.into()),
+            Err(_) => {
+                failures += 1;
+                continue;
+            }
+        };
+        failures = 0;
+        let by_id: BTreeMap<&[u8], _> = status.topics.iter().map(|now| (&now.topic.topic_id[..], now)).collect();
+        pending.retain_mut(|promotion| {
+            let now = by_id.get(&promotion.before.topic.topic_id[..]).copied();
+            promotion.obstacle = now.and_then(obstacle);
+            end(promotion.before, now).map(|result| promotion.row.1 = result).is_none()
+        });
+        let lines = report(pending);
+        if lines != reported && reported_at.elapsed() >= REPORT_EVERY {
+            lines.iter().for_each(|line| print::remark(line));
+            (reported, reported_at) = (lines, Instant::now());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the result of a promotion, if it has ended.
+fn end(before: &MirrorStatus, now: Option<&MirrorStatus>) -> Option<Result<&'static str, Failure>> {
+    let why = match now.map(|now| (now.topic.phase(), now.topic.since_ms)) {
+        Some((Phase::Promoted, _)) => return Some(Ok("promoted")),
+        Some((Phase::Promoting, _)) => return None,
+        // The nodes that have answered do not know of the command yet.
+        Some(stage) if stage == (before.topic.phase(), before.topic.since_ms) => return None,
+        Some((Phase::FailedOver, _)) => "a failover has opened it, so it may lack records",
+        Some(_) => "another command has cancelled the promotion",
+        None => "another command has deleted or replaced the topic",
+    };
+    let what = format!("topic `{}` was not promoted: {why}", escaped(&before.topic.name));
+    let problem = Problem::error(Code::Refused, what).fix("look at its state: chronik-server link status");
+    Some(Err(Failure::new(problem, Exit::Failed)))
+}
+
+fn obstacle(mirror: &MirrorStatus) -> Option<String> {
+    let trouble = mirror.trouble.as_ref().filter(|_| mirror.is_problem()).map(|trouble| {
+        format!("{}: {}; fix: {}", mirror.state, escaped(&trouble.detail), way_out(trouble.cause(), &mirror.topic.name))
+    });
+    let obstacle = Some(escaped(&mirror.topic.obstacle)).filter(|text| !text.is_empty());
+    obstacle.into_iter().chain(trouble).reduce(|obstacle, trouble| format!("{obstacle}. {trouble}"))
+}
+
+fn report(pending: &[Pending<'_>]) -> Vec<String> {
+    let line = |promotion: &Pending<'_>| {
+        Some(format!("topic `{}` waits: {}", escaped(&promotion.before.topic.name), promotion.obstacle.as_ref()?))
+    };
+    let mut lines: Vec<String> = pending.iter().filter_map(line).collect();
+    if lines.len() > REPORTED_MAX {
+        let more = lines.split_off(REPORTED_MAX).len();
+        lines.push(format!("and {}", counted(more, "more topic")));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_client::links::{LinkReport, TopicState};
+    use chronik_operations::links::merge;
+
+    use super::*;
+
+    fn mirror(phase: Phase, since_ms: i64) -> MirrorStatus {
+        let topics = vec![TopicState { phase: phase.into(), since_ms, ..TopicState::default() }];
+        merge(vec![LinkReport { topics, ..LinkReport::default() }], vec![]).topics.remove(0)
+    }
+
+    #[test]
+    fn only_a_promotion_is_a_success_and_an_old_view_is_no_cancellation() {
+        let before = mirror(Phase::Copying, 1);
+        let succeeds = |phase, since_ms| end(&before, Some(&mirror(phase, since_ms))).map(|result| result.is_ok());
+        assert_eq!(succeeds(Phase::Copying, 1), None);
+        assert_eq!(succeeds(Phase::Promoting, 2), None);
+        assert_eq!(succeeds(Phase::Promoted, 3), Some(true));
+        assert_eq!(succeeds(Phase::Copying, 3), Some(false));
+        assert_eq!(succeeds(Phase::FailedOver, 3), Some(false));
+        assert!(end(&before, None).is_some_and(|result| result.is_err()));
+    }
+}
