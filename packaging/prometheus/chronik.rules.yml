@@ -180,6 +180,30 @@ groups:
           summary: "{{ $labels.instance }}: uploads are {{ $value | humanizeDuration }} behind"
           description: The disk fills up until they catch up. Look for a slow object store, a low upload limit, or open transactions.
 
+      - alert: ChronikLinkDown
+        expr: max by (cluster, link) (chronik_link_up) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "the link {{ $labels.link }} copies nothing"
+          description: A failover would lose all records since it stopped. `chronik-server link status` names the cause and the fix. Remove a link that is no longer needed.
+
+      - alert: ChronikMirrorBehind
+        expr: max by (cluster, link) (chronik_link_lag_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "a mirror of the link {{ $labels.link }} is {{ $value | humanizeDuration }} behind"
+          description: A failover would lose the records of that time. Look for a paused mirror, a low throttle or a slow network in `chronik-server link status`.
+
+      - alert: ChronikMirrorInTrouble
+        expr: max by (cluster, link, topic, state) (chronik_link_topic_state{state!~"COPYING|PAUSED|PROMOTING|PROMOTED|FAILED_OVER|REVERSIBLE"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the topic {{ $labels.topic }} of the link {{ $labels.link }} is {{ $labels.state }}"
+          description: "`chronik-server link status` names the cause and the fix."
+
       - alert: ChronikNodeRefused
         expr: sum by (cluster, instance, error) (rate(chronik_node_connections_refused_total{error!="handshake"}[5m])) > 0
         for: 10m

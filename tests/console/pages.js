@@ -35,6 +35,7 @@ const OTHER_VIEWS = {
   nodes: ["cluster?tab=nodes", "Out of sync"],
   moves: ["cluster?tab=moves", "No partition is moving"],
   transactions: ["cluster?tab=transactions", "checkout-1"],
+  "no-links": ["links", "No links yet"],
   acls: ["access?tab=acls", /ACLs are switched off|User:alice/],
   quotas: ["access?tab=quotas", "10 MiB/s"],
   "right-check": ["access?tab=check", "May this user do that?"],

@@ -4,12 +4,13 @@
 import assert from "node:assert/strict";
 import { Console, HOST, launch } from "./browser.js";
 import * as changes from "./changes.js";
+import * as links from "./links.js";
 import * as logins from "./logins.js";
 import * as pages from "./pages.js";
 import * as records from "./records.js";
 
 /** @type {Record<string, (ui: Console, ...rest: string[]) => Promise<void>>} */
-const SCENARIOS = { ...changes, ...logins, ...pages, ...records };
+const SCENARIOS = { ...changes, ...links, ...logins, ...pages, ...records };
 
 const [names, port, ...rest] = process.argv.slice(2);
 const browser = await launch();

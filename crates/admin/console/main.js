@@ -12,6 +12,7 @@ import { AccessPage } from "./pages/access/page.js";
 import { ClusterPage } from "./pages/cluster/page.js";
 import { GroupPage } from "./pages/groups/group.js";
 import { GroupsPage } from "./pages/groups/list.js";
+import { LinksPage } from "./pages/links.js";
 import { Gate, Login } from "./pages/login.js";
 import { RecordsPage } from "./pages/records/page.js";
 import { SubjectsPage } from "./pages/schemas/list.js";
@@ -33,6 +34,7 @@ const SECTIONS = [
   { name: "groups", title: "Groups", icon: "groups", List: GroupsPage, One: GroupPage },
   { name: "schemas", title: "Schemas", icon: "schemas", List: SubjectsPage, One: SubjectPage },
   { name: "cluster", title: "Cluster", icon: "cluster", List: ClusterPage },
+  { name: "links", title: "Links", icon: "link", List: LinksPage },
   { name: "access", title: "Access", icon: "access", List: AccessPage },
 ];
 

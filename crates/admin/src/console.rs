@@ -43,6 +43,7 @@ static FILES: &[(&str, &[u8])] = files![
     "pages/groups/group.js",
     "pages/groups/list.js",
     "pages/groups/reset.js",
+    "pages/links.js",
     "pages/login.js",
     "pages/records/bar.js",
     "pages/records/detail.js",

@@ -112,6 +112,14 @@ fn membership_changes_have_panels_and_alerts() {
 }
 
 #[test]
+fn links_have_alerts() {
+    let used: BTreeSet<String> = of_alerts().iter().flat_map(|(_, expression)| words(expression)).collect();
+    for name in ["chronik_link_up", "chronik_link_lag_seconds", "chronik_link_topic_state"] {
+        assert!(used.contains(name), "{name} has no alert");
+    }
+}
+
+#[test]
 fn the_dashboard_shows_what_is_promised() {
     let shown: BTreeSet<String> = of_dashboard().iter().flat_map(|(_, expression)| words(expression)).collect();
     for name in [

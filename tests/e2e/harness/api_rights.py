@@ -163,6 +163,7 @@ class Walk:
 
     def cluster(self):
         yield Entry(("GET", "/cluster/status"), ("DescribeCluster", CLUSTER_COMMAND))
+        yield Entry(("GET", "/links"), ("DescribeCluster", CLUSTER_COMMAND))
         yield Entry(("GET", "/moves"), ("ListPartitionReassignments", {}))
         yield Entry(("GET", "/transactions"), ("ListTransactions", {}), reveals=TRANSACTION)
 

@@ -8,6 +8,7 @@ mod cluster;
 mod elastic;
 mod groups;
 pub mod kafka;
+mod links;
 mod lists;
 mod openapi;
 mod produce;
@@ -40,6 +41,7 @@ const TABLE: &[&[Route]] = &[
     produce::ROUTES,
     groups::ROUTES,
     cluster::ROUTES,
+    links::ROUTES,
     access::ROUTES,
     search::ROUTES,
     elastic::ROUTES,

@@ -504,6 +504,37 @@ pub(crate) const TIER_FAILURES: Metric = Metric {
     help: "Number of failed attempts of tiering: upload, read or delete.",
     ..counter("chronik_tier_failures_total")
 };
+pub(crate) const LINK_UP: Metric = Metric {
+    labels: &["link"],
+    help: "1 if the last round of a link has reached its source and found no trouble of the whole link, else 0. Reported by the metadata leader.",
+    ..gauge("chronik_link_up")
+};
+pub(crate) const LINK_COPIED_BYTES: Metric = Metric {
+    labels: &["link"],
+    unit: BYTES,
+    help: "Bytes that this node has copied from the source of a link.",
+    ..counter("chronik_link_copied_bytes_total")
+};
+pub(crate) const LINK_TOPIC_STATE: Metric = Metric {
+    labels: &["link", "topic", "state"],
+    detail: Detail::Topic,
+    help: "1 for the state of a topic of a link: the worst trouble that this node knows, or else the phase.",
+    ..gauge("chronik_link_topic_state")
+};
+pub(crate) const LINK_LAG_RECORDS: Metric = Metric {
+    labels: &["link", "topic"],
+    unit: RECORDS,
+    detail: Detail::Topic,
+    help: "Offsets that the source had in its last answer and the mirror lacks, in the partitions that this node leads.",
+    ..gauge("chronik_link_lag_records")
+};
+pub(crate) const LINK_LAG_SECONDS: Metric = Metric {
+    labels: &["link", "topic"],
+    unit: SECONDS,
+    detail: Detail::Topic,
+    help: "The mirror has every record that the source had this long ago, in the partitions that this node leads; 0 while it keeps up.",
+    ..gauge("chronik_link_lag_seconds")
+};
 pub(crate) const OPEN_TRANSACTION_AGE: Metric = Metric {
     unit: SECONDS,
     help: "Age of the oldest open transaction in the partitions that this node leads; 0 if there is none.",
@@ -887,6 +918,11 @@ pub static METRICS: &[&Metric] = &[
     &TIER_CACHE_BYTES,
     &TIER_COPIED_BYTES,
     &TIER_FAILURES,
+    &LINK_UP,
+    &LINK_COPIED_BYTES,
+    &LINK_TOPIC_STATE,
+    &LINK_LAG_RECORDS,
+    &LINK_LAG_SECONDS,
     &SEARCH_LAG_RECORDS,
     &SEARCH_LAG_SECONDS,
     &SEARCH_DURATION,
@@ -1063,7 +1099,7 @@ mod tests {
             let is_promised = ["chronik_raft_snapshot_count"].contains(&name);
             assert_eq!(metric.kind == Kind::Counter && !is_promised, name.ends_with("_total"), "{name}: counters end in _total");
             let allowed = ["node_id", "topic", "partition", "group", "listener", "api", "result", "direction", "state"];
-            let allowed = [&allowed[..], &["follower", "follower_id", "source", "rpc", "error", "version", "consumergroup", "stage", "role", "type", "event", "class", "reason"]].concat();
+            let allowed = [&allowed[..], &["follower", "follower_id", "source", "rpc", "error", "version", "consumergroup", "stage", "role", "type", "event", "class", "reason", "link"]].concat();
             assert!(metric.labels.iter().all(|label| allowed.contains(label)), "{name}: a label of unknown cardinality");
             let names_many = metric.labels.iter().any(|label| ["topic", "group", "partition", "follower", "consumergroup"].contains(label));
             assert_eq!(metric.detail > Detail::Node, names_many, "{name}: its detail level");

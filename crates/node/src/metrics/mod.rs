@@ -6,6 +6,7 @@ mod compaction;
 mod disk;
 mod exporters;
 mod lags;
+mod links;
 mod members;
 mod nodes;
 mod process;
@@ -51,6 +52,7 @@ pub(crate) use scrape::scrape;
 
 /// The parts that a scrape reads.
 pub(crate) struct Exporter {
+    pub(crate) links: Arc<chronik_link::Links>,
     pub(crate) config: Arc<Config>,
     pub(crate) live: Arc<LiveConfig>,
     pub(crate) storage: Arc<Storage>,

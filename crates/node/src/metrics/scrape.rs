@@ -52,6 +52,7 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
         process(&mut text, usage);
     }
     text.one(&RESTART_REQUIRED, f64::from(restart_required));
+    super::links::write(&mut text, &exporter.links.report(&|_| true));
     if text.tells(Detail::Topic) {
         topics(&mut text, exporter, &image);
         lags::groups(&mut text, exporter, &image).await;

@@ -66,6 +66,9 @@ pub fn examine(found: &Found) -> Health {
     }
     let mut health = examination.finish();
     super::schemas::add_invalid_record(&mut health, found);
+    let reports = found.own.values().filter_map(|own| own.as_ref().ok()?.links.clone());
+    // A silent node is a problem of its own.
+    super::links::add_troubles(&mut health, &crate::links::merge(reports.collect(), Vec::new()));
     health
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_client::links::LinkReport;
 use chronik_client::members::{MemberCommand, MemberReport};
 use chronik_client::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
@@ -127,6 +128,8 @@ pub struct Own {
     pub schema_failure: Option<String>,
     /// Its observations of the connections between nodes.
     pub report: MemberReport,
+    /// None for a version without links.
+    pub links: Option<LinkReport>,
 }
 
 /// Asks the targets; if none answers, why.
@@ -533,6 +536,7 @@ async fn ask_own(
     own.schema_failure = super::broker_config::ask(&mut speaker, id, SCHEMA_FAILURE).await;
     own.version = versions::ask(&mut speaker, id).await;
     own.open_ports = open_ports::ask(&mut speaker, id).await;
+    own.links = super::links::ask(&mut speaker).await;
     Ok((speaker, own))
 }
 

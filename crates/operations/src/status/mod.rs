@@ -4,6 +4,7 @@ mod broker_config;
 pub mod document;
 pub mod examine;
 pub mod gather;
+mod links;
 pub mod moving;
 pub mod open_ports;
 mod schemas;
