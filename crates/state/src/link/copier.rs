@@ -156,11 +156,10 @@ impl Copier {
         }
         let is_checked = |epoch| epoch == source_epoch || !upheld(Rule::NewSourceLeaderIsChecked);
         if !self.checked_epoch.is_some_and(is_checked) && log.end_offset > 0 {
+            let is_older = stored.marks.iter().any(|mark| source_epoch < mark.source_epoch);
             match stored.last_mark(log.end_offset, log.last_epoch) {
                 None => return Step::Diverged(log.start_offset),
-                Some(mark) if source_epoch < mark.source_epoch && upheld(Rule::OldSourceLeaderIsNotBelieved) => {
-                    return Step::AwaitSourceLeader;
-                }
+                Some(_) if is_older && upheld(Rule::OldSourceLeaderIsNotBelieved) => return Step::AwaitSourceLeader,
                 Some(mark) if mark.source_epoch >= 0 => return Step::CheckEpoch(mark.source_epoch),
                 Some(_) => {}
             }
@@ -251,7 +250,7 @@ impl Copier {
         {
             next.complete_ms = complete_ms.max(1);
         }
-        if !layout.writes.is_empty() && !self.mark(&mut next, log, &layout.marks) {
+        if !layout.writes.is_empty() && !self.mark(&mut next, log, fetched.source_epoch, &layout.marks) {
             return Plan::AwaitCommit;
         }
         // A report without an answer could still be committed, and describe batches that were never appended.
@@ -274,10 +273,15 @@ impl Copier {
     }
 
     /// Makes the marks of `next` cover an append. Returns false if there are too many.
-    fn mark(&self, next: &mut MirrorPartition, log: LocalLog, runs: &[Mark]) -> bool {
+    fn mark(&self, next: &mut MirrorPartition, log: LocalLog, source_epoch: LeaderEpoch, runs: &[Mark]) -> bool {
         let mut marks = next.marks.clone();
         marks.retain(|mark| mark.leader_epoch != self.leader_epoch || mark.start_offset < log.end_offset);
         let kept = marks.len();
+        if marks.iter().chain(runs).all(|mark| mark.source_epoch < source_epoch) {
+            // A mark without offsets records the leader that has served older batches. A deposed one may lack them.
+            let (leader_epoch, start_offset) = (self.leader_epoch, log.end_offset);
+            marks.push(Mark { leader_epoch, start_offset, source_epoch, has_batches: false });
+        }
         for run in runs {
             if !marks.last().is_some_and(|last| continues(last, run)) {
                 marks.push(*run);
@@ -289,7 +293,11 @@ impl Copier {
         if log.high_watermark == log.end_offset {
             let last = next.last_mark(log.end_offset, log.last_epoch);
             let position = marks[..kept].iter().rposition(|mark| Some(*mark) == last);
-            marks.drain(..position.unwrap_or(kept).saturating_sub(OLD_MARKS_KEPT));
+            // An empty log does not show which marks are old. A replica with the uncommitted batches of any can be elected.
+            let spared = if log.start_offset < log.end_offset { OLD_MARKS_KEPT } else { MARKS_MAX };
+            let mut old = marks.drain(..position.unwrap_or(kept).saturating_sub(spared)).collect::<Vec<_>>();
+            old.retain(|old| marks.iter().all(|mark| mark.source_epoch < old.source_epoch));
+            marks.splice(..0, old.into_iter().max_by_key(|old| old.source_epoch));
         } else if marks.len() > MARKS_MAX {
             return false;
         }
