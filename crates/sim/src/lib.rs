@@ -7,12 +7,13 @@
 //! - `random`
 //! - `disk`, `model`
 //! - `bank`, `crash`, `lost_files`
-//! - `cluster`, `tier`
+//! - `cluster`, `link`, `tier`
 
 pub mod bank;
 pub mod cluster;
 pub mod crash;
 pub mod disk;
+pub mod link;
 pub mod lost_files;
 pub mod model;
 pub mod random;

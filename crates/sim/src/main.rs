@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use chronik_metadata_raft::order::Order;
-use chronik_sim::{bank, tier};
+use chronik_sim::{bank, link, tier};
 use chronik_sim::cluster::{self, MEMBER_ORDERS, MEMBER_RULES};
 use chronik_sim::crash::{self, Plan, Statistics};
 use chronik_sim::model::{self, Action, BY_SCENARIO, Bounds, LARGE, Push, SMALL, WALKED, WALKED_WITH_QUORUM};
@@ -23,6 +23,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim quorum soak|replay|rules    as `cluster`, with both kinds of commit; also quorum-members\n\
                      chronik-sim bank soak|replay|rules      transactions, compaction and a consumer group\n\
                      chronik-sim tier soak|replay            a tiered partition and a failing object store\n\
+                     chronik-sim link soak|replay|rules      two clusters that copy each other's topics\n\
                      chronik-sim rules --seeds N             takes out each rule, in the model and in N clusters; see docs/simulation.md\n\
                      chronik-sim model                       explores the model of the push stream\n\
                      chronik-sim model rules                 takes out one rule after the other, and says when it is missed";
@@ -44,8 +45,10 @@ fn main() -> ExitCode {
         ["quorum", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| quorum_rules(seeds)),
         ["quorum", rest @ ..] => clusters(&cluster::Plan::QUORUM, rest),
         ["quorum-members", rest @ ..] => clusters(&cluster::Plan::QUORUM_MEMBERS, rest),
-        ["bank", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| bank_rules(seeds)),
+        ["bank", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| scenario_rules(&Vec::from_iter(bank::rules()), bank::missed, seeds)),
         ["bank", rest @ ..] => scenario("bank", bank::run, rest),
+        ["link", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| scenario_rules(&Rule::LINKS, link::missed, seeds)),
+        ["link", rest @ ..] => scenario("link", link::run, rest),
         ["tier", rest @ ..] => scenario("tier", tier::run, rest),
         ["rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| table(seeds)),
         ["model"] => model(),
@@ -167,9 +170,9 @@ fn scenario_replay(run: Run, seed: u64) -> ExitCode {
     ExitCode::from(u8::from(failure.is_some()))
 }
 
-fn bank_rules(seeds: u64) -> ExitCode {
+fn scenario_rules(rules: &[Rule], missed: fn(Rule, u64) -> Option<(u64, String)>, seeds: u64) -> ExitCode {
     println!("| rule removed | first seed that fails | failed check |\n|---|---|---|");
-    let are_missed = print_rows(&Vec::from_iter(bank::rules()), |rule| match bank::missed(*rule, seeds) {
+    let are_missed = print_rows(rules, |rule| match missed(*rule, seeds) {
         Some((seed, failure)) => (format!("| `{rule:?}` | {seed} | {} |", promise(&failure)), true),
         None => (format!("| `{rule:?}` | – | nothing |"), false),
     });
