@@ -31,6 +31,9 @@ pub(crate) struct Outcome {
     /// The level of `chronik.version` that Chronik ran at; absent in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) chronik_version: Option<i16>,
+    /// The parts that ended with an error. The other parts are stored, and then the benchmark fails.
+    #[serde(skip)]
+    pub(crate) failed_parts: Vec<String>,
 }
 
 /// One quantity, of several systems.
@@ -97,6 +100,15 @@ impl Outcome {
 
     pub(crate) fn remark(&mut self, remark: impl Into<String>) {
         self.remarks.push(remark.into());
+    }
+
+    /// Prints the error of a part, and records that its samples are missing.
+    pub(crate) fn note_failure(&mut self, part: &str, result: Result<()>) {
+        if let Err(error) = result {
+            eprintln!("bench: {part}: {error:#}");
+            self.remark(format!("This part failed, and samples of it are missing: {part}."));
+            self.failed_parts.push(part.to_owned());
+        }
     }
 }
 

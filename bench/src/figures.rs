@@ -12,6 +12,7 @@ mod fetch;
 mod idle;
 mod latency;
 mod librdkafka;
+mod links;
 mod many_producers;
 mod neighbours;
 mod network_disk;
@@ -80,6 +81,7 @@ pub(crate) const APART: &[Figure] = &[
     slow_follower::FIGURE,
     sites::FIGURE,
     quorum_cost::FIGURE,
+    links::FIGURE,
     search::FIGURE,
     schemas::FIGURE,
     console::FIGURE,

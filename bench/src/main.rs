@@ -160,11 +160,14 @@ fn run(arguments: &Arguments) -> Result<()> {
     lab.search_gb = arguments.search_gb;
     lab.selection = Selection { parts: arguments.only.clone(), rounds: arguments.rounds, no_kafka: arguments.no_kafka };
     lab.results = arguments.results.clone();
+    let mut failed_parts = Vec::new();
     for figure in figures {
-        take(figure, &mut lab, arguments)?;
+        failed_parts.extend(take(figure, &mut lab, arguments)?);
     }
     println!("{:.1} minutes in all", started.elapsed().as_secs_f64() / 60.0);
-    page(arguments)
+    page(arguments)?;
+    ensure!(failed_parts.is_empty(), "these parts failed with the errors above: {}", failed_parts.join("; "));
+    Ok(())
 }
 
 /// Writes charts and the page from the results, where there are places for them.
@@ -190,7 +193,8 @@ fn chosen(names: &[String]) -> Result<Vec<&'static Figure>> {
     Ok(known().filter(|figure| names.iter().any(|name| selects(name, figure.name))).collect())
 }
 
-fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<()> {
+/// Measures and stores a figure. Returns its parts that failed.
+fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<Vec<String>> {
     println!("{}: {}", figure.name, figure.about);
     let date = machine::now()?;
     let started = Instant::now();
@@ -201,7 +205,7 @@ fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<()> {
     let level = outcome.chronik_version.map_or_else(|| lab.chronik_version(), Ok)?;
     outcome.chronik_version = Some(level);
     println!("  {seconds:.0} s, chronik.version {level}, load average {:.2}", machine::load_average()?);
-    let Some(results) = &arguments.results else { return Ok(()) };
+    let Some(results) = &arguments.results else { return Ok(outcome.failed_parts) };
     let record = Record {
         figure: figure.name.to_owned(),
         about: figure.about.to_owned(),
@@ -212,5 +216,6 @@ fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<()> {
         seconds,
         outcome,
     };
-    record.write(results)
+    record.write(results)?;
+    Ok(record.outcome.failed_parts)
 }

@@ -112,9 +112,14 @@ impl Broker {
 
     /// Waits until a connection is accepted.
     pub(crate) fn wait(&self) -> Result<()> {
-        let deadline = Instant::now() + START;
+        self.wait_for(START)
+    }
+
+    /// The same with another limit.
+    pub(crate) fn wait_for(&self, limit: Duration) -> Result<()> {
+        let deadline = Instant::now() + limit;
         while TcpStream::connect(self.address()).is_err() {
-            ensure!(Instant::now() < deadline, "no broker after {START:?}: see {}", self.directory.display());
+            ensure!(Instant::now() < deadline, "no broker after {limit:?}: see {}", self.directory.display());
             std::thread::sleep(Duration::from_micros(500));
         }
         Ok(())

@@ -40,6 +40,8 @@ cargo xtask <command>
         The figures that a change to the server moves first, beside the floor broker alone. Two or three minutes.
   bench search [--search-gb N]
         Searches 10 GB of logs and orders, or N GB, beside VictoriaLogs and `kcat | grep`. Needs Go, and 20 GB of disk space.
+  bench links
+        A link beside MirrorMaker 2, in network namespaces: cost, throughput and lag. Needs root. Up to five minutes.
   bench netdisk [OPTION]… DIRECTORY -- COMMAND…
         Runs a command while DIRECTORY is a model of a network disk: 125 MB/s, 3,000 operations per second, 1 ms.
         Needs root. --help names the options.

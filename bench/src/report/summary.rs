@@ -138,6 +138,21 @@ const SECTIONS: &[Section] = &[
         ],
     },
     Section {
+        heading: "Links",
+        lines: &[
+            line("links", "processor time with", "CPU-s/GB", "with the destination node"),
+            line("links", "memory with", "MiB", "the same"),
+            line("links", "processor time of", "CPU-s/GB", "the copying alone"),
+            line("links", "memory of", "MiB", "the same"),
+            line("links", "throughput without delay", "MB/s", "a backlog on 8 partitions"),
+            line("links", "throughput over 100 ms", "MB/s", "the same over 100 ms"),
+            line("links", "throughput with 1,000", "MB/s", "on 1,000 partitions"),
+            line("links", "lag without delay", "ms", "lag at half load, p99"),
+            line("links", "lag over 100 ms", "ms", "the same over 100 ms"),
+            line("links", "producer at the source", "ms", "a producer at the source, p99"),
+        ],
+    },
+    Section {
         heading: "Transactions and groups",
         lines: &[
             line("transactions", "small transactions, 16", "commits/s", "16 producers, one record per transaction"),
@@ -221,16 +236,17 @@ pub(super) fn text(records: &[Record], notes: &BTreeMap<String, String>) -> Stri
     for section in SECTIONS {
         table(&mut out, section, records);
     }
-    limits(&mut out, "Limits for disks", &DISK_FIGURES, records);
-    limits(&mut out, "Limits for search, the console and schemas", &["search", "console", "schemas"], records);
+    limits(&mut out, "Met limits for disks", &DISK_FIGURES, records);
+    limits(&mut out, "Met limits for search, the console and schemas", &["search", "console", "schemas"], records);
     misses(&mut out, records, notes);
     out
 }
 
-/// Lists every limit of these figures.
+/// Lists the limits of these figures that are met. [`misses`] lists the others.
 fn limits(out: &mut String, heading: &str, figures: &[&str], records: &[Record]) {
     let records = records.iter().filter(|record| figures.contains(&record.figure.as_str()));
-    let claims: Vec<_> = records.flat_map(|record| &record.outcome.claims).collect();
+    let claims = records.flat_map(|record| &record.outcome.claims);
+    let claims: Vec<_> = claims.filter(|claim| claim.verdict() != Verdict::Missed).collect();
     if claims.is_empty() {
         return;
     }
@@ -260,11 +276,19 @@ fn table(out: &mut String, section: &Section, records: &[Record]) {
     if section.lines.iter().any(|line| DISK_FIGURES.contains(&line.figure)) {
         systems.retain(|system| !system.starts_with(Peer::Baseline.name()));
     }
-    let _ = writeln!(out, "### {}\n\n| | {} | version |", section.heading, systems.join(" | "));
-    let _ = writeln!(out, "|---|{}---|", "---|".repeat(systems.len()));
+    // A version that all rows share stands in the corner instead of a column.
+    let versions: BTreeSet<&str> = found.iter().map(|(_, (record, _))| minor_version(record)).collect();
+    let shared = versions.first().filter(|_| versions.len() == 1);
+    let header = match shared {
+        Some(version) => format!("| version {version} | {} |", systems.join(" | ")),
+        None => format!("| | {} | version |", systems.join(" | ")),
+    };
+    let rule = "---|".repeat(1 + systems.len() + usize::from(shared.is_none()));
+    let _ = writeln!(out, "### {}\n\n{header}\n|{rule}", section.heading);
     for (line, (record, row)) in found {
         let medians = cells(row, &systems, |samples| number(samples.middle().median)).join(" | ");
-        let _ = writeln!(out, "| {}, {} | {medians} | {} |", line.label, line.unit, minor_version(record));
+        let version = if shared.is_some() { String::new() } else { format!(" {} |", minor_version(record)) };
+        let _ = writeln!(out, "| {}, {} | {medians} |{version}", line.label, line.unit);
     }
     out.push('\n');
 }
@@ -295,6 +319,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::figures::{ALL, APART};
     use crate::sample::Samples;
 
     #[test]
@@ -313,10 +338,16 @@ mod tests {
         let mut record = Record { figure: "tls".to_owned(), ..Record::example(1.0) };
         record.outcome.row("fetch over TLS: throughput", "MB/s", vec![("Chronik", samples(&[500.0]))]);
         record.outcome.row("fetch over TLS: broker", "CPU-s/GB", vec![("Chronik", samples(&[9.0, 1.0, 2.0]))]);
-        let page = text(&[record], &BTreeMap::new());
-        let table = "| | Chronik | version |\n|---|---|---|\n| fetch, 1 MiB at a time, CPU-s/GB | 2.00 | 0.7 |\n\n";
+        let page = text(std::slice::from_ref(&record), &BTreeMap::new());
+        let table = "| version 0.7 | Chronik |\n|---|---|\n| fetch, 1 MiB at a time, CPU-s/GB | 2.00 |\n\n";
         assert!(page.contains(table), "{page}");
         assert!(!page.contains("### Produce"), "{page}");
+
+        let mut newer = Record { figure: "logins".to_owned(), version: "0.8.0".to_owned(), ..Record::example(1.0) };
+        newer.outcome.row("SASL_SSL: broker", "CPU-µs per login", vec![("Chronik", samples(&[300.0]))]);
+        let page = text(&[record, newer], &BTreeMap::new());
+        let table = "| | Chronik | version |\n|---|---|---|\n| fetch, 1 MiB at a time, CPU-s/GB | 2.00 | 0.7 |\n";
+        assert!(page.contains(table), "{page}");
     }
 
     #[test]
@@ -324,14 +355,25 @@ mod tests {
         let record = Record { figure: "three-disks".to_owned(), ..Record::example(1.5) };
         let page = text(&[record], &BTreeMap::new());
         assert!(page.contains("| a thing against another | 1.50 | ≤ 2 | 1 |\n"), "{page}");
-        assert!(!text(&[Record::example(1.5)], &BTreeMap::new()).contains("Limits for disks"));
+        assert!(!text(&[Record::example(1.5)], &BTreeMap::new()).contains("limits for disks"));
+    }
+
+    #[test]
+    fn a_missed_limit_is_listed_once() {
+        let record = Record { figure: "three-disks".to_owned(), ..Record::example(3.0) };
+        assert_eq!(text(&[record], &BTreeMap::new()).matches("a thing against another").count(), 1);
     }
 
     #[test]
     fn the_stored_results_have_every_line() {
         let records = Record::read_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("results")).unwrap();
         for line in SECTIONS.iter().flat_map(|section| section.lines) {
-            assert!(line.find(&records).is_some(), "{} has no row `{}` in {}", line.figure, line.row, line.unit);
+            let is_known = ALL.iter().chain(APART).any(|figure| figure.name == line.figure);
+            assert!(is_known, "there is no figure `{}`", line.figure);
+            // A figure has no section until its first run is stored.
+            if records.iter().any(|record| record.figure == line.figure) {
+                assert!(line.find(&records).is_some(), "{} has no row `{}` in {}", line.figure, line.row, line.unit);
+            }
         }
     }
 }
