@@ -84,7 +84,9 @@ impl World {
     /// DIVERGED needs a loss of committed records on one side.
     pub(super) fn check_divergence(&mut self, place: Place) -> Checked {
         let (mirror, _, original) = self.sides(place);
-        ensure!(mirror.was_unclean || original.was_unclean, "a sound copy is called diverged: {place:?}");
+        // A node may not know yet that its topic has opened, and the source was reversed. Its report changes nothing.
+        let is_open = self.sites[place.at].closed_mirror(place.log.topic).is_none();
+        ensure!(mirror.was_unclean || original.was_unclean || is_open, "a sound copy is called diverged: {place:?}");
         self.note("divergences", &place);
         Ok(())
     }
