@@ -6,23 +6,33 @@ use chronik_client::{Cluster, To};
 use chronik_state::access::quota::Alteration;
 use chronik_state::link::SourceAccess;
 use chronik_transfer::TransferError;
-use chronik_transfer::access::{Quota, known_acl, read_acls, read_quotas};
+use chronik_transfer::access::{Quota, known_acl, read_enforced_acls, read_quotas};
 use chronik_wire::links::LinkQuery;
 
 use crate::link::Link;
 
-/// Runs one round, on the metadata leader. Returns a sentence for each part that it has left out.
-pub(crate) async fn copy(link: &Link, source: &Cluster, cluster_id: &str) -> Vec<String> {
-    let config = link.config();
-    if !(config.has_acls || config.has_quotas) || !link.image().copies_access(&config.name) {
-        return Vec::new();
-    }
-    copy_all(link, source, cluster_id)
-        .await
-        .unwrap_or_else(|error| vec![format!("ACLs and quotas are not copied: {error}")])
+/// The result of a round.
+#[derive(Default)]
+pub(crate) struct Copied {
+    /// A sentence for each part that it has left out.
+    pub(crate) notes: Vec<String>,
+    /// The reason why the source's ACLs are unknown. A new mirror could then show records that the source denies.
+    pub(crate) acls_missing: Option<String>,
 }
 
-async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Vec<String>, TransferError> {
+/// Runs one round, on the metadata leader.
+pub(crate) async fn copy(link: &Link, source: &Cluster, cluster_id: &str) -> Copied {
+    let config = link.config();
+    if !(config.has_acls || config.has_quotas) || !link.image().copies_access(&config.name) {
+        return Copied::default();
+    }
+    copy_all(link, source, cluster_id).await.unwrap_or_else(|error| Copied {
+        notes: vec![format!("ACLs and quotas are not copied: {error}")],
+        acls_missing: config.has_acls.then(|| error.to_string()),
+    })
+}
+
+async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Copied, TransferError> {
     // One broker answers all requests: the keys that it has copied then belong to the ACLs that it lists.
     let settings = source.open(To::Any).await.map(|node| chronik_client::Settings {
         bootstrap_servers: vec![node.address().to_owned()],
@@ -30,10 +40,11 @@ async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Vec
     });
     let (broker, config, mut notes) = (Cluster::connect(settings?).await?, link.config(), Vec::new());
     let mut copied = copied_keys(&broker).await?;
-    let acls = if config.has_acls { read_acls(&broker).await.map(Some) } else { Ok(None) };
+    let acls = if config.has_acls { read_enforced_acls(&broker).await } else { Ok(None) };
     let quotas = if config.has_quotas { read_quotas(&broker).await.map(Some) } else { Ok(None) };
     copied.extend(copied_keys(&broker).await?);
     notes.extend([acls.as_ref().err(), quotas.as_ref().err()].into_iter().flatten().map(ToString::to_string));
+    let acls_missing = acls.as_ref().err().map(ToString::to_string);
     let (acls, quotas) = (acls.unwrap_or_default(), quotas.unwrap_or_default());
     let unknown = acls.iter().flatten().filter(|acl| known_acl(acl).is_none()).count();
     notes.extend(
@@ -51,7 +62,7 @@ async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Vec
     };
     let stored = link.links.metadata.submit(link.appender.reactor(), decide).await;
     notes.extend(stored.map_err(|error| TransferError::NotYet(error.to_string()))?);
-    Ok(notes)
+    Ok(Copied { notes, acls_missing })
 }
 
 async fn copied_keys(source: &Cluster) -> Result<BTreeSet<String>, TransferError> {

@@ -8,6 +8,8 @@ use chronik_state::ids::{LeaderEpoch, Offset, ProducerId};
 use chronik_state::link::{AbortedFilter, BatchKind, SourceBatch};
 use chronik_state::partition::stream::BatchBounds;
 
+/// A larger batch would not fit into a frame to the followers.
+const BATCH_BYTES_MAX: usize = 64 << 20;
 const FILLER_OFFSETS_MAX: i64 = i32::MAX as i64;
 
 /// The sound batches at the start of a response.
@@ -18,6 +20,8 @@ pub(crate) struct Batches<'a> {
     pub(crate) described: Vec<SourceBatch>,
     /// The reason why the next batch cannot be copied.
     pub(crate) fault: Option<String>,
+    /// The response has bytes, even if no whole batch.
+    pub(crate) has_bytes: bool,
 }
 
 impl<'a> Batches<'a> {
@@ -28,13 +32,17 @@ impl<'a> Batches<'a> {
         aborted: Vec<(Offset, ProducerId)>,
         unpacked_bytes_max: usize,
     ) -> Self {
-        let (mut read, mut filter) = (Batches::default(), AbortedFilter::new(aborted));
+        let (mut read, mut filter) =
+            (Batches { has_bytes: !records.is_empty(), ..Batches::default() }, AbortedFilter::new(aborted));
         for parsed in batch::batches(records) {
             let checked = match parsed.and_then(BatchView::verify) {
                 // A broker cuts its response at the limit.
                 Err(BatchError::Truncated { .. }) => break,
                 Err(BatchError::Magic(magic @ 0..=1)) => Err(format!("it has the old message format v{magic}")),
                 Err(error) => Err(error.to_string()),
+                Ok(batch) if batch.bytes().len() > BATCH_BYTES_MAX => {
+                    Err(format!("it has more than {BATCH_BYTES_MAX} bytes"))
+                }
                 Ok(batch) => describe(&batch, &mut filter, unpacked_bytes_max).map(|described| (batch, described)),
             };
             match checked {
@@ -69,7 +77,7 @@ impl<'a> Batches<'a> {
         if start_offset == batch.base_offset() {
             return Ok(restored_in_epoch(batch, leader_epoch));
         }
-        restored_from(batch, start_offset, leader_epoch, unpacked_bytes_max)
+        restored_from(batch, start_offset, leader_epoch, unpacked_bytes_max.min(BATCH_BYTES_MAX))
             .map_err(|error| format!("the source's batch at offset {start_offset} cannot be copied: {error}"))
     }
 }

@@ -63,14 +63,16 @@ fn parse(action: Action, topic: &TopicCommand) -> Result<Command, MetadataError>
         (Action::Resume, _) => Command::Resume,
         (Action::Promote, _) => Command::Promote,
         (Action::Failover, _) => Command::Failover,
-        (Action::Resync, source) => Command::Resync {
-            new_id,
-            successor: source.map(|(source, topic_id)| Successor {
-                cluster_id: source.cluster_id,
-                topic_id,
-                partitions: source.partitions,
-            }),
-        },
+        (Action::Resync, source) if source.iter().all(|(source, _)| (1..=255).contains(&source.cluster_id.len())) => {
+            Command::Resync {
+                new_id,
+                successor: source.map(|(source, topic_id)| Successor {
+                    cluster_id: source.cluster_id,
+                    topic_id,
+                    partitions: source.partitions,
+                }),
+            }
+        }
         (Action::Reverse, Some((source, topic_id)))
             if [&source.link, &source.cluster_id, &source.name].iter().all(|text| (1..=255).contains(&text.len())) =>
         {

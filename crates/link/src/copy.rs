@@ -167,6 +167,8 @@ impl PartitionCopy {
         let (mut report, mut failure) = (None, batches.fault.as_ref().map(|fault| unreadable(fault)));
         match plan {
             Plan::Commit(partition) => report = Some(self.report(partition)),
+            // The same request would get the same answer at once.
+            Plan::Append(writes) if writes.is_empty() && batches.has_bytes => self.pause(),
             Plan::Append(writes) => failure = self.append(link, batches, &writes, offsets).err().or(failure),
             Plan::AwaitCommit => self.pause(),
             Plan::Impossible(offset) => {
@@ -220,7 +222,7 @@ impl PartitionCopy {
         result
     }
 
-    fn pause(&self) {
+    pub(crate) fn pause(&self) {
         let pause = self.retry.get().map_or(PAUSE_MIN, |(_, pause)| (2 * pause).min(PAUSE_MAX));
         self.retry.set(Some((Instant::now() + pause, pause)));
     }

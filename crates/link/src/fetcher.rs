@@ -190,6 +190,7 @@ impl Fetcher {
         let response = connection.node.ask(&request, FETCH).await?;
         connection.session.on_response(if response.error_code == 0 { response.session_id } else { 0 });
         if response.error_code != 0 && request.session_id != 0 {
+            sleep(IDLE_PAUSE).await;
             return Ok(());
         }
         check("fetch", response.error_code, None)?;
@@ -221,9 +222,11 @@ impl Fetcher {
         }
         let failure = self.commit(&reports).await;
         for (copy, asked, batches) in waiting {
-            if self.append(copy, asked, &batches).await.is_some()
-                && let Some(error) = &failure
-            {
+            if self.append(copy, asked, &batches).await.is_none() {
+                continue;
+            }
+            copy.pause();
+            if let Some(error) = &failure {
                 copy.fail(trouble(
                     Cause::Refused,
                     format_args!("the metadata leader does not store the state of the copy: {error}"),

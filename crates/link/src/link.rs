@@ -1,6 +1,7 @@
 //! The parts that the tasks of one link share.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::links::LinkConfig;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::catch_panic;
+use chronik_state::ids::LogId;
 use chronik_state::link::Report;
 use chronik_state::metadata::Image;
 use chronik_transfer::TransferError;
@@ -43,7 +45,18 @@ pub(crate) struct Link {
     /// The time until which the throttle is used up.
     pub(crate) throttled_until: Cell<Instant>,
     /// Held while group offsets are read and written, so that older ones never replace those of a promotion.
-    pub(crate) offsets_turn: tokio::sync::Mutex<()>,
+    pub(crate) written: tokio::sync::Mutex<Written>,
+}
+
+/// The offset of a group, with its metadata, for each partition.
+pub(crate) type GroupOffsets = BTreeMap<LogId, (i64, String)>;
+
+/// The offsets that this node has committed for the link, by group.
+#[derive(Default)]
+pub(crate) struct Written {
+    pub(crate) offsets: BTreeMap<String, GroupOffsets>,
+    /// The last time at which it committed all of them.
+    pub(crate) renewed: Option<Instant>,
 }
 
 impl Link {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chronik_client::{Cluster, To, Topics};
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::link::copied_group_offset;
-use chronik_state::metadata::Topic;
+use chronik_state::metadata::{Image, Topic};
 use chronik_transfer::TransferError;
 use chronik_transfer::groups::{self, Group, GroupOffset, Wanted};
 use chronik_wire::links::{LinkQuery, PartitionState};
@@ -14,20 +14,13 @@ use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, timeout};
 
-use crate::link::Link;
+use crate::link::{GroupOffsets, Link, Written};
 
 /// Unchanged offsets are committed again at this interval, so that they do not expire here.
 const RENEW_EVERY: Duration = Duration::from_secs(3600);
 /// A node that is slower has no leader whose partitions count.
 const REPORT_WITHIN: Duration = Duration::from_secs(2);
 const PARALLEL_GROUPS: usize = 8;
-
-/// The offsets that the link has committed, by group and partition.
-#[derive(Default)]
-pub(crate) struct Written {
-    offsets: BTreeMap<String, BTreeMap<LogId, (i64, String)>>,
-    since: Option<Instant>,
-}
 
 /// Returns the state of the mirror partitions, from their leaders.
 pub(crate) async fn leaders_view(link: &Link) -> Result<BTreeMap<LogId, PartitionState>, TransferError> {
@@ -36,21 +29,22 @@ pub(crate) async fn leaders_view(link: &Link) -> Result<BTreeMap<LogId, Partitio
     let ask =
         |id| timeout(REPORT_WITHIN, chronik_transfer::links::report(&local, To::Broker(id), LinkQuery::default()));
     let reports = join_all(nodes.map(ask)).await.into_iter().flatten().flatten().flatten();
-    let mut view = BTreeMap::<LogId, PartitionState>::new();
-    for topic in reports.flat_map(|report| report.topics) {
-        let Ok(id) = topic.topic_id.try_into().map(TopicId) else { continue };
-        for state in topic.partitions.into_iter().filter(|state| state.opened_epoch.is_none()) {
+    let (image, mut view) = (link.image(), BTreeMap::new());
+    for report in reports {
+        for topic in report.topics {
+            let Ok(id) = topic.topic_id.try_into().map(TopicId) else { continue };
             // A deposed leader may still report.
-            let log = LogId { topic: id, partition: state.index };
-            if view.get(&log).is_none_or(|known| known.high_watermark <= state.high_watermark) {
-                view.insert(log, state);
-            }
+            let leads = |state: &PartitionState| {
+                image.partition(id, state.index).is_some_and(|agreed| agreed.leader == report.node_id)
+            };
+            let states = topic.partitions.into_iter().filter(|state| state.opened_epoch.is_none() && leads(state));
+            view.extend(states.map(|state| (LogId { topic: id, partition: state.index }, state)));
         }
     }
     Ok(view)
 }
 
-/// Copies the offsets that have changed, on these mirrors. With `is_final` they have to be decided, and none may be left out.
+/// Copies the offsets that have changed, on these mirrors. With `is_final` it copies all, and fails unless each group has one.
 /// Returns a sentence for each group that keeps its own offsets.
 pub(crate) async fn copy(
     link: &Link,
@@ -66,30 +60,76 @@ pub(crate) async fn copy(
     if !config.has_groups || mirrors.is_empty() {
         return Ok(Vec::new());
     }
-    if written.since.is_none_or(|since| since.elapsed() >= RENEW_EVERY) {
-        *written = Written { offsets: BTreeMap::new(), since: Some(Instant::now()) };
-    }
-    let read = groups::read(source, Wanted { topic: &|name| mirrors.contains_key(name), is_stable: is_final }).await?;
-    let (view, local) = (leaders_view(link).await?, link.local.cluster().await?);
+    let renews = written.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
+    let wanted = Wanted { topic: &|name| mirrors.contains_key(name), is_stable: is_final, skips_denied: true };
+    let (read, view) = (groups::read(source, wanted).await?, leaders_view(link).await?);
     let names: BTreeSet<&String> = read.iter().map(|group| &group.name).collect();
     written.offsets.retain(|name, _| names.contains(name));
     let mut changed = Vec::new();
     for group in &read {
-        let mut offsets = BTreeMap::new();
-        for found in &group.offsets {
-            let log = LogId { topic: mirrors[found.topic.as_str()].id, partition: found.partition };
-            let state = view.get(&log).filter(|_| image.links().partition(log).diverged_at.is_none());
-            if state.is_none() && is_final {
-                return Err(TransferError::NotYet(format!("partition {} has no leader here", log.partition)));
-            }
-            let offset =
-                state.map(|state| (copied_group_offset(found.offset, state.high_watermark), found.metadata.clone()));
-            let known = written.offsets.get(&group.name).and_then(|known| known.get(&log));
-            offsets.extend(offset.filter(|offset| known != Some(offset)).map(|offset| (log, offset)));
-        }
+        let mut offsets = within_copy(group, &mirrors, &view, &image, is_final)?;
+        let known = written.offsets.get(&group.name).filter(|_| !renews && !is_final);
+        offsets.retain(|log, offset| known.and_then(|known| known.get(log)) != Some(offset));
         changed.extend((!offsets.is_empty()).then_some((group, offsets)));
     }
-    let write = async |(group, offsets): (&Group, BTreeMap<LogId, (i64, String)>)| {
+    let notes = if changed.is_empty() { Vec::new() } else { write_all(link, changed, written, is_final).await? };
+    if renews && !is_final {
+        written.renewed = Some(Instant::now());
+    }
+    Ok(notes)
+}
+
+/// Returns the offsets that a group of the source gets here.
+fn within_copy(
+    group: &Group,
+    mirrors: &BTreeMap<&str, &Topic>,
+    view: &BTreeMap<LogId, PartitionState>,
+    image: &Image,
+    is_final: bool,
+) -> Result<GroupOffsets, TransferError> {
+    // The high watermark of a new leader may be below that of its predecessor.
+    let is_settled = |state: &PartitionState| state.source_end_offset.is_some_and(|end| end <= state.high_watermark);
+    let mut offsets = GroupOffsets::new();
+    for found in &group.offsets {
+        let log = LogId { topic: mirrors[found.topic.as_str()].id, partition: found.partition };
+        let state = view.get(&log).filter(|_| image.links().partition(log).diverged_at.is_none());
+        if is_final && !state.is_some_and(is_settled) {
+            return Err(TransferError::NotYet(format!(
+                "partition {} has no leader here with all records",
+                log.partition
+            )));
+        }
+        offsets.extend(
+            state.map(|state| (log, (copied_group_offset(found.offset, state.high_watermark), found.metadata.clone()))),
+        );
+    }
+    Ok(offsets)
+}
+
+async fn write_all(
+    link: &Link,
+    mut changed: Vec<(&Group, GroupOffsets)>,
+    written: &mut Written,
+    is_final: bool,
+) -> Result<Vec<String>, TransferError> {
+    let (local, image, mut own) = (link.local.cluster().await?, link.image(), BTreeMap::new());
+    let is_mirror = |name: &str| image.topic(name).is_some_and(|topic| topic.mirror_link().is_some());
+    for group in groups::read(&local, Wanted { topic: &is_mirror, ..Wanted::ALL }).await? {
+        let offsets = group.offsets.iter().filter_map(|found| {
+            Some((LogId { topic: image.topic(&found.topic)?.id, partition: found.partition }, found.offset))
+        });
+        own.insert(group.name.clone(), offsets.collect::<BTreeMap<_, _>>());
+    }
+    let own_offset = |name: &str, log: &LogId| own.get(name).and_then(|offsets| offsets.get(log)).copied();
+    // A group that has read further here than at the source is not set back.
+    for (group, offsets) in &mut changed {
+        let copied =
+            |log: &LogId| written.offsets.get(&group.name).and_then(|known| known.get(log)).map(|(offset, _)| *offset);
+        offsets.retain(|log, (offset, _)| {
+            own_offset(&group.name, log).is_none_or(|own| own <= *offset || Some(own) == copied(log))
+        });
+    }
+    let write = async |(group, offsets): (&Group, GroupOffsets)| {
         // A topic that has opened meanwhile belongs to its own consumers.
         let image = link.image();
         let closed = offsets.iter().filter_map(|(log, (offset, metadata))| {
@@ -101,22 +141,30 @@ pub(crate) async fn copy(
                 metadata: metadata.clone(),
             })
         });
-        let own = Group { name: group.name.clone(), is_share_group: group.is_share_group, offsets: closed.collect() };
-        let result = groups::restore(&local, std::slice::from_ref(&own)).await;
-        (own.name, offsets, result)
+        let copy = Group { name: group.name.clone(), is_share_group: group.is_share_group, offsets: closed.collect() };
+        let result = groups::restore(&local, std::slice::from_ref(&copy)).await;
+        (copy.name, offsets, result)
     };
-    let mut notes = Vec::new();
+    let (mut notes, mut failure) = (Vec::new(), None);
     for (name, offsets, result) in
         stream::iter(changed).map(write).buffer_unordered(PARALLEL_GROUPS).collect::<Vec<_>>().await
     {
         match result {
             Ok(()) => written.offsets.entry(name).or_default().extend(offsets),
+            Err(TransferError::HasMembers(_))
+                if is_final && offsets.keys().any(|log| own_offset(&name, log).is_none()) =>
+            {
+                let what = format!(
+                    "group `{name}` has members here and no offsets for the topic; stop them for the promotion"
+                );
+                failure = Some(TransferError::NotYet(what));
+            }
             Err(TransferError::HasMembers(_)) => {
                 notes.push(format!("group `{name}` keeps its own offsets, because it has members here"))
             }
-            Err(error) if is_final => return Err(error),
+            Err(error) if is_final => failure = Some(error),
             Err(error) => notes.push(error.to_string()),
         }
     }
-    Ok(notes)
+    failure.map_or(Ok(notes), Err)
 }

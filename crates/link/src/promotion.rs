@@ -21,7 +21,7 @@ use tokio::time::sleep;
 
 use crate::link::Link;
 use crate::observation::printable;
-use crate::offsets::{self, Written};
+use crate::offsets;
 
 const ROUND_EVERY: Duration = Duration::from_millis(250);
 /// Only Chronik describes this config.
@@ -117,8 +117,8 @@ async fn round(
     }
     open(link, &ready).await?;
     if !need_offsets.is_empty() {
-        let _turn = link.offsets_turn.lock().await;
-        for note in offsets::copy(link, &source, &need_offsets, &mut Written::default(), true).await? {
+        let mut written = link.written.lock().await;
+        for note in offsets::copy(link, &source, &need_offsets, &mut written, true).await? {
             tracing::warn!(link = link.config().name, "promoting: {}", printable(note));
         }
         promotions

@@ -82,7 +82,11 @@ impl Links {
                 round.iter().flat_map(|round| &round.findings).filter(|(name, _)| sees_topic(name))
             {
                 let topic = image.topic(name);
-                let is_mirror = topic.and_then(|topic| topic.mirror_link()) == Some(&link.name);
+                let mirror = topic.and_then(|topic| image.links().mirror(topic.id));
+                let is_mirror = mirror.is_some_and(|mirror| match mirror.phase.is_open() {
+                    true => *finding == Finding::Reversible,
+                    false => mirror.source.link == link.name,
+                });
                 if !is_mirror && !is_about_mirror(finding) && topic.map(|topic| topic.id) == *id {
                     let source = SourceTopic { link: link.name.clone(), ..SourceTopic::default() };
                     report.topics.push(TopicState {
@@ -116,6 +120,12 @@ impl Links {
         };
         let logs = || topic.partitions.iter().map(|(index, _)| LogId { topic: topic.id, partition: *index });
         if mirror.phase.is_open() {
+            let is_reversible = |progress: &Progress| {
+                let round = progress.round.lock();
+                round.as_ref().and_then(|round| round.findings.get(&*topic.name))
+                    == Some(&(Some(topic.id), Finding::Reversible))
+            };
+            state.trouble = self.progress.iter().any(is_reversible).then(|| trouble_of(&Finding::Reversible));
             state.partitions.extend(logs().filter_map(|log| opened_partition(image, log)));
             return state;
         }

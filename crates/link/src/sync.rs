@@ -9,7 +9,8 @@ use chronik_client::{Cluster, Topics};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_id;
 use chronik_state::ids::TopicId;
-use chronik_state::link::{self, Finding, OtherCluster, Phase, SourceCluster, SourceTopic};
+use chronik_state::link::{self, Finding, OtherCluster, Phase, Selection, SourceCluster, SourceTopic};
+use chronik_state::metadata::record::Record;
 use chronik_transfer::TransferError;
 use chronik_transfer::configs::{self, TOPIC};
 use chronik_wire::links::{Cause, Trouble};
@@ -21,7 +22,7 @@ use crate::access;
 use crate::fetcher::FETCH;
 use crate::link::{Link, source_trouble};
 use crate::observation::{printable, trouble};
-use crate::offsets::{self, Written};
+use crate::offsets;
 use crate::status::{Round, trouble_of};
 
 /// A node looks at this interval whether it has become the metadata leader, and repeats a round that has failed.
@@ -75,16 +76,26 @@ async fn round(link: &Link, group_notes: &RefCell<Vec<String>>) -> Result<Option
         ));
     }
     // Denials have to hold before a new mirror shows its records.
-    let notes = access::copy(link, &cluster, &source.cluster_id).await;
+    let access::Copied { notes, acls_missing } = access::copy(link, &cluster, &source.cluster_id).await;
     *link.progress().notes.lock() = notes.iter().chain(&*group_notes.borrow()).take(NOTES_MAX).map(printable).collect();
     let decided = link.links.metadata.submit_at(link.appender.reactor(), |controller, offset| {
-        let decision = controller.sync_topics(
-            &config.name,
-            &config.selection,
-            &source,
-            &mut || TopicId(random_id()),
-            (offset, now_ms()),
+        let decide = |selection| {
+            controller.sync_topics(&config.name, selection, &source, &mut || TopicId(random_id()), (offset, now_ms()))
+        };
+        let (nothing_new, mut decision) = (
+            Selection { partitions_max: config.selection.partitions_max, ..Selection::default() },
+            decide(&config.selection),
         );
+        if let Some(why) = &acls_missing {
+            let refusal = Finding::Refused(format!(
+                "the source's ACLs have to be copied first, unless the link has skip = [\"acls\"]: {why}"
+            ));
+            for record in std::mem::replace(&mut decision.records, decide(&nothing_new).records) {
+                if let Record::Topic(topic) = record {
+                    decision.reply.insert(topic.name, refusal.clone());
+                }
+            }
+        }
         let image = controller.image();
         let findings = decision
             .reply
@@ -159,14 +170,10 @@ async fn read_source(link: &Link) -> Result<(Cluster, SourceCluster), TransferEr
 }
 
 async fn sync_groups(link: &Link, notes: &RefCell<Vec<String>>) {
-    let mut written = Written::default();
     loop {
         sleep(link.config().sync_interval).await;
-        let Some(topics) = sound_mirrors(link) else {
-            written = Written::default();
-            continue;
-        };
-        let _turn = link.offsets_turn.lock().await;
+        let Some(topics) = sound_mirrors(link) else { continue };
+        let mut written = link.written.lock().await;
         let copied = async { offsets::copy(link, &link.source.cluster().await?, &topics, &mut written, false).await };
         notes.replace(
             copied.await.unwrap_or_else(|error| vec![format!("the offsets of groups are not copied: {error}")]),

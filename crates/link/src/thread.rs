@@ -69,7 +69,7 @@ async fn run(handles: LinkHandles, reactor_index: usize) {
             membership: cluster.clone(),
             leaders_changed: Default::default(),
             throttled_until: Cell::new(Instant::now()),
-            offsets_turn: Default::default(),
+            written: Default::default(),
         });
         spawn_local(or_stop(Arc::clone(&shutdown), supervisor::run(Rc::clone(&link))));
         spawn_local(or_stop(Arc::clone(&shutdown), sync::run(Rc::clone(&link))));

@@ -78,7 +78,10 @@ impl ReplicaManager {
                 if partition.replicas.contains(&self.config.node_id) {
                     let id = LogId { topic: topic.id, partition: *index };
                     // Held already, where a snapshot took the place of what was known: its settings may be others now.
-                    self.partitions.partition(id).into_iter().for_each(|held| held.configure(Arc::clone(&settings)));
+                    self.partitions
+                        .partition(id)
+                        .into_iter()
+                        .for_each(|held| self.reconfigure(image, &held, &settings));
                     self.assign(image, id, partition, &settings)?;
                     if topic_name::is_internal(&topic.name) {
                         on_role(id);
@@ -241,9 +244,23 @@ impl ReplicaManager {
         let settings = Arc::new(self.topic_settings(image, &topic.configs));
         for index in topic.partitions.iter().map(|(index, _)| *index) {
             if let Some(partition) = self.partitions.partition(LogId { topic: topic.id, partition: index }) {
-                partition.configure(Arc::clone(&settings));
+                self.reconfigure(image, &partition, &settings);
             }
         }
+    }
+
+    /// A mirror that opens gets its new leader epoch first: a producer's record in the old one would count as copied.
+    fn reconfigure(&self, image: &Image, held: &Arc<Partition>, settings: &Arc<TopicSettings>) {
+        let opens = held.settings().mirror_link.is_some() && settings.mirror_link.is_none();
+        let agreed = image.partition(held.id.topic, held.id.partition);
+        if let Some(agreed) = agreed.filter(|_| opens) {
+            // Only the creation of a replica fails.
+            if !agreed.replicas.contains(&self.config.node_id) || self.assign(image, held.id, agreed, settings).is_err()
+            {
+                return;
+            }
+        }
+        held.configure(Arc::clone(settings));
     }
 
     /// Removes this node's replicas of a deleted topic.

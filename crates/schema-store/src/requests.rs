@@ -210,6 +210,7 @@ impl SchemaStore {
         deadline: Instant,
         effect: &mut Effect,
     ) -> Result<bool, StoreError> {
+        topic::check_writable(&self.0.handles.metadata.image())?;
         let (mut builder, timestamp_ms) = (BatchBuilder::new(), now_ms());
         records.iter().for_each(|record| builder.record(timestamp_ms, Some(&record.key), record.value.as_deref(), &[]));
         let batch = Bytes::copy_from_slice(builder.build().bytes());

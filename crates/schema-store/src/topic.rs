@@ -4,6 +4,7 @@ use chronik_runtime::ids::random_id;
 use chronik_schema_registry::BATCH_BYTES_MAX;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::ids::{LogId, TopicId};
+use chronik_state::link::READ_ONLY_CONFIG;
 use chronik_state::metadata::schemas::{FIXED_CONFIGS, SCHEMAS_TOPIC};
 use chronik_state::metadata::{CreatableTopic, Image};
 
@@ -27,6 +28,20 @@ pub(crate) fn find(image: &Image) -> Result<Option<TopicId>, StoreError> {
         () => return Ok(Some(topic.id)),
     };
     Err(StoreError::Unusable(cause.to_owned()))
+}
+
+/// Checks that the registry accepts changes.
+pub(crate) fn check_writable(image: &Image) -> Result<(), StoreError> {
+    let Some(topic) = image.topic(SCHEMAS_TOPIC) else { return Ok(()) };
+    let is_read_only =
+        topic.configs.get(READ_ONLY_CONFIG).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    Err(StoreError::Unusable(match topic.mirror_link() {
+        Some(link) => format!("it is a read-only mirror of link {link}; register at its source, or promote __schemas"),
+        None if is_read_only => {
+            format!("its topic __schemas has {READ_ONLY_CONFIG}; a link may have moved it to another cluster")
+        }
+        None => return Ok(()),
+    }))
 }
 
 /// Returns whether the cluster has a registry, even one that cannot be used at present.

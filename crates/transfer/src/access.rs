@@ -16,6 +16,11 @@ const ANY: i8 = 1;
 
 /// Returns all ACLs; none if the cluster has no authorizer.
 pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, TransferError> {
+    Ok(read_enforced_acls(cluster).await?.unwrap_or_default())
+}
+
+/// Returns all ACLs; `None` if the broker that answers has no authorizer.
+pub async fn read_enforced_acls(cluster: &Cluster) -> Result<Option<Vec<Acl>>, TransferError> {
     let request = message!(DescribeAclsRequest {
         resource_type_filter: ANY,
         resource_name_filter: None,
@@ -27,7 +32,7 @@ pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, TransferError> {
     });
     let response = if_served(cluster.ask(To::Any, &request, ACLS, |_| 0).await)?;
     let Some(response) = response.filter(|response| response.error_code != ErrorCode::SecurityDisabled.code()) else {
-        return Ok(Vec::new());
+        return Ok(None);
     };
     check("read the ACLs", response.error_code, response.error_message.as_deref())?;
     let acls = response.resources.iter().flat_map(|resource| {
@@ -41,7 +46,7 @@ pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, TransferError> {
             permission_type: acl.permission_type,
         })
     });
-    Ok(acls.collect())
+    Ok(Some(acls.collect()))
 }
 
 /// Returns an ACL as this server stores it; `None` if it has a type or an operation that this server lacks.

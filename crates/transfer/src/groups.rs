@@ -25,11 +25,13 @@ pub struct Wanted<'a> {
     pub topic: &'a dyn Fn(&str) -> bool,
     /// Fails while a transaction has an undecided offset for a chosen topic (KIP-447).
     pub is_stable: bool,
+    /// Leaves out the groups that the client may list, and may not describe.
+    pub skips_denied: bool,
 }
 
 impl Wanted<'_> {
     /// The last committed offsets of all topics.
-    pub const ALL: Wanted<'static> = Wanted { topic: &|_| true, is_stable: false };
+    pub const ALL: Wanted<'static> = Wanted { topic: &|_| true, is_stable: false, skips_denied: false };
 }
 
 /// Returns all groups that the client may describe, also those without a wanted offset.
@@ -40,10 +42,13 @@ pub async fn read(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Vec<Group>, T
     });
     let groups = stream::iter(listed.await?).map(|listed| async move {
         let (name, is_share_group) = (listed.group_id.to_string(), listed.group_type.eq_ignore_ascii_case("share"));
-        let mut offsets = if is_share_group {
-            start_offsets(cluster, &name).await?
-        } else {
-            committed(cluster, &name, wanted).await?
+        let read =
+            if is_share_group { start_offsets(cluster, &name).await } else { committed(cluster, &name, wanted).await };
+        let mut offsets = match read {
+            Err(error) if wanted.skips_denied && error.code() == Some(ErrorCode::GroupAuthorizationFailed) => {
+                Vec::new()
+            }
+            read => read?,
         };
         offsets.retain(|found| found.offset >= 0 && (wanted.topic)(&found.topic));
         Ok(Group { name, is_share_group, offsets })

@@ -7,13 +7,14 @@ mod plan;
 
 use std::collections::BTreeSet;
 
-use chronik_client::links::{Action, LinkCommand};
+use chronik_client::links::{Action, LinkCommand, TopicCommand};
 use chronik_client::{Cluster, To};
 use chronik_config::{Code, Problem};
 use chronik_lines::timestamp::rfc3339;
 use chronik_operations::topics::changes::alter_configs;
-use chronik_state::link::READ_ONLY_CONFIG;
+use chronik_state::link::{READ_ONLY_CONFIG, copied_group_offset};
 use chronik_transfer::configs::{TOPIC, describe_at};
+use chronik_transfer::groups::{self, Wanted};
 use chronik_transfer::{TransferError, patiently};
 use clap::Args;
 use futures_util::{StreamExt, stream};
@@ -134,6 +135,7 @@ async fn reverse(
                 return Err(Failure::new(problem, Exit::Refused));
             }
         }
+        lower_group_offsets(cluster, &plan.command(pair)).await?;
         send(cluster, pair, &plan).await.map(|()| plan)
     };
     let result = attempt.await;
@@ -145,6 +147,29 @@ async fn reverse(
         ));
     }
     result
+}
+
+/// Sets back the groups that have read dropped records. They would skip the records that take those offsets.
+async fn lower_group_offsets(cluster: &Cluster, topic: &TopicCommand) -> Result<(), Failure> {
+    let mut ahead = groups::read(cluster, Wanted { topic: &|name| name == topic.name, ..Wanted::ALL }).await?;
+    for group in &mut ahead {
+        group.offsets.retain_mut(|found| {
+            let end_offset = topic.kept.get(found.partition as usize).map_or(i64::MAX, |kept| kept.offset);
+            let lowered = copied_group_offset(found.offset, end_offset);
+            std::mem::replace(&mut found.offset, lowered) != lowered
+        });
+    }
+    groups::restore(cluster, &ahead).await.map_err(|error| match error {
+        TransferError::HasMembers(group) => {
+            let what =
+                format!("topic `{}` was not reversed: group `{}` has members", escaped(&topic.name), escaped(&group));
+            let problem = Problem::error(Code::SafetyCheck, what)
+                .why("the group has read records that are dropped, and would skip those that take their offsets")
+                .fix("stop its consumers in this cluster, and repeat the command");
+            Failure::new(problem, Exit::Refused)
+        }
+        error => error.into(),
+    })
 }
 
 /// Closes a topic to producers, and waits until all its leaders know that.

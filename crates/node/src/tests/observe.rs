@@ -50,7 +50,7 @@ fn a_node_that_opens_its_log_says_so() {
     drop(crate::testing::open(config.clone()).unwrap());
     std::fs::remove_dir_all(data_dir.path().join("wal")).unwrap();
     let observer = Observer::default();
-    crate::run(config, &observer, |_| unreachable!("its log is gone")).unwrap_err();
+    crate::run(config, Vec::new(), &observer, |_| unreachable!("its log is gone")).unwrap_err();
     assert_eq!(codes(&observer), ["RECOVERING"], "where it came to its end");
 }
 

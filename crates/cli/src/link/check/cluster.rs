@@ -45,7 +45,7 @@ pub(super) async fn check(source: &Source, metadata: &Metadata, findings: &mut F
 /// Reads what the link reads in each round.
 async fn copied_state(Source { cluster, link, .. }: &Source, findings: &mut Findings) {
     if link.has_groups {
-        let wanted = Wanted { topic: &|name| link.selection.includes(name, false), is_stable: false };
+        let wanted = Wanted { topic: &|name| link.selection.includes(name, false), ..Wanted::ALL };
         findings.answer(Blocker, "group offsets", "Describe on the groups", groups::read(cluster, wanted).await);
     }
     if link.has_quotas {

@@ -53,7 +53,7 @@ pub(super) async fn compare(
 
 async fn offsets(cluster: &Cluster, topics: BTreeSet<&str>) -> Result<Offsets, TransferError> {
     let mut offsets = Offsets::new();
-    for group in read(cluster, Wanted { topic: &|name| topics.contains(name), is_stable: false }).await? {
+    for group in read(cluster, Wanted { topic: &|name| topics.contains(name), ..Wanted::ALL }).await? {
         for found in group.offsets {
             offsets.entry(found.topic).or_default().insert((group.name.clone(), found.partition), found.offset);
         }
