@@ -55,7 +55,7 @@ def check(cx, cluster):
     assert "supports level 8 on all nodes" in commands.run(cx, "cluster", "upgrade", "--level", 8, code=REFUSED).error
     for node in cluster.others(cluster[1]):
         restart(node, is_old=False)
-    eventually(lambda: commands.run(cx, "cluster", "upgrade", code=None).code == 0, "the level is raised")
+    eventually(lambda: commands.run(cx, "cluster", "upgrade", "--level", 8, code=None).code == 0, "the level is raised")
     for node in cluster.nodes:
         wait_for_level(node, 8)
     commands.run(cx, "topic", "set", topic, f"{INDEX}=true")
