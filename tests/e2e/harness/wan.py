@@ -20,9 +20,11 @@ def address(place, host):
 
 
 class Wan:
-    """Has a device `wan-N` for each place. `round_trips_ms` is by pair of places; other pairs have no delay."""
+    """Has a device `wan-N` for each place. `round_trips_ms` is by pair of places; other pairs have no delay. The place
+    `spared` also reaches a place that is cut off."""
 
-    def __init__(self, places, round_trips_ms):
+    def __init__(self, places, round_trips_ms, spared=None):
+        self.spared = spared
         self.devices = [new_device(f"wan-{place}") for place in range(places)]
         self.delays_s = {frozenset(pair): round_trip_ms / 2000 for pair, round_trip_ms in round_trips_ms.items()}
         forking = multiprocessing.get_context("fork")
@@ -45,6 +47,9 @@ class Wan:
             self.process.kill()
             self.process.join()
 
+    def _connects(self, *places):
+        return self.isolated.value not in places or self.spared in places
+
     def _forward(self):
         under_way, numbers = [], itertools.count()
         while True:
@@ -52,12 +57,12 @@ class Wan:
             for device in select.select(self.devices, [], [], wait_s)[0]:
                 packet = os.read(device, 1 << 16)
                 source, target = self.devices.index(device), packet[18]
-                if packet[0] >> 4 == 4 and target < len(self.devices) and self.isolated.value not in (source, target):
+                if packet[0] >> 4 == 4 and target < len(self.devices) and self._connects(source, target):
                     due = time.monotonic() + self.delays_s.get(frozenset((source, target)), 0)
                     heapq.heappush(under_way, (due, next(numbers), source, target, packet))
             while under_way and under_way[0][0] <= time.monotonic():
                 _, _, source, target, packet = heapq.heappop(under_way)
-                if self.isolated.value not in (source, target):
+                if self._connects(source, target):
                     os.write(self.devices[target], packet)
 
 

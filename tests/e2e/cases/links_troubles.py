@@ -1,0 +1,263 @@
+"""A source that misbehaves. Each trouble has a state, a line in `cluster status` and a way out, and leaves the copy as it is."""
+
+import shutil
+
+from confluent_kafka.admin import NewTopic
+from harness import commands, transactions
+from harness.cluster import tolerant
+from harness.context import equal, eventually
+from harness.links import READ_ONLY, UNHEALTHY, Site, linked, start, wait_for_round, wait_until_equal
+from harness.registry import breadth, case
+
+from cases.backup import configs, delete_before
+from cases.compaction import compact
+from cases.links import ON_COMMAND, OWN
+
+STILL_RUNNING = 9
+
+
+def shows(site, topic, state, fix):
+    """Waits for a trouble, and checks that both status commands name it and its way out. Returns the topic's row."""
+    row = site.wait_for_state(topic, state)
+    assert row["detail"] and fix in row["fix"], row
+    assert state in site.link("status", code=UNHEALTHY).out
+    problems = site.link_problems()
+    assert any(state in str(problem) and fix in str(problem) for problem in problems), problems
+    return row
+
+
+def is_well(site, topic, state="COPYING"):
+    site.wait_for_state(topic, state)
+    eventually(lambda: not site.link_problems(), lambda: f"the problems end: {site.link_problems()}")
+    site.link("status")
+
+
+def blocks_promote(site, topic):
+    """A promotion does not end, and is cancelled by a pause."""
+    site.link("promote", topic, "--timeout", "3s", code=STILL_RUNNING)
+    equal([row["phase"] for row in site.status()["topics"] if row["name"] == topic], ["PROMOTING"])
+    site.link("pause", topic)
+
+
+@breadth
+@case({"min.insync.replicas": "1"}, timeout_s=240, **OWN)
+def an_unclean_election_truncates(cx):
+    east = Site(cx, "east", nodes=3)
+    west = Site(cx, "west").link_to(east)
+    start(east, west)
+    cluster, topics = east.cluster, ("copied-again", "kept")
+    unclean = {"unclean.leader.election.enable": "true"}
+    for created in east.admin().create_topics([NewTopic(name, 1, replica_assignment=[[1, 2]], config=unclean) for name in topics]).values():
+        created.result(30)
+
+    def wait_for(topic, **wanted):
+        eventually(tolerant(lambda: wanted.items() <= vars(cluster.partitions(topic, cluster[3])[0]).items()), f"{topic}: {wanted}", 60)
+
+    for topic in topics:
+        cluster.wait_in_sync(topic)
+        east.write(topic, "both")
+    cluster[2].kill()
+    for topic in topics:
+        wait_for(topic, in_sync=[1])
+        east.write(topic, "only node 1")
+        wait_until_equal(east, west, topic)
+    # The link returns to a source that is longer than the copy again.
+    west.stop()
+    cluster[1].kill()
+    cluster.come_back([cluster[2]])
+    # An idempotent producer stops when it finds its records gone.
+    east.forget_clients()
+    for topic in topics:
+        wait_for(topic, leader=2)
+        east.write(topic, "new 1", "new 2")
+    west.start()
+    for topic in topics:
+        shows(west, topic, "DIVERGED", "link resync")
+    west.link("resume", "kept")
+    west.restart()
+    for topic in topics:
+        west.wait_for_state(topic, "DIVERGED")
+        equal(west.values(topic), ["both", "only node 1"])
+
+    west.link("resync", "copied-again", code=commands.REFUSED)
+    west.link("resync", "copied-again", "--yes")
+    equal(len(wait_until_equal(east, west, "copied-again")), 3)
+    west.link("failover", "kept", "--yes")
+    west.write("kept", "here")
+    equal(west.values("kept"), ["both", "only node 1", "here"])
+    is_well(west, "copied-again")
+
+
+@breadth
+@case(**OWN)
+def a_topic_is_deleted_and_created_again(cx):
+    east, west = linked(cx)
+    topics = [east.topic(name=name) for name in ("again", "gone", "dropped")]
+    for topic in topics:
+        east.write(topic, "old")
+        wait_until_equal(east, west, topic)
+        commands.run(east, "topic", "delete", topic, "--yes")
+    east.topic(2, name="again")
+    east.restart().write("again", "new 1", "new 2", "new 3")
+    wait_for_round(east, west)
+    for topic in topics:
+        shows(west, topic, "SOURCE_GONE", "link failover")
+        equal((west.values(topic), west.partition_count(topic)), (["old"], 1))
+
+    west.link("resync", "gone", "--yes", code=commands.REFUSED)
+    equal(west.values("gone"), ["old"])
+    west.link("resync", "again", "--yes")
+    equal(len(wait_until_equal(east, west, "again")), 3)
+    west.link("failover", "gone", "--yes")
+    west.write("gone", "here")
+    equal(west.values("gone"), ["old", "here"])
+    commands.run(west, "topic", "delete", "dropped", "--yes")
+    is_well(west, "again")
+
+
+@breadth
+@case(**OWN)
+def retention_overtakes_the_link(cx):
+    east, west = linked(cx)
+    topic = east.topic()
+    east.write(topic, "copied")
+    wait_until_equal(east, west, topic)
+    west.stop()
+    east.write(topic, "missed 1", "missed 2", "left")
+    delete_before(east, topic, 3)
+    west.start()
+    equal(shows(west, topic, "OVERTAKEN", "link resume")["missed_offsets"], 2)
+    east.write(topic, "later")
+    equal([record.offset for record in wait_until_equal(east, west, topic)], [3, 4])
+    west.restart().wait_for_state(topic, "OVERTAKEN", missed_offsets=2)
+    blocks_promote(west, topic)
+    west.link("resume", topic)
+    is_well(west, topic)
+    west.link("promote", topic)
+
+
+@breadth
+@case(ON_COMMAND, **OWN)
+def a_tombstone_is_missed(cx):
+    east, west = linked(cx)
+    topic = east.topic(configs={"cleanup.policy": "compact", "delete.retention.ms": "500"})
+    east.write(topic, ("deleted", "old"), ("kept", "old"))
+    wait_until_equal(east, west, topic)
+    west.stop()
+    east.write(topic, ("deleted", None))
+    east.write(topic, ("last", "new"))
+    eventually(lambda: (compact(east, east.broker), len(east.records(topic)))[1] == 2, "the tombstone is gone")
+    west.start()
+    shows(west, topic, "STALE", "link resync")
+    eventually(lambda: [record.key for record in west.records(topic)] == [b"deleted", b"kept", b"last"], "the copy goes on")
+    west.link("verify", topic, code=commands.FAILED)
+    blocks_promote(west, topic)
+    west.link("resync", topic, "--yes")
+    equal([record.key for record in wait_until_equal(east, west, topic)], [b"kept", b"last"])
+    is_well(west, topic)
+
+
+@breadth
+@case(**OWN)
+def a_transaction_stays_open(cx):
+    east, west = linked(cx)
+    topic, writer = east.topic(), transactions.producer(east, transaction_timeout_ms=600_000)
+    east.write(topic, "before")
+    transactions.begin(writer, topic, "open")
+    east.write(topic, "behind")
+    equal(shows(west, topic, "OPEN_TRANSACTION", "transaction")["lag_records"], 2)
+    equal([record.value for record in west.records(topic, isolation_level="read_uncommitted")], [b"before"])
+    blocks_promote(west, topic)
+    # The source is closed, and still takes the marker.
+    equal(configs(east, "topic", topic)[READ_ONLY], "true")
+    writer.commit_transaction(60)
+    west.link("promote", topic)
+    equal(west.values(topic), ["before", "open", "behind"])
+    is_well(west, topic, "PROMOTED")
+
+
+@breadth
+@case(**OWN)
+def the_source_is_another_cluster(cx):
+    east, west = linked(cx)
+    east.write(topic := east.topic(name="orders"), "old")
+    wait_until_equal(east, west, topic)
+    east.stop()
+    shows(west, topic, "UNREACHABLE", "")
+    original = east.broker.data_dir.rename(east.directory / "original")
+
+    def replace_source():
+        east.start().write(east.topic(name=topic), "new 1", "new 2")
+        east.topic(name="stranger")
+        west.wait_for_link("east", "OTHER_CLUSTER")
+        shows(west, topic, "OTHER_CLUSTER", "bootstrap")
+        equal(west.partition_count("stranger"), 0)
+
+    replace_source()
+    equal(west.values(topic), ["old"])
+    east.stop()
+    shutil.rmtree(east.broker.data_dir)
+    original.rename(east.broker.data_dir)
+    east.start().write(topic, "back")
+    wait_until_equal(east, west, topic)
+    is_well(west, topic)
+
+    east.stop()
+    shutil.rmtree(east.broker.data_dir)
+    replace_source()
+    equal(west.values(topic), ["old", "back"])
+    west.link("resync", topic, "--yes")
+    for name in (topic, "stranger"):
+        wait_until_equal(east, west, name)
+    is_well(west, topic)
+
+
+@breadth
+@case(**OWN)
+def a_link_reaches_its_own_cluster(cx):
+    east, west = Site(cx, "east"), Site(cx, "west")
+    west.link_to(east, bootstrap=[west.bootstrap], prefix="copy.").start().topic(name="orders")
+    west.wait_for_link("east", "OTHER_CLUSTER")
+    assert "OTHER_CLUSTER" in str(west.link_problems()), west.link_problems()
+    equal(west.partition_count("copy.orders"), 0)
+
+
+@breadth
+@case(**OWN)
+def a_name_is_taken(cx):
+    east, west = linked(cx)
+    west.write(topic := west.topic(name="orders"), "ours")
+    east.write(east.topic(name=topic), "theirs 1", "theirs 2")
+    shows(west, topic, "NAME_TAKEN", "prefix")
+    west.write(topic, "still ours")
+    west.link_to(east, prefix="east.").restart()
+    wait_until_equal(east, west, topic, "east.orders")
+    equal(west.values(topic), ["ours", "still ours"])
+    is_well(west, "east.orders")
+
+
+@breadth
+@case(**OWN)
+def a_link_has_too_many_partitions(cx):
+    east, west = linked(cx, max_partitions=3)
+    wait_until_equal(east, west, east.topic(2))
+    topic = east.topic(2)
+    assert "max_partitions" in shows(west, topic, "REFUSED", "")["detail"]
+    equal(west.partition_count(topic), 0)
+    west.link_to(east, max_partitions=4).restart()
+    wait_until_equal(east, west, topic)
+    is_well(west, topic)
+
+
+@breadth
+@case(**OWN)
+def a_link_is_removed_from_the_file(cx):
+    east, west = linked(cx)
+    east.write(topic := east.topic(), "copied")
+    wait_until_equal(east, west, topic)
+    del west.broker.tables["cluster.datacenters.links.east"], west.broker.tables["cluster.datacenters"]
+    shows(west.restart(), topic, "NOT_CONFIGURED", "")
+    west.link("failover", topic, "--yes")
+    west.write(topic, "here")
+    equal(west.values(topic), ["copied", "here"])
+    is_well(west, topic, "FAILED_OVER")
