@@ -45,7 +45,15 @@ async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Cop
     copied.extend(copied_keys(&broker).await?);
     notes.extend([acls.as_ref().err(), quotas.as_ref().err()].into_iter().flatten().map(ToString::to_string));
     let acls_missing = acls.as_ref().err().map(ToString::to_string);
-    let (acls, quotas) = (acls.unwrap_or_default(), quotas.unwrap_or_default());
+    let (mut acls, quotas) = (acls.unwrap_or_default(), quotas.unwrap_or_default());
+    // A stored ACL would switch the checks on at the next start, and lock out the clients and the operator.
+    if acls.take_if(|_| !link.live.checks_acls()).is_some_and(|acls| !acls.is_empty()) {
+        notes.push(
+            "the source's ACLs are not copied, and every client can read the mirrors, because this cluster checks no ACLs; \
+             set acl.enabled, or skip = [\"acls\"] in the link"
+                .to_owned(),
+        );
+    }
     let unknown = acls.iter().flatten().filter(|acl| known_acl(acl).is_none()).count();
     notes.extend(
         (unknown > 0)

@@ -180,6 +180,8 @@ impl Fetcher {
         fetches: &[Work<'_>],
         wait_ms: i32,
     ) -> Result<(), TransferError> {
+        let unanswered = fetches.iter().filter(|((copy, _), _)| copy.source_offsets.get().is_none());
+        unanswered.for_each(|work| connection.session.ask_again_for(key(work)));
         let bytes_max = connection.window.bytes() as i32;
         let wanted = fetches.iter().map(|work @ (_, asked)| {
             let Step::Fetch(offset) = asked.step else { unreachable!("the caller has sorted the steps") };

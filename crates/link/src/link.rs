@@ -11,6 +11,7 @@ use chronik_controller::cluster::Cluster as Membership;
 use chronik_replica::partition::appender::Appender;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::links::LinkConfig;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::catch_panic;
 use chronik_state::ids::LogId;
@@ -37,6 +38,7 @@ pub(crate) struct Link {
     pub(crate) local: Rc<Client>,
     pub(crate) appender: Rc<Appender>,
     pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) live: Arc<LiveConfig>,
     pub(crate) shutdown: Arc<Shutdown>,
     /// `None` on a single node.
     pub(crate) membership: Option<Arc<Membership>>,

@@ -33,7 +33,7 @@ impl Session {
     /// Returns the request for exactly these partitions.
     pub(crate) fn request(&mut self, wanted: &[(Key, Position)], max_bytes: i32, max_wait_ms: i32) -> FetchRequest {
         let mut before = std::mem::replace(&mut self.sent, wanted.iter().copied().collect());
-        if self.id == 0 {
+        if self.epoch == 0 {
             before.clear();
         }
         self.turn += 1;
@@ -71,6 +71,14 @@ impl Session {
         })
     }
 
+    /// Makes sure that the next response describes this partition. A session omits the partitions that have not changed, so
+    /// a new one has to replace it.
+    pub(crate) fn ask_again_for(&mut self, key: Key) {
+        if self.sent.contains_key(&key) {
+            self.epoch = 0;
+        }
+    }
+
     /// Takes the session id of a response; 0 after an error.
     pub(crate) fn on_response(&mut self, session_id: i32) {
         self.epoch = if session_id == 0 { 0 } else { self.epoch % i32::MAX + 1 };
@@ -95,5 +103,9 @@ mod tests {
         session.on_response(0);
         let third = session.request(&[at(0, 0), at(1, 5)], 1, 1);
         assert_eq!((third.session_epoch, named(&third)), (0, 2));
+        session.on_response(10);
+        session.ask_again_for(([1; 16], 1));
+        let fourth = session.request(&[at(0, 0), at(1, 5)], 1, 1);
+        assert_eq!((fourth.session_id, fourth.session_epoch, named(&fourth)), (10, 0, 2));
     }
 }

@@ -12,6 +12,7 @@ use chronik_controller::cluster::Cluster;
 use chronik_kafka::net::server::SocketServer;
 use chronik_replica::partition::appender;
 use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::spawn_local;
 use chronik_runtime::thread::spawn_event_loop;
@@ -28,6 +29,7 @@ pub struct LinkHandles {
     pub links: Arc<Links>,
     /// The client settings of each link, in the order of the configuration.
     pub sources: Vec<Settings>,
+    pub live: Arc<LiveConfig>,
     pub shutdown: Arc<Shutdown>,
     pub commit: Arc<GroupCommit>,
     /// `None` on a single node.
@@ -52,7 +54,8 @@ pub fn spawn(handles: LinkHandles, reactor_index: usize) -> io::Result<JoinHandl
 }
 
 async fn run(handles: LinkHandles, reactor_index: usize) {
-    let LinkHandles { links, sources, shutdown, commit, cluster, cluster_client, socket_server, serving } = handles;
+    let LinkHandles { links, sources, live, shutdown, commit, cluster, cluster_client, socket_server, serving } =
+        handles;
     let appender = appender::start(Arc::clone(&commit), reactor_index);
     let local = Rc::new(Client::local(links.config.node_id, socket_server, cluster_client));
     let _ = serving.await;
@@ -65,6 +68,7 @@ async fn run(handles: LinkHandles, reactor_index: usize) {
             local: Rc::clone(&local),
             appender: Rc::clone(&appender),
             commit: Arc::clone(&commit),
+            live: Arc::clone(&live),
             shutdown: Arc::clone(&shutdown),
             membership: cluster.clone(),
             leaders_changed: Default::default(),

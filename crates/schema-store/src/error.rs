@@ -10,6 +10,9 @@ pub(crate) enum StoreError {
     /// The operator has to act, or a restore has to end.
     #[error("{0}")]
     Unusable(String),
+    /// A link keeps the topic closed to changes.
+    #[error("{0}")]
+    ReadOnly(String),
 }
 
 impl StoreError {
@@ -30,6 +33,9 @@ impl From<StoreError> for ApiError {
                  the state of the topic __schemas."
             )),
             StoreError::Unusable(cause) => Code::Store.because(format!("The schema registry cannot be used: {cause}.")),
+            StoreError::ReadOnly(cause) => {
+                Code::NotPermitted.because(format!("The schema registry accepts no changes: {cause}."))
+            }
         }
     }
 }

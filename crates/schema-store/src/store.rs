@@ -173,7 +173,7 @@ impl SchemaStore {
     /// Waits before another attempt after `error`. Returns the error if there is to be none.
     pub(crate) async fn pause_after(&self, error: StoreError, deadline: Instant) -> Result<(), StoreError> {
         let is_over = Instant::now() + RETRY_PAUSE >= deadline || self.0.handles.shutdown.is_stopping();
-        if is_over || matches!(error, StoreError::Unusable(_)) {
+        if is_over || matches!(error, StoreError::Unusable(_) | StoreError::ReadOnly(_)) {
             return Err(error);
         }
         sleep(RETRY_PAUSE).await;

@@ -35,8 +35,10 @@ pub(crate) fn check_writable(image: &Image) -> Result<(), StoreError> {
     let Some(topic) = image.topic(SCHEMAS_TOPIC) else { return Ok(()) };
     let is_read_only =
         topic.configs.get(READ_ONLY_CONFIG).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-    Err(StoreError::Unusable(match topic.mirror_link() {
-        Some(link) => format!("it is a read-only mirror of link {link}; register at its source, or promote __schemas"),
+    Err(StoreError::ReadOnly(match topic.mirror_link() {
+        Some(link) => format!(
+            "it is a read-only mirror of link {link}; register at its source, or run chronik-server link promote __schemas"
+        ),
         None if is_read_only => {
             format!("its topic __schemas has {READ_ONLY_CONFIG}; a link may have moved it to another cluster")
         }

@@ -182,6 +182,7 @@ impl Node {
         let handles = LinkHandles {
             links: Arc::clone(&self.links),
             sources,
+            live: Arc::clone(&self.runtime.live),
             shutdown: Arc::clone(&self.runtime.shutdown),
             commit: Arc::clone(&self.runtime.commit),
             cluster: self.controller.cluster.clone(),

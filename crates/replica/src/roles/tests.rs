@@ -103,3 +103,33 @@ fn an_epoch_without_a_record_still_begins_and_ends() {
     }
     assert!(epochs.is_sorted_by(|a, b| a < b), "every start leads in an epoch of its own: {epochs:?}");
 }
+
+/// The records of one decision are applied one after the other, while other threads append.
+#[test]
+fn a_mirror_that_opens_accepts_no_record_in_its_old_leader_epoch() {
+    use chronik_state::link::{Command, Selection, SourceCluster, SourceTopic};
+    use chronik_state::metadata::Decision;
+    use chronik_state::metadata::record::Record;
+
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, reactor| {
+        let topic = SourceTopic { name: "t".into(), id: TopicId([2; 16]), partitions: 1, ..SourceTopic::default() };
+        let source = SourceCluster { cluster_id: "east".into(), topics: vec![topic], ..SourceCluster::default() };
+        let selection = Selection { topics: vec!["*".into()], partitions_max: 1, ..Selection::default() };
+        let id = TopicId([3; 16]);
+        let synced = fixture.metadata.submit_at(reactor, |controller, offset| controller.sync_topics("east", &selection, &source, &mut || id, (offset, 1)));
+        assert!(synced.await.unwrap().is_empty());
+        let mirror = fixture.partitions.partition(LogId { topic: id, partition: 0 }).unwrap();
+        let mut batch = BatchBuilder::new();
+        batch.record(now_ms(), None, Some(b"x"), &[]);
+        let batch = batch.build();
+        let append = || mirror.append_internal(batch.as_valid(), now_ms(), false, mirror.leader_epoch());
+        assert!(append().unwrap_err().to_string().contains("mirror of link east"));
+
+        let decided = fixture.metadata.submit(reactor, |controller| Decision { records: Vec::new(), reply: controller.change_mirror(id, &Command::Failover, 2) });
+        let (mut records, mut image) = (decided.await.unwrap().unwrap(), (*fixture.metadata.image()).clone());
+        records.iter().for_each(|record| image.apply(record));
+        records.retain(|record| matches!(record, Record::Config(_)));
+        fixture.replicas.apply(&image, &records, &mut Default::default(), &|_| {}).await.unwrap();
+        assert_eq!(append().unwrap().leader_epoch, 1);
+    });
+}

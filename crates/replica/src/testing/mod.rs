@@ -39,7 +39,7 @@ pub struct ReplicaFixture {
     pub cleaner: Arc<LogCleaner>,
     pub log_maintenance: Arc<LogMaintenance>,
     pub tier: Arc<TierManager>,
-    replicas: Arc<ReplicaManager>,
+    pub(crate) replicas: Arc<ReplicaManager>,
     /// The metadata holds it weakly.
     publisher: OnceLock<Arc<Publisher>>,
 }
@@ -179,7 +179,7 @@ pub fn on_replicas(data_dir: &Path, test: impl AsyncFnOnce(&ReplicaFixture, &Rc<
 
 /// Applies the metadata to this layer alone, in the order in which a node does.
 struct Publisher {
-    replicas: Arc<ReplicaManager>,
+    pub(crate) replicas: Arc<ReplicaManager>,
     cleaner: Arc<LogCleaner>,
     listener: Box<dyn ReplicaListener>,
 }

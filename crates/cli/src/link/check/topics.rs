@@ -206,7 +206,7 @@ async fn replicas(topics: &[&Topic], here: Option<&Here>, findings: &mut Finding
             "topic",
             &topic.name,
             &detail,
-            "check the nodes and default.replication.factor of this cluster before the link starts",
+            "check the nodes and replication_factor of this cluster before the link starts",
         );
     }
 }
