@@ -3,7 +3,7 @@ use crate::check_text;
 
 const SITES: &str = "[cluster.datacenters]\nlocal = \"west\"\nremotes = [\"east\"]\nreplication_mode = \"async\"\n";
 const LINK: &str = "[cluster.datacenters.links.east]\nbootstrap = [\"east1:9092\"]\n";
-const PEERS: &str = "node_id = 1\npeers = [{ id = 1, kafka = \"a:1\", wal = \"a:2\", raft = \"a:3\" }]\n";
+const PEERS: &str = "node_id = 1\npeers = [{ id = 1, kafka = \"a:1\", wal = \"a:2\", raft = \"a:3\" }, { id = 2, kafka = \"b:1\", wal = \"b:2\", raft = \"b:3\" }]\n";
 const ALL_KEYS: &str = "client_config = \"east.properties\"\ntopics = [\"orders-?\"]\nexclude = [\"*-tmp\"]\n\
                         prefix = \"east.\"\nskip = [\"acls\", \"schemas\"]\nthrottle = \"50MiB\"\n\
                         sync_interval = \"1s\"\nmax_partitions = 7\n";
