@@ -7,8 +7,19 @@ use anyhow::Result;
 use super::{is_crate, text_of, tracked_files, tree};
 
 /// The folders of the layers, lowest first. A layer may depend only on the layers before it.
-const LAYERS: &[&str] =
-    &["runtime", "controller", "replica", "schema-store", "coordinator", "kafka", "search", "link", "node", "admin", "cli"];
+const LAYERS: &[&str] = &[
+    "runtime",
+    "controller",
+    "replica",
+    "schema-store",
+    "coordinator",
+    "kafka",
+    "search",
+    "link",
+    "node",
+    "admin",
+    "cli",
+];
 
 /// The layers that make up the server.
 const SERVER: &[&str] = LAYERS.split_at(9).0;
@@ -78,7 +89,11 @@ const EDGES: &[(&str, &[&str], &str)] = &[
     ("chronik-config", &["clap", "chronik-cli"], "config is handed the flags, and parses no command line"),
     ("chronik-command", &["chronik-controller", "chronik-backup"], "commands reach a node only through its ports"),
     ("chronik-backup", &["chronik-controller"], "a backup is made by a Kafka client"),
-    ("chronik-transfer", &["clap", "chronik-runtime"], "backups and links share transfer, so it is neither command nor server"),
+    (
+        "chronik-transfer",
+        &["clap", "chronik-runtime"],
+        "backups and links share transfer, so it is neither command nor server",
+    ),
     ("chronik-cli", &["chronik-sim"], "nobody depends on the simulator"),
     ("chronik-sim", &["tokio", "chronik-runtime", "chronik-wire"], "the simulator drives log, metadata-raft and state"),
 ];
