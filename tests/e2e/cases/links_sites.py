@@ -3,9 +3,9 @@
 import itertools
 from typing import ClassVar
 
-from harness import checker
+from harness import checker, commands
 from harness.cluster import Cluster
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.distant import CLIENTS, SITES, Namespaces, PlacedNode
 from harness.flow import IDEMPOTENT, Flow, order, read_all, verdict
 from harness.links import POLICY_VIOLATION, Site, start, wait_until_equal
@@ -117,3 +117,40 @@ def leaders_are_killed_on_both_sides(cx):
     west.link("promote", topic)
     west.write(topic, "opened")
     equal(len(west.records(topic)), len(flow.acked) + 1)
+
+
+@breadth
+@case(timeout_s=400, **OWN)
+def every_replica_drops_the_tail_of_a_reversal(cx):
+    """Three replicas with quorum commit, one of which is down during the command. Then all nodes die at once."""
+    east, west = Site(cx, "east", nodes=3), Site(cx, "west")
+    east.link_to(west)
+    west.link_to(east)
+    start(east, west)
+    topic = east.topic()
+    east.write(topic, "a", "b")
+    wait_until_equal(east, west, topic)
+    west.link("pause", topic)
+    east.write(topic, "lost 1", "lost 2", "lost 3")
+    east.cluster.wait_in_sync(topic)
+    west.link("failover", topic, "--yes")
+    west.write(topic, "c")
+    absent = next(node for node in east.members if node is not east.cluster.leader(topic))
+    absent.kill()
+    east.wait_for_state(topic, "REVERSIBLE")
+    east.link("reverse", topic, "--accept-data-loss")
+    wait_until_equal(west, east, topic)
+    east.kill()
+    east.start()
+    for node in east.members:
+        east.cluster.wait_in_sync(topic)
+        commands.run(east, "cluster", "move", "--topic", topic, "--partition", "0", "--to", ",".join(ids_from(node, east)))
+        commands.run(east, "cluster", "elect", "--preferred", code=None)
+        eventually(lambda node=node: east.cluster.leader(topic) is node, f"node {node.node_id} leads")
+        equal(east.values(topic), ["a", "b", "c"])
+    west.write(topic, "d")
+    wait_until_equal(west, east, topic)
+
+
+def ids_from(first, site):
+    return [str(node.node_id) for node in sorted(site.members, key=lambda node: node is not first)]
