@@ -80,7 +80,7 @@ impl Fetcher {
         let connected = NodeClient::connect(&self.address, &self.link.source.settings).await;
         let node =
             connected.map_err(|error| ClusterError::NoBroker { tried: vec![(self.address.clone(), error.into())] })?;
-        let window = Window::new(began.elapsed(), self.link.config().throttle_bytes_per_second);
+        let window = Window::new(self.link.config().throttle_bytes_per_second);
         let mut connection = Connection { node, session: Session::default(), window, unchanged_at: began };
         loop {
             self.exchange(&mut connection).await?;

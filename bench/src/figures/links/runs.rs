@@ -59,6 +59,8 @@ pub(super) fn lag(copier: &mut Copier, mb_per_second: f64, warm_up: Duration, ti
         ..ProduceLoad::new(BatchShape::plain(100, RECORD_BYTES), Until::Time(time))
     };
     machine::settle();
+    // For the page caches of the source and the destination.
+    machine::prefault((2e6 * mb_per_second * (warm_up + time).as_secs_f64()) as usize);
     let (original, counts_from) = (copier.original.clone(), Instant::now() + warm_up);
     let (mut source, mut destination): (Vec<Ends>, Vec<Ends>) = Default::default();
     let produced = std::thread::scope(|scope| {
