@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use chronik_state::pattern::matches;
+
 /// Missing names that get a suggestion. Each is compared with all existing names.
 pub const SUGGESTIONS_MAX: usize = 10;
 
@@ -61,48 +63,9 @@ pub fn is_pattern(argument: &str) -> bool {
     argument.contains(['*', '?'])
 }
 
-/// `*` stands for any letters, `?` for one. Takes time in proportion to both lengths multiplied, at most.
-fn matches(pattern: &str, name: &str) -> bool {
-    let (pattern, name): (Vec<char>, Vec<char>) = (pattern.chars().collect(), name.chars().collect());
-    let (mut at, mut in_name) = (0, 0);
-    // The last star, and how far the name had been read there.
-    let mut star = None;
-    while in_name < name.len() {
-        match pattern.get(at) {
-            Some('*') => {
-                star = Some((at, in_name));
-                at += 1;
-            }
-            Some(&letter) if letter == '?' || letter == name[in_name] => (at, in_name) = (at + 1, in_name + 1),
-            _ => {
-                let Some((position, read)) = star else { return false };
-                star = Some((position, read + 1));
-                (at, in_name) = (position + 1, read + 1);
-            }
-        }
-    }
-    pattern[at..].iter().all(|&letter| letter == '*')
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn stars_and_question_marks_match() {
-        for (pattern, name, expected) in [
-            ("orders*", "orders.eu", true),
-            ("*.eu", "orders.eu", true),
-            ("*a*b", "xaxxab", true),
-            ("order?", "orders", true),
-            ("order?", "order", false),
-            ("*x", "", false),
-            ("*", "", true),
-            ("a.c", "abc", false),
-        ] {
-            assert_eq!(matches(pattern, name), expected, "{pattern} {name}");
-        }
-    }
 
     #[test]
     fn only_a_wider_pattern_covers_a_pattern() {

@@ -10,6 +10,7 @@ use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use chronik_state::link::{
     Command, Fence, MIRROR_CONFIG, Mirror, Next, PartitionEnds, Phase, Promotion, READ_ONLY_CONFIG,
 };
+use chronik_state::metadata::configs::is_true;
 use chronik_state::metadata::{Controller, Decision};
 use chronik_transfer::configs::{self, Described, TOPIC};
 use chronik_transfer::epochs::{self, Question};
@@ -132,9 +133,7 @@ async fn round(
 /// Makes the topics of a Chronik source read-only. Returns for each topic how far that is.
 async fn fences(source: &Cluster, topics: &[&SourceTopic]) -> Result<Vec<Result<Fence, TransferError>>, TransferError> {
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
-    let is_read_only = |described: &Described| {
-        described.own.get(READ_ONLY_CONFIG).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-    };
+    let is_read_only = |described: &Described| is_true(&described.own, READ_ONLY_CONFIG);
     let mut fences = Vec::new();
     for (name, described) in names.iter().zip(configs::describe(source, TOPIC, &names).await?) {
         fences.push(match described {

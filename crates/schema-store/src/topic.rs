@@ -5,6 +5,7 @@ use chronik_schema_registry::BATCH_BYTES_MAX;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::link::READ_ONLY_CONFIG;
+use chronik_state::metadata::configs::is_true;
 use chronik_state::metadata::schemas::{FIXED_CONFIGS, SCHEMAS_TOPIC};
 use chronik_state::metadata::{CreatableTopic, Image};
 
@@ -33,13 +34,12 @@ pub(crate) fn find(image: &Image) -> Result<Option<TopicId>, StoreError> {
 /// Checks that the registry accepts changes.
 pub(crate) fn check_writable(image: &Image) -> Result<(), StoreError> {
     let Some(topic) = image.topic(SCHEMAS_TOPIC) else { return Ok(()) };
-    let is_read_only =
-        topic.configs.get(READ_ONLY_CONFIG).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+
     Err(StoreError::ReadOnly(match topic.mirror_link() {
         Some(link) => format!(
             "it is a read-only mirror of link {link}; register at its source, or run chronik-server link promote __schemas"
         ),
-        None if is_read_only => {
+        None if is_true(&topic.configs, READ_ONLY_CONFIG) => {
             format!("its topic __schemas has {READ_ONLY_CONFIG}; a link may have moved it to another cluster")
         }
         None => return Ok(()),

@@ -16,6 +16,7 @@ pub mod ids;
 pub mod link;
 pub mod metadata;
 pub mod partition;
+pub mod pattern;
 pub mod rule;
 pub mod share;
 mod snapshot;

@@ -13,6 +13,7 @@ use chronik_config::{Code, Problem};
 use chronik_lines::timestamp::rfc3339;
 use chronik_operations::topics::changes::alter_configs;
 use chronik_state::link::{READ_ONLY_CONFIG, copied_group_offset};
+use chronik_state::metadata::configs::is_true;
 use chronik_transfer::configs::{TOPIC, describe_at};
 use chronik_transfer::groups::{self, Wanted};
 use chronik_transfer::{TransferError, patiently};
@@ -20,7 +21,7 @@ use clap::Args;
 use futures_util::{StreamExt, stream};
 use serde_json::{Value as Json, json};
 
-use super::source::{Source, SourceArguments, is_true};
+use super::source::{Source, SourceArguments};
 use crate::arguments::{OldFlags, Output, OutputArgument};
 use crate::broker_error::refusal;
 use crate::confirm::{confirm_by_word, has_terminal};

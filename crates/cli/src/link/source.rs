@@ -11,7 +11,7 @@ use chronik_config::{Code, Problem, process_variables};
 use chronik_node::config::links::LinkConfig;
 use chronik_operations::links::LinkStatus;
 use chronik_state::link::Selection;
-use chronik_state::metadata::configs::ConfigMap;
+use chronik_state::metadata::configs::{ConfigMap, is_true};
 use chronik_transfer::{TransferError, check};
 use clap::Args;
 
@@ -171,10 +171,6 @@ pub(super) fn is_compacted(configs: &ConfigMap) -> bool {
 
 pub(super) fn is_tiered(configs: &ConfigMap) -> bool {
     is_true(configs, "remote.storage.enable")
-}
-
-pub(super) fn is_true(configs: &ConfigMap, name: &str) -> bool {
-    configs.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 /// Returns the last stable offset of each partition of a topic, by index.

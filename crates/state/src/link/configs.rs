@@ -52,7 +52,7 @@ pub(super) fn is_local(name: &str) -> bool {
 }
 
 pub(super) fn is_read_only(configs: &ConfigMap) -> bool {
-    crate::tier::is_true(configs, READ_ONLY_CONFIG)
+    crate::metadata::configs::is_true(configs, READ_ONLY_CONFIG)
 }
 
 /// Returns the record that sets or deletes a config of a topic.

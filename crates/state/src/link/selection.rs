@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::metadata::schemas::SCHEMAS_TOPIC;
+use crate::pattern::matches;
 
 /// The keys of a link that choose its topics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,19 +35,4 @@ impl Selection {
     pub fn mirror_name(&self, name: &str, is_internal: bool) -> String {
         if is_internal { name.into() } else { format!("{}{name}", self.prefix) }
     }
-}
-
-/// Topic names are ASCII, so `?` stands for one byte.
-fn matches(pattern: &str, name: &str) -> bool {
-    let (pattern, name) = (pattern.as_bytes(), name.as_bytes());
-    let (mut at, mut letter, mut star) = (0, 0, None);
-    while letter < name.len() {
-        match (pattern.get(at), star) {
-            (Some(b'*'), _) => (at, star) = (at + 1, Some((at + 1, letter))),
-            (Some(byte), _) if *byte == b'?' || *byte == name[letter] => (at, letter) = (at + 1, letter + 1),
-            (_, Some((after, from))) => (at, letter, star) = (after, from + 1, Some((after, from + 1))),
-            (_, None) => return false,
-        }
-    }
-    pattern[at..].iter().all(|byte| *byte == b'*')
 }

@@ -200,7 +200,7 @@ impl Controller {
 
     /// Returns whether the deciding node has an object store.
     pub(crate) fn has_store(&self) -> bool {
-        crate::tier::is_true(&self.settings.configs, crate::tier::STORE_CONFIG)
+        configs::is_true(&self.settings.configs, crate::tier::STORE_CONFIG)
     }
 
     /// Carries out a record of a decision or of the log.

@@ -2,7 +2,7 @@
 
 use alloc::format;
 
-use crate::metadata::configs::ConfigMap;
+use crate::metadata::configs::{ConfigMap, is_true};
 use crate::metadata::{Controller, MetadataError, Topic};
 
 /// The name of the topic config.
@@ -11,7 +11,7 @@ pub const SEARCH_CONFIG: &str = "chronik.search.enable";
 impl Topic {
     /// Returns whether its replicas keep a search index.
     pub fn has_search_index(&self) -> bool {
-        self.configs.get(SEARCH_CONFIG).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        is_true(&self.configs, SEARCH_CONFIG)
     }
 }
 

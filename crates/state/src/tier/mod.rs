@@ -24,6 +24,5 @@ pub use catalog::{Catalog, Root, TierRecord};
 pub use decide::{Action, Change, Outcome};
 pub use log::{SegmentId, TieredLog, TieredSegment};
 pub use replica::{CatchUp, LocalLog, Retention, Span, next_upload};
-pub(crate) use settings::is_true;
 pub use settings::{FAILURE_CONFIG, STORE_CONFIG, TierSettings, is_enabled};
 pub use window::{WINDOW_BYTES, index_window};

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::{Retention, TierRecord};
-use crate::metadata::configs::ConfigMap;
+use crate::metadata::configs::{ConfigMap, is_true};
 use crate::metadata::record::{ConfigResource, ConfigResourceKind, Record};
 use crate::metadata::{Controller, MetadataError, topic_name};
 
@@ -30,10 +30,6 @@ pub struct TierSettings {
 /// Returns whether a topic with these configs is tiered.
 pub fn is_enabled(configs: &ConfigMap) -> bool {
     is_true(configs, ENABLE)
-}
-
-pub(crate) fn is_true(configs: &ConfigMap, name: &str) -> bool {
-    configs.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 impl TierSettings {

@@ -10,6 +10,7 @@ use chronik_config::{Code, Problem};
 use chronik_state::link::{
     self, FormerPartition, Mark, MirrorPartition, OpenedPartition, READ_ONLY_CONFIG, plan_reversal,
 };
+use chronik_state::metadata::configs::is_true;
 use chronik_state::partition::epochs::EpochEnd;
 use chronik_transfer::configs::{TOPIC, describe};
 use chronik_transfer::epochs::{self, Question};
@@ -18,7 +19,7 @@ use chronik_transfer::{TransferError, offsets, patiently};
 use super::pairs::Pair;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::link::source::{at_source, is_compacted, is_tiered, is_true, stable_ends, while_leaders_change};
+use crate::link::source::{at_source, is_compacted, is_tiered, stable_ends, while_leaders_change};
 use crate::text::escaped;
 
 /// The reversal of one topic.

@@ -48,6 +48,11 @@ const VALUE_BYTES_MAX: usize = 32_767;
 /// Configs by name, as they were given.
 pub type ConfigMap = BTreeMap<String, String>;
 
+/// Returns whether a boolean config is set, and true.
+pub fn is_true(configs: &ConfigMap, name: &str) -> bool {
+    configs.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
 /// Where the configs of brokers come from, the first layer that has one wins.
 #[derive(Debug, Clone, Copy)]
 pub struct BrokerLayers<'a> {

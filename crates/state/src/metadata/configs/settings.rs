@@ -152,7 +152,7 @@ impl TopicSettings {
             delete: named("delete"),
             is_restoring: topic.contains_key(crate::backup::RESTORE_CONFIG),
             mirror_link: topic.get(crate::link::MIRROR_CONFIG).cloned(),
-            is_read_only: crate::tier::is_true(topic, crate::link::READ_ONLY_CONFIG),
+            is_read_only: super::is_true(topic, crate::link::READ_ONLY_CONFIG),
             stores_schemas: topic.contains_key(REGISTRY_CONFIG),
             validates_keys: matches!(validated, "key" | "both"),
             validates_values: matches!(validated, "true" | "value" | "both"),
