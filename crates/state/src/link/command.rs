@@ -115,8 +115,9 @@ impl Controller {
             (Some(_), Command::Promote | Command::Failover | Command::Open { .. }) => return Ok(Vec::new()),
             _ => return refuse("The topic is not a mirror."),
         };
+        let since_ms = phase_start(mirror.since_ms, now_ms);
         let enter = |phase| {
-            let mirror = (mirror.phase != phase).then(|| Mirror { phase, since_ms: now_ms, ..Mirror::clone(mirror) });
+            let mirror = (mirror.phase != phase).then(|| Mirror { phase, since_ms, ..Mirror::clone(mirror) });
             Vec::from_iter(mirror.map(|mirror| Record::Link(LinkRecord::Mirror { topic: id, mirror: Some(mirror) })))
         };
         match command {
@@ -135,7 +136,7 @@ impl Controller {
                     (source.cluster_id, source.topic_id) = (successor.cluster_id.clone(), successor.topic_id);
                     partitions = successor.partitions;
                 }
-                self.replace(topic, *new_id, partitions, Mirror { source, phase: Phase::Copying, since_ms: now_ms })
+                self.replace(topic, *new_id, partitions, Mirror { source, phase: Phase::Copying, since_ms })
             }
             Command::Open { .. } | Command::Reverse(_) => refuse("The promotion was cancelled."),
         }
@@ -173,7 +174,8 @@ impl Controller {
                 format!("The topic needs {READ_ONLY_CONFIG}=true, so that it gets no record after the comparison.");
             return Err(MetadataError::InvalidRequest(text));
         }
-        let mirror = Mirror { source: reversal.source.clone(), phase: Phase::Copying, since_ms: now_ms };
+        let since_ms = phase_start(reversal.opened_ms, now_ms);
+        let mirror = Mirror { source: reversal.source.clone(), phase: Phase::Copying, since_ms };
         let Some(kept) = &reversal.kept else {
             return self.replace(topic, reversal.new_id, reversal.source_partitions, mirror);
         };
@@ -228,6 +230,11 @@ impl Controller {
         };
         Ok([alloc::vec![removal], after.create_mirror(creatable, mirror)?].concat())
     }
+}
+
+/// Returns a time after the start of the phase before, whatever the clocks of the two clusters say.
+fn phase_start(before_ms: TimestampMs, now_ms: TimestampMs) -> TimestampMs {
+    now_ms.max(before_ms.saturating_add(1))
 }
 
 fn logs(topic: &Topic) -> impl Iterator<Item = LogId> {

@@ -27,7 +27,7 @@ pub struct Source {
 pub struct Mirror {
     pub source: Source,
     pub phase: Phase,
-    /// The start of the phase.
+    /// The start of the phase. It grows with each phase and across a reversal, so it tells which of two topics has opened last.
     pub since_ms: TimestampMs,
 }
 

@@ -167,6 +167,29 @@ fn a_cancelled_promotion_does_not_open() {
 }
 
 #[test]
+fn a_topic_opens_after_its_source_even_if_its_clock_is_behind() {
+    let mut controller = with_mirror();
+    command(&mut controller, Command::Failover);
+    alter(&mut controller, "chronik.mirror.origin=east chronik.read.only=true").unwrap();
+    let source = controller.image().links().mirror(MIRROR).unwrap().source.clone();
+    let (opened_ms, new_id) = (60_000, TopicId([8; 16]));
+    let reversal = Reversal { source, source_partitions: 2, opened_ms, kept: None, new_id };
+    command(&mut controller, Command::Reverse(reversal));
+    let records = controller.change_mirror(new_id, &Command::Failover, 3).unwrap();
+    apply(&mut controller, &records);
+    assert!(controller.image().links().mirror(new_id).unwrap().since_ms > opened_ms);
+}
+
+#[test]
+fn a_second_promotion_in_the_same_millisecond_is_another_one() {
+    let mut controller = with_mirror();
+    for step in [Command::Promote, Command::Resume, Command::Promote] {
+        command(&mut controller, step);
+    }
+    assert_refused(controller.change_mirror(MIRROR, &Command::Open { promoting_since_ms: 2 }, 3), "cancelled");
+}
+
+#[test]
 fn a_snapshot_restores_the_links_and_a_deletion_leaves_nothing() {
     let mut controller = with_mirror();
     let marks = vec![Mark { leader_epoch: 0, start_offset: 0, source_epoch: 4, has_batches: true }];
