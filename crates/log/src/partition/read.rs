@@ -139,6 +139,18 @@ impl PartitionLog {
         })
     }
 
+    /// Returns whether a read from `offset` on needs no segment.
+    pub fn is_in_memory(&self, offset: Offset) -> bool {
+        offset >= self.state.lock().memory_start_offset()
+    }
+
+    /// Returns the bytes from `offset` to the end, as if all offsets had the same size. It reads nothing.
+    pub fn estimated_bytes_from(&self, offset: Offset) -> usize {
+        let (start_offset, end_offset) = (self.log_start_offset(), self.log_end_offset());
+        let share = end_offset.saturating_sub(offset) as f64 / (end_offset - start_offset).max(1) as f64;
+        (self.size_bytes() as f64 * share) as usize
+    }
+
     /// Repeats `read` if the log was truncated or reset meanwhile: overwritten bytes look like damage, or like other records.
     /// `read` stores the count of truncations before it first uses a segment.
     pub(super) fn retry_truncated<T>(&self, mut read: impl FnMut(&mut Option<u16>) -> Result<T, ReadError>) -> Result<T, ReadError> {
@@ -262,8 +274,7 @@ impl PartitionLog {
             }
             return Err(ReadError::OffsetOutOfRange { offset, log_start_offset, log_end_offset });
         }
-        let memory_begins = state.recent.front().map_or(state.segments_end, |batch| batch.base_offset);
-        if offset >= memory_begins {
+        if offset >= state.memory_start_offset() {
             from_memory(&state.recent, &state.tail, offset, request, outcome);
             return Ok(Source::Tail);
         }
@@ -324,6 +335,12 @@ impl PartitionLog {
             active.index_length = bounds.index_length;
         }
         Ok(SegmentView { segment: view.segment.clone(), bounds })
+    }
+}
+
+impl State {
+    fn memory_start_offset(&self) -> Offset {
+        self.recent.front().map_or(self.segments_end, |batch| batch.base_offset)
     }
 }
 

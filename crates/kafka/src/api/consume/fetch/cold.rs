@@ -15,6 +15,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use rustc_hash::FxHashMap;
 use tokio::time::{Instant, sleep_until};
 
+use super::room::Claim;
 use super::{Reading, Round};
 
 /// How long records that are ready wait for those of other partitions.
@@ -53,18 +54,13 @@ impl ColdReads {
         }
     }
 
-    /// Starts the reads for the cold partitions of `round`, as far as the response can have room for them.
+    /// Starts the reads that `round` has claimed room for.
     pub(super) fn start(&mut self, reading: &Reading<'_>, round: &Round) {
-        let (mut bytes_left, mut is_first) = (reading.bytes_max, true);
-        for (number, (target, result)) in reading.targets.iter().zip(&round.partitions).enumerate() {
-            let (Ok(partition), Ok(given)) = (&target.partition, result) else { continue };
-            let bytes_max = target.wanted.bytes_max.min(bytes_left);
-            if given.is_cold && (bytes_max > 0 || is_first) && !self.results.contains_key(&number) {
+        for &Claim { number, bytes_max, is_first } in &round.claims {
+            let target = &reading.targets[number];
+            if let (Ok(partition), false) = (&target.partition, self.results.contains_key(&number)) {
                 self.start_one(number, partition, FetchParams { bytes_max, ..target.wanted }, is_first);
             }
-            let is_running = matches!(self.results.get(&number), Some(Read::Running));
-            bytes_left = bytes_left.saturating_sub(if is_running { bytes_max } else { given.bytes });
-            is_first &= !is_running && given.bytes == 0;
         }
     }
 
@@ -75,6 +71,11 @@ impl ColdReads {
         self.required += usize::from(is_required);
         self.results.insert(number, Read::Running);
         self.running.push(Box::pin(async move { (number, is_required, read.await) }));
+    }
+
+    /// Returns whether records that are ready have waited long enough for the disk.
+    pub(super) fn is_late(&self) -> bool {
+        Instant::now() >= self.began + PATIENCE
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -110,14 +111,18 @@ impl ColdReads {
     }
 
     /// Waits until all reads have ended, or until the fetch has waited long enough for the rest. Returns true in that case.
+    /// It also returns when the deferred partitions are due for a look.
     pub(super) async fn wait(&mut self, reading: &Reading<'_>, round: &Round) -> bool {
         let (mut bytes, mut is_urgent) = (round.bytes, round.urgent);
         let mut look_at = self.began + PATIENCE;
         loop {
-            let is_late = Instant::now() >= self.began + PATIENCE;
+            let is_late = self.is_late();
             let is_enough = is_urgent || bytes >= reading.bytes_min.max(1);
             if is_late && self.required == 0 && (is_enough || has_new_records(reading, round)) {
                 return true;
+            }
+            if is_late && round.has_deferred {
+                return false;
             }
             tokio::select! {
                 biased;

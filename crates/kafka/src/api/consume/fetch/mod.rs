@@ -9,6 +9,7 @@
 //! (topic ids, v13), KIP-951 (current leader, v16). Replicas do not fetch here: leaders push (docs/replication.md).
 
 mod cold;
+mod room;
 pub(crate) mod sessions;
 mod waiting;
 #[cfg(test)]
@@ -37,6 +38,7 @@ use crate::errors::{self, BadRequest};
 use crate::reply::{Reply, Run};
 use crate::request::{Request, serves};
 use cold::ColdReads;
+use room::{Claim, Room};
 use sessions::{Exchange, Target};
 
 serves!(Fetch, ConsumeApis, InHandler);
@@ -195,8 +197,10 @@ struct Round {
     bytes: usize,
     /// Something must be told at once, or nothing that comes could be added.
     urgent: bool,
-    /// The records of a partition need the disk.
-    has_cold: bool,
+    /// The reads that need the disk, as far as the response has room for them.
+    claims: Vec<Claim>,
+    /// Partitions behind the claims were not looked at, and may have records in the page cache.
+    has_deferred: bool,
     /// The fetch has waited, for the disk or for records.
     has_waited: bool,
 }
@@ -211,7 +215,7 @@ impl Reading<'_> {
     /// Reads all partitions. Those that need the disk are left out if they would hold back other records for long.
     async fn read(&self, turns: &mut Turns) -> Round {
         let round = self.pass(None, turns).await;
-        if round.has_cold { Box::pin(self.read_cold(round, turns)).await } else { round }
+        if round.claims.is_empty() { round } else { Box::pin(self.read_cold(round, turns)).await }
     }
 
     async fn read_cold(&self, mut round: Round, turns: &mut Turns) -> Round {
@@ -232,30 +236,48 @@ impl Reading<'_> {
     async fn pass(&self, mut earlier: Option<(&mut ColdReads, &Round)>, turns: &mut Turns) -> Round {
         let now_ms = now_ms();
         let partitions = Vec::with_capacity(self.targets.len());
-        let mut round = Round { partitions, bytes: 0, urgent: false, has_cold: false, has_waited: false };
+        let mut round = Round { partitions, bytes: 0, urgent: false, claims: Vec::new(), has_deferred: false, has_waited: false };
+        let (mut room, is_late) = (Room::new(self.bytes_max), earlier.as_ref().is_some_and(|(cold, _)| cold.is_late()));
         for (number, target) in self.targets.iter().enumerate() {
             let (bytes_left, must_advance) = (self.bytes_max.saturating_sub(round.bytes), round.bytes == 0 && !self.is_throttled);
+            let is_behind_cold = !room.claims.is_empty();
+            let is_deferred = room.is_used_up() && !(is_behind_cold && is_late) && target.partition.as_ref().is_ok_and(|partition| !partition.log.is_in_memory(target.wanted.offset));
+            round.has_deferred |= is_deferred && is_behind_cold;
+            let read = |preferred| match is_deferred {
+                true => self.defer(target, preferred, is_behind_cold, now_ms),
+                false => self.read_one(target, preferred, bytes_left, must_advance, now_ms),
+            };
             let result = match &mut earlier {
-                None => self.read_one(target, self.preferred(target), bytes_left, must_advance, now_ms),
+                None => read(self.preferred(target)),
                 Some((cold, before)) => cold.take(number, bytes_left.min(target.wanted.bytes_max), must_advance).unwrap_or_else(|| {
                     // A second choice would take the reader for one that has come back.
-                    let preferred = before.partitions[number].as_ref().ok().and_then(|given| given.preferred);
-                    let read = self.read_one(target, preferred, bytes_left, must_advance, now_ms);
+                    let read = read(before.partitions[number].as_ref().ok().and_then(|given| given.preferred));
                     read.map(|given| FetchedData { is_limited: given.is_limited || (given.is_cold && cold.is_ready(number)), ..given })
                 }),
             };
-            match &result {
-                Ok(given) => {
+            match (&target.partition, &result) {
+                (Ok(partition), Ok(given)) => {
                     round.bytes += given.bytes;
                     round.urgent |= given.is_limited || given.diverging.is_some() || given.preferred.is_some();
-                    round.has_cold |= given.is_cold;
+                    if given.is_cold && !given.is_limited && !room.is_used_up() {
+                        room.claim(number, target.wanted.bytes_max, partition.log.estimated_bytes_from(target.wanted.offset));
+                    } else {
+                        room.take(given.bytes, given.is_limited, target.wanted.bytes_max);
+                    }
                 }
-                Err(_) => round.urgent = true,
+                _ => round.urgent = true,
             }
             round.partitions.push(result);
             turns.step().await;
         }
-        round
+        Round { claims: room.claims, ..round }
+    }
+
+    /// Returns the offsets of a partition without a look at its segments. Behind a cold partition it counts as cold too, so that
+    /// the fetch waits for the disk.
+    fn defer(&self, target: &Target, preferred: Option<BrokerId>, is_behind_cold: bool, now_ms: i64) -> Result<FetchedData, ErrorCode> {
+        let given = self.read_one(target, preferred, 0, false, now_ms)?;
+        Ok(if is_behind_cold && given.is_limited { FetchedData { is_cold: true, is_limited: false, ..given } } else { given })
     }
 
     fn preferred(&self, target: &Target) -> Option<BrokerId> {

@@ -106,6 +106,30 @@ fn a_fetch_that_stopped_at_a_limit_does_not_wait_for_more() {
 }
 
 #[test]
+fn short_backlogs_on_the_disk_fill_a_response_in_few_passes() {
+    const PARTITIONS: i32 = 40;
+    const BATCHES: usize = 4;
+    let (data_dir, mut topic) = (tempfile::tempdir().unwrap(), TopicId::default());
+    on_fixture(&data_dir, async |fixture| {
+        topic = create_topic(fixture, TOPIC, PARTITIONS).await;
+        for partition in 0..PARTITIONS {
+            append(fixture, topic, partition, BATCHES).await;
+        }
+        fixture.storage.close(now_ms()).unwrap();
+    });
+    on_fixture(&data_dir, async |fixture| {
+        let mut request = fetch(BY_NAME, topic, PARTITIONS, 1);
+        request.max_bytes = 50_000;
+        request.topics[0].partitions.iter_mut().for_each(|partition| partition.partition_max_bytes = 50_000);
+        READS.set(0);
+        let response = answer(fixture, &request, BY_NAME).await;
+        assert!((RECORD_BYTES..=50_000).contains(&bytes_of(&response)));
+        assert!((PARTITIONS as usize + 1..=3 * PARTITIONS as usize).contains(&READS.get()), "{} reads", READS.get());
+        assert!(response.responses[0].partitions.iter().all(|partition| partition.high_watermark == BATCHES as i64));
+    });
+}
+
+#[test]
 fn a_fetch_at_the_end_waits_and_looks_only_at_what_has_changed() {
     const PARTITIONS: i32 = 1500;
     const APPENDS: usize = 50;
