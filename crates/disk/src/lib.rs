@@ -119,7 +119,7 @@ pub trait DiskFile: Send + Sync {
     fn is_cached(&self, _position: u64, _bytes: u64) -> bool {
         true
     }
-    /// Reads a range into the page cache. The system reads no other bytes ahead.
+    /// Reads a range into the page cache. The system reads no other bytes ahead; a long read may go on to the end of a folio.
     fn load(&self, position: u64, bytes: u64) -> io::Result<()> {
         self.start_load(position, bytes);
         self.await_load(position, bytes)

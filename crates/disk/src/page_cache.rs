@@ -11,11 +11,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
+use rustix::mm::{Advice as MapAdvice, MapFlags, ProtFlags, madvise, mmap, munmap};
 
 /// Linux reads ahead no more than the device's limit for one advice, and that is rarely below this.
 const ADVICE_BYTES: u64 = 128 << 10;
-const FOLIO_BYTES_MAX: u64 = 2 << 20;
+/// The largest unit of the page cache, on machines with pages of 4 KiB.
+pub(super) const FOLIO_BYTES_MAX: u64 = 2 << 20;
 /// `cachestat` has this number on all architectures, from Linux 6.5 on.
 const SYS_CACHESTAT: libc::c_long = 451;
 
@@ -90,12 +91,46 @@ fn is_mapped_in(file: &File, position: u64, bytes: u64) -> bool {
     result != 0 || pages.iter().all(|page| page & 1 == 1)
 }
 
-/// Starts to read the range into the page cache.
+/// Starts to read the range into the page cache. It waits for a range that is exactly one large folio.
 pub(super) fn start_load(file: &File, position: u64, bytes: u64) {
+    if bytes == FOLIO_BYTES_MAX && position.is_multiple_of(bytes) && load_folio(file, position) {
+        return;
+    }
     for (start, end) in advised_ranges(position, bytes) {
         // If the advice fails, the read that follows does the work.
         let _ = fadvise(file, start, NonZeroU64::new(end - start), Advice::WillNeed);
     }
+}
+
+/// Reads one large folio, and returns whether the page cache has it now. Small pages, which an advice to read ahead gives,
+/// take five times as much processor time to load. So this causes a fault in a mapping with huge pages.
+///
+/// The kernel marks such a folio, and would read ahead at its first use. A read of its first byte removes the mark without
+/// that effect, unless the folio begins the file, or the disk's readahead reaches beyond it.
+fn load_folio(file: &File, position: u64) -> bool {
+    let (length, page_bytes) = (FOLIO_BYTES_MAX as usize, rustix::param::page_size());
+    if position == 0 || page_bytes != 4 << 10 || readahead_bytes(file).is_none_or(|bytes| bytes >= FOLIO_BYTES_MAX) {
+        return false;
+    }
+    // SAFETY: a new mapping at an address of the system's choice changes no other memory, and it is never read.
+    let mapped = unsafe { mmap(std::ptr::null_mut(), length, ProtFlags::READ, MapFlags::SHARED, file, position) };
+    let Ok(mapped) = mapped else { return false };
+    // Unlike a read of the memory, the last advice reports a failure of the disk by an error and not by a signal.
+    let advices =
+        [(MapAdvice::LinuxHugepage, length), (MapAdvice::Random, length), (MapAdvice::LinuxPopulateRead, page_bytes)];
+    // SAFETY: the ranges lie in the mapping above, and none of these advices changes its content.
+    let result = advices.into_iter().try_for_each(|(advice, bytes)| unsafe { madvise(mapped, bytes, advice) });
+    // SAFETY: nothing refers to the mapping any more.
+    let _ = unsafe { munmap(mapped, length) };
+    result.is_ok() && file.read_at(&mut [0], position).is_ok() && is_cached(file, position, FOLIO_BYTES_MAX)
+}
+
+/// Returns the readahead of the file's disk. The file may lie on a partition of it.
+fn readahead_bytes(file: &File) -> Option<u64> {
+    let device = rustix::fs::fstat(file).ok()?.st_dev;
+    let directory = format!("/sys/dev/block/{}:{}", rustix::fs::major(device), rustix::fs::minor(device));
+    let read = |disk: &str| std::fs::read_to_string(format!("{directory}/{disk}/bdi/read_ahead_kb"));
+    read(".").or_else(|_| read("..")).ok()?.trim().parse::<u64>().ok()?.checked_mul(1024)
 }
 
 /// Waits for the reads that [`start_load`] has started.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use chronik_state::disk::schedule::IoClass;
 
+use super::page_cache::FOLIO_BYTES_MAX;
 use super::scheduler::Scheduler;
 use super::scope::{Scope, is_cache_only};
 use super::{BLOCK_BYTES, Disk, DiskFile, DiskSpace, FileHandle, OpenMode, are_large_blocks, total_bytes};
@@ -130,11 +131,17 @@ impl ScheduledFile {
         Ok(())
     }
 
-    fn load_in_pieces(&self, class: IoClass, mut position: u64, end: u64) -> io::Result<()> {
-        let mut in_flight = VecDeque::new();
+    /// On a disk whose window takes pieces of a large folio, a long read goes by such folios, and on to the end of the last one.
+    fn load_in_pieces(&self, class: IoClass, mut position: u64, bytes: u64) -> io::Result<()> {
+        let (file_bytes, is_long) = (self.file.length()?, bytes >= FOLIO_BYTES_MAX);
+        let (end, mut in_flight) = ((position + bytes).min(file_bytes), VecDeque::new());
         while position < end || !in_flight.is_empty() {
             if position < end {
-                let bytes = self.scheduler.piece_bytes(end - position);
+                let folio_end = (position + 1).next_multiple_of(FOLIO_BYTES_MAX);
+                let takes_folio = is_long
+                    && folio_end <= file_bytes
+                    && self.scheduler.piece_bytes(FOLIO_BYTES_MAX) == FOLIO_BYTES_MAX;
+                let bytes = if takes_folio { folio_end - position } else { self.scheduler.piece_bytes(end - position) };
                 if self.file.is_cached(position, bytes) {
                     position += bytes;
                     continue;
@@ -206,7 +213,7 @@ impl DiskFile for ScheduledFile {
         }
         refuse_if_cache_only()?;
         match Scope::current().background_class() {
-            Some(class) => self.load_in_pieces(class, position, (position + bytes).min(self.file.length()?)),
+            Some(class) => self.load_in_pieces(class, position, bytes),
             None => self.file.load(position, bytes),
         }
     }

@@ -54,3 +54,24 @@ fn a_read_that_misses_the_page_cache_is_refused_or_scheduled() {
     assert!(read[..written.len()] == written);
     assert_eq!(from_cache_only(|| disk.open(&path, OpenMode::Read)).err().unwrap().kind(), ErrorKind::WouldBlock);
 }
+
+#[test]
+fn the_load_of_a_folio_reads_nothing_else() {
+    const FOLIO: u64 = 2 << 20;
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let file = RealDisk.open(&directory.path().join("segment"), OpenMode::Write).unwrap();
+    let written: Vec<_> = (0..4 * FOLIO).map(|index| (index / 1000) as u8).collect();
+    file.write_cached(&[IoSlice::new(&written)], 0).unwrap();
+    file.sync().unwrap();
+    file.evict_synced();
+    let is_evicted = !file.is_cached(3 * FOLIO, 1);
+    for position in [0, 2 * FOLIO] {
+        file.load(position, FOLIO).unwrap();
+        let mut read = vec![0; FOLIO as usize];
+        assert_eq!(file.read_cached(&mut read, position).unwrap(), Some(read.len()));
+        assert!(read == written[position as usize..][..read.len()]);
+        // This read would wait for a readahead, and so let its other pages arrive.
+        file.read_at(&mut [0], position + FOLIO).unwrap();
+        assert_eq!(file.is_cached(position + FOLIO + 8192, 1), !is_evicted, "after {position}");
+    }
+}

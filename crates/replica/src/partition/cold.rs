@@ -36,7 +36,7 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 /// For so long, a reader with an undelivered read is evicted last. Twice Kafka's default `max.poll.interval.ms`.
 const UNDELIVERED_MAX: Duration = Duration::from_secs(600);
 
-/// The readers of the process that get records ahead, up to 7 MiB each. Further readers keep the disk busy without.
+/// The readers of the process that get records ahead, up to 9 MiB each. Further readers keep the disk busy without.
 static READING_AHEAD: Semaphore = Semaphore::const_new(16);
 
 /// The readers of one partition that have needed the disk, the newest last.
