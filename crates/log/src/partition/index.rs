@@ -17,6 +17,9 @@ pub(crate) const ENTRY_BYTES: usize = 24;
 /// A search reads the entries that are left with one request once they are so few.
 const PREFETCH_ENTRIES: u64 = (64 << 10) / ENTRY_BYTES as u64;
 
+/// It copies them with one call once they are so few.
+const COPIED_ENTRIES: usize = 128;
+
 const BATCH: u32 = 0;
 const SEAL: u32 = 1;
 
@@ -126,12 +129,20 @@ impl Index<'_> {
     fn last_numbered(&self, holds: impl Fn(&IndexEntry) -> bool) -> Result<Option<(u64, IndexEntry)>, IndexError> {
         let (mut low, mut high) = (0, self.entries());
         let (mut found, mut is_prefetched) = (None, false);
+        let (mut copy, mut copied_from) = ([[0; ENTRY_BYTES]; COPIED_ENTRIES], None);
         while low < high {
             if high - low <= PREFETCH_ENTRIES && !std::mem::replace(&mut is_prefetched, true) {
                 prefetch(self.file, low * ENTRY_BYTES as u64..high * ENTRY_BYTES as u64);
             }
             let middle = low + (high - low) / 2;
-            let entry = self.entry(middle)?;
+            if copied_from.is_none() && high - low <= COPIED_ENTRIES as u64 {
+                self.read(low, &mut copy[..(high - low) as usize])?;
+                copied_from = Some(low);
+            }
+            let entry = match copied_from {
+                Some(first) => self.decode(&copy[(middle - first) as usize])?,
+                None => self.entry(middle)?,
+            };
             if !entry.seal && holds(&entry) {
                 found = Some((middle, entry));
                 low = middle + 1;
@@ -143,13 +154,20 @@ impl Index<'_> {
     }
 
     fn entry(&self, number: u64) -> Result<IndexEntry, IndexError> {
-        let mut bytes = [0; ENTRY_BYTES];
-        let read = self.file.read_at(&mut bytes, number * ENTRY_BYTES as u64);
+        let mut bytes = [[0; ENTRY_BYTES]];
+        self.read(number, &mut bytes)?;
+        self.decode(&bytes[0])
+    }
+
+    fn read(&self, first: u64, entries: &mut [[u8; ENTRY_BYTES]]) -> Result<(), IndexError> {
+        let bytes = entries.as_flattened_mut();
+        let read = self.file.read_at(bytes, first * ENTRY_BYTES as u64);
         let count = read.map_err(|error| if is_bad_sector(&error) { IndexError::Damaged } else { IndexError::Io(error) })?;
-        if count < ENTRY_BYTES {
-            return Err(IndexError::Damaged);
-        }
-        let entry = IndexEntry::decode(&bytes, self.base).ok_or(IndexError::Damaged)?;
+        if count < bytes.len() { Err(IndexError::Damaged) } else { Ok(()) }
+    }
+
+    fn decode(&self, bytes: &[u8; ENTRY_BYTES]) -> Result<IndexEntry, IndexError> {
+        let entry = IndexEntry::decode(bytes, self.base).ok_or(IndexError::Damaged)?;
         if entry.seal || entry.position < self.segment_length { Ok(entry) } else { Err(IndexError::Damaged) }
     }
 }
