@@ -86,7 +86,7 @@ SECTIONS
       .text._RINvMs16_NtCs*_3std4pathNtB?_4Pa* .text.unlikely._RINvMs16_NtCs*_3std4pathNtB?_4Pa*
       .text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcNtNtCs*_1* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcNtNtCs*_1*
       .text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy*
-      .text._RINvMs1_NtNtCs*_12clap_builder7builder* .text.unlikely._RINvMs1_NtNtCs*_12clap_builder7builder*
+      .text._RINvMs1_NtNtCs*_12clap_builder7builder3argNtB?_3Arg1* .text.unlikely._RINvMs1_NtNtCs*_12clap_builder7builder3argNtB?_3Arg1*
       .text._RINvMs1_NtNtCs*_13chronik_state8metadata6to* .text.unlikely._RINvMs1_NtNtCs*_13chronik_state8metadata6to*
       .text._RINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group*
       .text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9*
@@ -106,12 +106,12 @@ SECTIONS
       .text._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_local* .text.unlikely._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_local*
       .text._RINvMs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RINvMs3_NtNtCs*_18tracing_subscriber*
       .text._RINvMs3_NtNtCs*_5alloc11collections9vec_de* .text.unlikely._RINvMs3_NtNtCs*_5alloc11collections9vec_de*
-      .text._RINvMs4_NtCs*_12clap_builder7mkeymapNtB?_7MKeyMap8mut_argsNCNvNtCs*_11chro* .text.unlikely._RINvMs4_NtCs*_12clap_builder7mkeymapNtB?_7MKeyMap8mut_argsNCNvNtCs*_11chro*
       .text._RINvMs4_NtNtCs*_18tracing_subscriber3fmt6writerNtB?_13BoxMakeWriter3newNCNvNtNtCs*_11chronik_cli5start7logging9to_stderr0EB??_* .text.unlikely._RINvMs4_NtNtCs*_18tracing_subscriber3fmt6writerNtB?_13BoxMakeWriter3newNCNvNtNtCs*_11chronik_cli5start7logging9to_stderr0EB??_*
       .text._RINvMs4_NtNtNtNtCs*_5alloc11collections* .text.unlikely._RINvMs4_NtNtNtNtCs*_5alloc11collections*
       .text._RINvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10aliases_toRNtNtNtCs*_3std3ffi6os_str5OsStrEB?_* .text.unlikely._RINvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10aliases_toRNtNtNtCs*_3std3ffi6os_str5OsStrEB?_*
       .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogId* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogId*
-      .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNC* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNC*
+      .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTPNtNt* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTPNtNt*
+      .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNCINvN* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNCINvN*
       .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtCs*_10rustc_hash13FxBuild* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtCs*_10rustc_hash13FxBuild*
       .text._RINvMs7_NtNtNtCs*_5tokio7runtime9sche* .text.unlikely._RINvMs7_NtNtNtCs*_5tokio7runtime9sche*
       .text._RINvMs8_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivexE8containsxECs*_11prost_* .text.unlikely._RINvMs8_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivexE8containsxECs*_11prost_*
@@ -133,10 +133,12 @@ SECTIONS
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE8dedup_byNCNvMs4_B?_B?_5dedup0ECs*_13clap_complete* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE8dedup_byNCNvMs4_B?_B?_5dedup0ECs*_13clap_complete*
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9Fi* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9Fi*
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_3std4path7PathBufE8dedup_* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_3std4path7PathBufE8dedup_*
-      .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder3arg3A* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder3arg3A*
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_19chronik_coordinator6grou* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_19chronik_coordinator6grou*
       .text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_4core3net11socket_addr10S* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_4core3net11socket_addr10S*
-      .text._RINvMs_NtNtCs*_12clap_builder7builder3argNt* .text.unlikely._RINvMs_NtNtCs*_12clap_builder7builder3argNt*
+      .text._RINvMs_NtNtCs*_12clap_builder7builder3argNtB?_3Arg10value_nameReECs*_15chronik_command* .text.unlikely._RINvMs_NtNtCs*_12clap_builder7builder3argNtB?_3Arg10value_nameReECs*_15chronik_command*
+      .text._RINvMs_NtNtCs*_12clap_builder7builder3argNtB?_3Arg11value_namesNtNtB?_3str3S* .text.unlikely._RINvMs_NtNtCs*_12clap_builder7builder3argNtB?_3Arg11value_namesNtNtB?_3str3S*
+      .text._RINvMs_NtNtCs*_12clap_builder7builder3argNtB?_3Arg12value_parserINtNtB?_12value_parser20RangedI64ValueParser* .text.unlikely._RINvMs_NtNtCs*_12clap_builder7builder3argNtB?_3Arg12value_parserINtNtB?_12value_parser20RangedI64ValueParser*
+      .text._RINvMs_NtNtCs*_12clap_builder7builder3argNtB?_3Arg12value_parserNtNtB?_12value_parser11ValueParserECs*_15chron* .text.unlikely._RINvMs_NtNtCs*_12clap_builder7builder3argNtB?_3Arg12value_parserNtNtB?_12value_parser11ValueParserECs*_15chron*
       .text._RINvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E7measureNCINvMsq_NtNtN* .text.unlikely._RINvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E7measureNCINvMsq_NtNtN*
       .text._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_* .text.unlikely._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_*
       .text._RINvMs_NtNtCs*_8arc_swap4debt7helpingNtB?_5Slots4helpNCNvXs3_NtNtB?_8strategy6hybridINtB??_14HybridStrategyNtB??_13DefaultConfigEINtNtB??_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_15chronik_runtime4live12Li* .text.unlikely._RINvMs_NtNtCs*_8arc_swap4debt7helpingNtB?_5Slots4helpNCNvXs3_NtNtB?_8strategy6hybridINtB??_14HybridStrategyNtB??_13DefaultConfigEINtNtB??_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_15chronik_runtime4live12Li*
@@ -161,7 +163,8 @@ SECTIONS
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutjNtNtNtNtNtNtCs*_3std3sys3pal4* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutjNtNtNtNtNtNtCs*_3std3sys3pal4*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtB?_6string6String* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtB?_6string6String*
-      .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_*
+      .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??*
+      .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrmNtB??_14LeafOrInternalE1* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrmNtB??_14LeafOrInternalE1*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
       .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNt* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNt*
@@ -201,27 +204,25 @@ SECTIONS
       .text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapxNtNt* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapxNtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecIB?_lEE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecIB?_lEE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coordinator7runtime5shard5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coordinator7runtime5shard5ShardNtNtCs*_13chronik_state5group*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_4core6result6Result* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_4core6result6Result*
+      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_4core6result6ResultINtNtB?_4sync3ArcNtNtNtCs*_13chro* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_4core6result6ResultINtNtB?_4sync3ArcNtNtNtCs*_13chro*
+      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_4core6result6ResultNtNtNtCs*_13chronik_state8metad* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_4core6result6ResultNtNtNtCs*_13chronik_state8metad*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtNtCs*_3std6thread11join_handle10JoinHandleuEE14extend_trustedINtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNtNtCs*_3std6thread11join_handle10JoinHandleuEE14extend_trustedINtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtCs*_4core6option8IntoIter* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtCs*_4core6option8IntoIter*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6option4IterNtNtCs*_3std4p* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6option4IterNtNtCs*_3std4p*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB?_NtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB?_NtNt*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5array4iter8IntoIterNtNtCs*_15chronik_command* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5array4iter8IntoIterNtNtCs*_15chronik_command*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryE14extend_trustedIN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryE14extend_trustedIN*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE14extend_trustedINtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE14extend_trustedINtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtNtNtB?_11collections5btree3* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtNtNtB?_11collections5btree3*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_15chronik_command4exit4ExitE16extend_desugaredINtNtNtN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_15chronik_command4exit4ExitE16extend_desugaredINtNtNtN*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9FileErrorE14extend_t* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9FileErrorE14extend_t*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17chronik_consensus5entry5*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointE14extend_truste* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointE14extend_truste*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_11toml_parser5lexer5token5T* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_11toml_parser5lexer5token5T*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state5group* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state5group*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE14extend_trustedINtNtNtNtCs*_4core4iter8adapte* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE14extend_trustedINtNtNtNtCs*_4core4iter8adapte*
+      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE14extend_trustedINtNtNtNtCs*_4core4iter8adapters* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE14extend_trustedINtNtNtNtCs*_4core4iter8adapters*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7FlattenI* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7FlattenI*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map6ValueslINtNtB?_4sync3ArcNtB?_12BrokerRecordEENCNvNtNtCs*_18chronik_control* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map6ValueslINtNtB?_4sync3ArcNtB?_12BrokerRecordEENCNvNtNtCs*_18chronik_control*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE*
@@ -231,7 +232,7 @@ SECTIONS
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecReE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecReE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB??_6cloned6ClonedINtNtNtB??_* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB??_6cloned6ClonedINtNtNtB??_*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringsEE16extend_desugaredINtN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringsEE16extend_desugaredINtN*
-      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_1* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_1*
+      .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_13chronik_state5group7message6TicketNtB?* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_13chronik_state5group7message6TicketNtB?*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTReNtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTReNtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTReRShEE14extend_trustedINtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTReRShEE14extend_trustedINtNt*
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTTReB?_ENtNtCs*_14chronik_con*
@@ -243,7 +244,8 @@ SECTIONS
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs*
       .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNt* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNt*
       .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed*
-      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringINtNt* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringINtNt*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringINtNtB?_3* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringINtNtB?_3*
+      .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringINtNtCs*_4core6result6ResultuNtNtNtCs*_13chronik_stat* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringINtNtCs*_4core6result6ResultuNtNtNtCs*_13chronik_stat*
       .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB?* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB?*
       .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringsNtB??_4LeafENtB??_4EdgeE* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringsNtB??_4LeafENtB??_4EdgeE*
       .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtCs*_13chronik_state* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtCs*_13chronik_state*
@@ -264,7 +266,6 @@ SECTIONS
       .text._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_config8settings5EntryNtB??_8InternalE30correct_childrens_parent_linksINtNtNtCs*_4core3ops5range14RangeInclusivejEEB??_* .text.unlikely._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_config8settings5EntryNtB??_8InternalE30correct_childrens_parent_linksINtNtNtCs*_4core3ops5range14RangeInclusivejEEB??_*
       .text._RINvMsr_NtCs*_3std4pathNtB?_7PathBuf4pushRNtB?_4PathECs*_11ch* .text.unlikely._RINvMsr_NtCs*_3std4pathNtB?_7PathBuf4pushRNtB?_4PathECs*_11ch*
       .text._RINvMst_NtNtCs*_12clap_builder7* .text.unlikely._RINvMst_NtNtCs*_12clap_builder7*
-      .text._RINvMsx_NtNtCs*_12clap_builder7builder12v* .text.unlikely._RINvMsx_NtNtCs*_12clap_builder7builder12v*
       .text._RINvNtCs*_10kafka_wire7message21ensur* .text.unlikely._RINvNtCs*_10kafka_wire7message21ensur*
       .text._RINvNtCs*_10serde_json3ser18format_escaped_strNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvNtCs*_10serde_json3ser18format_escaped_strNtNtNtCs*_18tracing_subsc*
       .text._RINvNtCs*_10serde_json3ser27format_escaped_str_contentsNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvNtCs*_10serde_json3ser27format_escaped_str_contentsNtNtNtCs*_18tracing_subsc*
@@ -284,7 +285,7 @@ SECTIONS
       .text._RINvNtCs*_3std2rt10lang_startNtNtB?_7proces* .text.unlikely._RINvNtCs*_3std2rt10lang_startNtNtB?_7proces*
       .text._RINvNtCs*_3std3env6var_osReECs*_12clap_builder* .text.unlikely._RINvNtCs*_3std3env6var_osReECs*_12clap_builder*
       .text._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_15chronik_comma* .text.unlikely._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_15chronik_comma*
-      .text._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s* .text.unlikely._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s*
+      .text._RINvNtCs*_4core3mem4* .text.unlikely._RINvNtCs*_4core3mem4*
       .text._RINvNtCs*_4core3ptr13drop_in_placeAINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeAINtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_12sync_wrapper11SyncWrapperINtNtCs*_5alloc5boxed3BoxDNtNtCs*_5tonic5codec7Deco* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_12sync_wrapper11SyncWrapperINtNtCs*_5alloc5boxed3BoxDNtNtCs*_5tonic5codec7Deco*
@@ -292,7 +293,15 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_8arc_swap5GuardINtNtCs*_5alloc4sync3ArcNtNtCs*_15chronik_runtime4live12LiveSettingsEEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_8arc_swap5GuardINtNtCs*_5alloc4sync3ArcNtNtCs*_15chronik_runtime4live12LiveSettingsEEECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option4ItemNtNtCs*_5alloc6string6StringEECs** .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option4ItemNtNtCs*_5alloc6string6StringEECs**
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionIB?_T* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionIB?_T*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtB?_8IntoIter* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtB?_8IntoIter*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtNtNtB?_4iter8adapters5chain5ChainINtB?_8IntoIterTNtNtCs*_5alloc6string6St* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtNtNtB?_4iter8adapters5chain5ChainINtB?_8IntoIterTNtNtCs*_5alloc6string6St*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNt*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionTNtNtCs*_5alloc6string6String* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionTNtNtCs*_5alloc6string6String*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option8IntoIterNtNtCs*_5alloc6string6StringEECs*_12protox_parse* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option8IntoIterNtNtCs*_5alloc6string6StringEECs*_12protox_parse*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtCs*_3std2fs8MetadataNtNtNtB??_2io5err* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtCs*_3std2fs8MetadataNtNtNtB??_2io5err*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNvNtNtCs*_5tokio4task4coop11with_budget10ResetGuardNtNtNtCs*_3std6thread5local11AccessErrorEECs*_11chronik_cli* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNvNtNtCs*_5tokio4task4coop11with_budget10ResetGuardNtNtNtCs*_3std6thread5local11AccessErrorEECs*_11chronik_cli*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultTNtNtNtNtCs*_3mio3net3tcp6stream9TcpStreamNtNtNtB?_3net11socket_addr10SocketAddrENtNtNtCs*_3std2io5error5ErrorEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultTNtNtNtNtCs*_3mio3net3tcp6stream9TcpStreamNtNtNtB?_3net11socket_addr10SocketAddrENtNtNtCs*_3std2io5error5ErrorEECs*_12chronik_node*
@@ -312,15 +321,17 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtB?_6string6StringEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtB?_6string6StringEECs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_10raft_proto7eraftpb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_10raft_proto7eraftpb*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_11chronik_log* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_11chronik_log*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_wire5fetch14FetchPartitionEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_wire5fetch14FetchPartitionEEC*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_link6status8ProgressEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_link6status8ProgressEECs*_12chronik_node*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_wire5fetch14FetchPartitionEECs* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_wire5fetch14FetchPartitionEECs*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12clap_builder7mkeymap3KeyEECs*_11chronik_cli* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12clap_builder7mkeymap3KeyEECs*_11chronik_cli*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_admin4port4PortEECs*_11chronik_cli* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_admin4port4PortEECs*_11chronik_cli*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_kafka9listeners8ListenerEEB??_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_kafka9listeners8ListenerEEB??_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_state3ids5LogIdEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_13chronik_state3ids5LogIdEECs*_12chronik_node*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_14chronik_config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_14chronik_config*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_14chronik_c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_14chronik_c*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_16chronik_security4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_16chronik_security4*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus4work9CommittedEEB??_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus4work9CommittedEEB??_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus5entry5EntryEEB??_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus5entry5EntryEEB??_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_21chronik_metadata_raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_21chronik_metadata_raft*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_4raft9read_only9ReadStateEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_4raft9read_only9ReadStateEECs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtB?_3net11socket_addr10SocketAddr* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtB?_3net11socket_addr10SocketAddr*
@@ -328,7 +339,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_13chronik_state5group*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_13chronik_state8metadata6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_13chronik_state8metadata6*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_15chronik_runtime6config8security14ListenerConfigEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_15chronik_runtime6config8security14ListenerConfigEECs*_1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_15chronik_runtime6config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_15chronik_runtime6config*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_3std3ffi6os_str8OsStringEECs*_12clap_builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_3std3ffi6os_str8OsStringEECs*_12clap_builder*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_4toml2de5error5ErrorEEB??_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_4toml2de5error5ErrorEEB??_*
@@ -339,12 +350,25 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated16find_coordinator25find_coordinator_response11CoordinatorEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated16find_coordinator25find_coordinator_response11CoordinatorEECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated20share_group_describe29share_group_describe_response15TopicPartitionsEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated20share_group_describe29share_group_describe_response15TopicPartitionsEECs*_13chronik_kafka*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request10FetchTopicEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request10FetchTopicEECs*_13chronik_kafka*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request14FetchPartitionEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request14FetchPartitionEECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_12clap_builder6parser7matc*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_13chronik_kafka3api* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_13chronik_kafka3api*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecReEECs*_10simple_dns* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecReEECs*_10simple_dns*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecT* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecT*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTINtNtB?_4sync3ArceEIB??_INtNtNtNtB?_11collections5btree3set8BTreeSetB??_EEEEECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTINtNtB?_4sync3ArceEIB??_INtNtNtNtB?_11collections5btree3set8BTreeSetB??_EEEEECs*_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtCs*_20signal_hook_registr* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtCs*_20signal_hook_registr*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtB?_6string6StringB??_EEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtB?_6string6StringB??_EEECs*_1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtB?_6string6StringIB?_NtNtNtCs*_13chronik_state5group7message15CommitPartitionEEEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtB?_6string6StringIB?_NtNtNtCs*_13chronik_state5group7message15CommitPartitionEEEECs*_1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtB?_6string6StringmEEECs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtB?_6string6StringmEEECs*_13chronik_state*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtCs*_13chronik_state3ids7TopicIdINtNtB?_4sync3ArcNtNtNtB??_8metadata5image5TopicEEEE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtCs*_13chronik_state3ids7TopicIdINtNtB?_4sync3ArcNtNtNtB??_8metadata5image5TopicEEEE*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtCs*_15kafka_wire_core6string8StrBytesNtNtCs*_12chronik_wire10e* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtCs*_15kafka_wire_core6string8StrBytesNtNtCs*_12chronik_wire10e*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtNtCs*_12clap_builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtNtCs*_12clap_builder*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtNtCs*_13chronik_state5group7message6TicketNtB??_5ReplyEEECs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtNtCs*_13chronik_state5group7message6TicketNtB??_5ReplyEEECs*_19chronik_coordinator*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTReNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTReNtNt*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTTReB??_ENtNtCs*_14chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTTReB??_ENtNtCs*_14chronik_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTcbEEECs*_13clap_complete* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTcbEEECs*_13clap_complete*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTlNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTlNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VechEECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VechEECs*_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VeclEECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VeclEECs*_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecyEECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecyEECs*_*
@@ -365,7 +389,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcN*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTyuEEECs*_9quick_xml* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTyuEEECs*_9quick_xml*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_14chronik_config10look_ali* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_14chronik_config10look_ali*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_7reqwest*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollNtNtNtCs*_5tokio4task4coop16Restore* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollNtNtNtCs*_5tokio4task4coop16Restore*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_5array4iter8IntoIter* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_5array4iter8IntoIter*
@@ -381,6 +405,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio2io12poll_evented11PollEventedNtNtNtNtCs*_3mio3net3tcp* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio2io12poll_evented11PollEventedNtNtNtNtCs*_3mio3net3tcp*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync5watch* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync5watch*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot6SenderbEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot6SenderbEECs*_1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot6SenderuEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot6SenderuEECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverbEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverbEECs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiveruEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiveruEECs*_1*
@@ -392,16 +417,19 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator5shar* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator5shar*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtB?_5chain5ChainINtNtNtCs*_5alloc3vec9into_iter8IntoIterTINtNtB?_6result6ResultRel* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtB?_5chain5ChainINtNtNtCs*_5alloc3vec9into_iter8IntoIterTINtNtB?_6result6ResultRel*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINt*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtB??_3VecNtNtNtCs*_11chronik_log9partition4re* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtB??_3VecNtNtNtCs*_11chronik_log9partition4re*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6result6ResultINtNtB??_4sync3ArcNtNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6result6ResultINtNtB??_4sync3ArcNtNtNtC*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9F* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9F*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipIB?_INtNtNtCs*_5alloc3vec9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipIB?_INtNtNtCs*_5alloc3vec9*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6option8IntoIterNtNtCs* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6option8IntoIterNtNtCs*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7Flat* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7Flat*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerEINtNtCs*_5al* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerEINtNtCs*_5al*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7FlattenINtNtNtCs*_5alloc3vec9into_iter8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7FlattenINtNtNtCs*_5alloc3vec9into_iter8*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered4task4TaskINtNtB?_15futures_ordered12OrderWrapperNCNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered4task4TaskINtNtB?_15futures_ordered12OrderWrapperNCNCNv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_3std4sync6poison5mutex10MutexGuard* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_3std4sync6poison5mutex10MutexGuard*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6String* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6String*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEEECs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEEECs*_13chronik_state*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringINtNtB?_3vec3VechEINtNtB??_9into_iter8Int* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringINtNtB?_3vec3VechEINtNtB??_9into_iter8Int*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringsINtNtNtB?_3vec9into_iter* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringsINtNtNtB?_3vec9into_iter*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterTReB??_ENtNtCs*_14chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterTReB??_ENtNtCs*_14chronik_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapINtNtCs*_13serde_spanned7spann* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapINtNtCs*_13serde_spanned7spann*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringB??_EECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringB??_EECs*_1*
@@ -412,10 +440,11 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapxINtNtB?_3set8BTreeSetNtNtB?_6string6StringEEECs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapxINtNtB?_3set8BTreeSetNtNtB?_6string6StringEEECs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapyNtNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapyNtNtNtCs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterINtNtCs*_13serde_spanned7spann* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterINtNtCs*_13serde_spanned7spann*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6String* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6String*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6StringB??_EECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6StringB??_EECs*_13chronik_kafka*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6StringINtNtB?_3set8BTreeSetlEEECs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6StringINtNtB?_3set8BTreeSetlEEECs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetNtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetTINtNtB?_6option6OptionNtN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetTINtNtB?_6option6OptionNtN*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainNtNtCs*_11chronik_log9partiti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainNtNtCs*_11chronik_log9partiti*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainNtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4loom3std11unsafe_cell10UnsafeCellINtNtB?_6option6OptionNtNtNtB?_4task4wake5WakerEEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4loom3std11unsafe_cell10UnsafeCellINtNtB?_6option6OptionNtNtNtB?_4task4wake5WakerEEEC*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtCs*_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded1*
@@ -423,7 +452,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core5StageINtNtB?_3pin3PinINtNtCs*_5allo* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core5StageINtNtB?_3pin3PinINtNtCs*_5allo*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_7reqwest*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11colle* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11colle*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNtCs*_11chronik_log9partiti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNtCs*_11chronik_log9partiti*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs5_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedpENtNtCs*_12futures_core6stream6Stream9poll_next4BombINtNtB?_15futures_ordered12OrderWrapperNCNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs5_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedpENtNtCs*_12futures_core6stream6Stream9poll_next4BombINtNtB?_15futures_ordered12OrderWrapperNCNCNv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperINtNtB?_3vec3VechEEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperINtNtB?_3vec3VechEEECs*_7reqwest*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperNtNtNtNtCs*_5tokio7runtime8bloc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperNtNtNtNtCs*_5tokio7runtime8bloc*
@@ -450,7 +479,8 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore9serve_log0ECs*_12chronik* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore9serve_log0ECs*_12chronik*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_search5index7indexerNtB?_7Indexer9supervise0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_search5index7indexerNtB?_7Indexer9supervise0EB?_*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata4loadNtB?_8Metadata4load0* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata4loadNtB?_8Metadata4load0*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata7publishNtB?_8Metadata7publish0ECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata7publishNtB?_8Metadata7publish0ECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_13chronik_kafka3api* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_13chronik_kafka3api*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_5tokio3net3tcp8listenerNtB?_11TcpListener6accept0ECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_5tokio3net3tcp8listenerNtB?_11TcpListener6accept0ECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtNtCs*_13chronik_kafka3api7consume5fetch7waitingNtB?_7Reading4wai* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtNtCs*_13chronik_kafka3api7consume5fetch7waitingNtB?_7Reading4wai*
@@ -481,12 +511,13 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_disk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_disk*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_link6status5LinksECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_link6status5LinksECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire5fetch13FetchResponseECs*_13chro* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire5fetch13FetchResponseECs*_13chro*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire7produce1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire7produce1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12clap_builder7mkeymap7MKeyMapE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12clap_builder7mkeymap7MKeyMapE*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerECs*_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_config*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_search* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_search*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15*
@@ -497,9 +528,9 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_18chronik_controller10disk_watch11DiskMonitor* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_18chronik_controller10disk_watch11DiskMonitor*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_20chronik_schema_store* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_20chronik_schema_store*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftECs*_18chron* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftECs*_18chron*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft7AppliedECs*_18chronik_controller* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft7AppliedECs*_18chronik_controller*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft5codec* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft5codec*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_23chronik_schema_registry7options7OptionsECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_23chronik_schema_registry7options7OptionsECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5alloc6string6StringECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5alloc6string6StringECs*_*
@@ -519,14 +550,16 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_replica7cleaner7reports7ReportsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_replica7cleaner7reports7ReportsEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_runtime6config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_runtime6config*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB?_*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_18chronik_controller6client7forward16CreateTopicErrorECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_18chronik_controller6client7forward16CreateTopicErrorECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator11transaction7machine18TransactionContextEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator11transaction7machine18TransactionContextEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator6groups* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator6groups*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated11leave_group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated11leave_group*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12api_versions20api_versions_request18ApiVersionsRequestECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12api_versions20api_versions_request18ApiVersionsRequestECs*_13chronik_kafka*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_response19ApiVersionsResponseECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_response19ApiVersionsResponseECs*_13chronik_kafka*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_request18ListOffsetsRequestECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_request18ListOffsetsRequestECs*_13chronik_kafka*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response20CreatableTopicResultECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response20CreatableTopicResultECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13delete_topics2* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13delete_topics2*
@@ -536,7 +569,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_11chronik_log9partition6shared10references5QueueEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_11chronik_log9partition6shared10references5QueueEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7match* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7match*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_kafka3api7produce7stalled17StalledPartitionsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_kafka3api7produce7stalled17StalledPartitionsEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_kafka3api7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_kafka3api7*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state6access3acl5index4AclsE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state6access3acl5index4AclsE*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state8metadata7configs7dynamic15DynamicSettings* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state8metadata7configs7dynamic15DynamicSettings*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition*
@@ -553,7 +586,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_17chronik_consensus5entry5*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_21chronik_metadata_raft5codec8EndpointEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_21chronik_metadata_raft5codec8EndpointEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_5alloc6string6StringECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_5alloc6string6StringECs*_1*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_12clap_builder7builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_12clap_builder7builder*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_12clap_builder7builder10styled_str9StyledStrEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_12clap_builder7builder10styled_str9StyledStrEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_13chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_13chronik_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_15chronik_runtime6config8security* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_15chronik_runtime6config8security*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_3std3ffi6os_str8OsStringE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_3std3ffi6os_str8OsStringE*
@@ -562,7 +595,8 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_13chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_13chronik_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeST* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeST*
       .text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtCs*_5alloc4sync3ArceEIB?_INtNtNtNtB?_11collections5btree3set8BTreeSetB?_EEEECs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtCs*_5alloc4sync3ArceEIB?_INtNtNtNtB?_11collections5btree3set8BTreeSetB?_EEEECs*_13*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeTNC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNC*
       .text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtCs*_5alloc6string6StringB?_EECs*_12object_store* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtCs*_5alloc6string6StringB?_EECs*_12object_store*
       .text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4*
@@ -575,6 +609,7 @@ SECTIONS
       .text._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12clap_builder* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12clap_builder*
       .text._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3VeclENCINvNtB?_6sint3214merge_repeatedQRShE0B??_ECs*_21chronik_m* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3VeclENCINvNtB?_6sint3214merge_repeatedQRShE0B??_ECs*_21chronik_m*
       .text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_21chronik_metadata_raft5c*
+      .text._RINvNtNtCs*_11chronik_log9partition7recover13sync_* .text.unlikely._RINvNtNtCs*_11chronik_log9partition7recover13sync_*
       .text._RINvNtNtCs*_11toml_parser6parser8docume* .text.unlikely._RINvNtNtCs*_11toml_parser6parser8docume*
       .text._RINvNtNtCs*_13chronik_state8metadata10shared_map8position* .text.unlikely._RINvNtNtCs*_13chronik_state8metadata10shared_map8position*
       .text._RINvNtNtCs*_18tracing_subscriber6filter* .text.unlikely._RINvNtNtCs*_18tracing_subscriber6filter*
@@ -599,11 +634,10 @@ SECTIONS
       .text._RINvNtNtCs*_4core6future7poll_fn7poll_fnuNvNtCs*_5tokio5trace10tr* .text.unlikely._RINvNtNtCs*_4core6future7poll_fn7poll_fnuNvNtCs*_5tokio5trace10tr*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_raft5c*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6c* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6c*
-      .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENCNvNtCs* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENCNvNtCs*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting*
       .text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterTj* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterTj*
-      .text._RINvNtNtCs*_5prost8encoding5bytes14merge_one_copyINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadat* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes14merge_one_copyINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadat*
+      .text._RINvNtNtCs*_5prost8encoding5bytes14merge_one_copyINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes14merge_one_copyINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadata_raft*
       .text._RINvNtNtCs*_5prost8encoding5bytes5mergeINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes5mergeINtNtCs*_5alloc3vec3VechEQRShECs*_21chronik_metadata_raft*
       .text._RINvNtNtCs*_5prost8encoding5bytes6encodeINtNtCs*_5alloc3vec3VechEB?_ECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes6encodeINtNtCs*_5alloc3vec3VechEB?_ECs*_21chronik_metadata_raft*
       .text._RINvNtNtCs*_5prost8encoding5int325mergeQRShECs*_21chronik_metadata_raft* .text.unlikely._RINvNtNtCs*_5prost8encoding5int325mergeQRShECs*_21chronik_metadata_raft*
@@ -616,9 +650,7 @@ SECTIONS
       .text._RINvNtNtCs*_5prost8encoding7message14merge_repeatedNtNtCs*_21chronik_metadata_raft5codec8EndpointQRShEB??_* .text.unlikely._RINvNtNtCs*_5prost8encoding7message14merge_repeatedNtNtCs*_21chronik_metadata_raft5codec8EndpointQRShEB??_*
       .text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_21chronik_metadata_raft5c*
       .text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_21chronik_metadata_raft5c*
-      .text._RINvNtNtCs*_5tokio4sync5watch* .text.unlikely._RINvNtNtCs*_5tokio4sync5watch*
-      .text._RINvNtNtCs*_5tokio4sync7oneshot7channelINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtNtCs*_5tokio4sync7oneshot7channelINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state*
-      .text._RINvNtNtCs*_5tokio4sync7oneshot7channelbECs*_18chronik_controlle* .text.unlikely._RINvNtNtCs*_5tokio4sync7oneshot7channelbECs*_18chronik_controlle*
+      .text._RINvNtNtCs*_5tokio4sync* .text.unlikely._RINvNtNtCs*_5tokio4sync*
       .text._RINvNtNtCs*_5tokio4task5local11spawn_localINtNtCs*_4cor* .text.unlikely._RINvNtNtCs*_5tokio4task5local11spawn_localINtNtCs*_4cor*
       .text._RINvNtNtCs*_5tokio4task5local17spawn_local_innerINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEECs*_18chronik_cont* .text.unlikely._RINvNtNtCs*_5tokio4task5local17spawn_local_innerINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEECs*_18chronik_cont*
       .text._RINvNtNtCs*_5tokio4task5local17spawn_local_innerNCNvNtCs*_13chronik_admin6server6accept0EB??_* .text.unlikely._RINvNtNtCs*_5tokio4task5local17spawn_local_innerNCNvNtCs*_13chronik_admin6server6accept0EB??_*
@@ -631,7 +663,7 @@ SECTIONS
       .text._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt* .text.unlikely._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt*
       .text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainNtNtCs*_12chronik_wire12api_versions13AdvertisedA* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainNtNtCs*_12chronik_wire12api_versions13AdvertisedA*
       .text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainRNtNtCs*_14chronik_config8settings6*
-      .text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt*
+      .text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINtNtB??_7flatten7FlatMapINtNtB?* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINtNtB??_7flatten7FlatMapINtNtB?*
       .text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTTReB??_ENtNtCs*_14chronik_co*
       .text._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spann* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spann*
       .text._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5ImmutINtNtCs*_13serde_spanned7spann* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5ImmutINtNtCs*_13serde_spanned7spann*
@@ -642,7 +674,8 @@ SECTIONS
       .text._RINvNtNtNtCs*_5tokio4sync4mpsc4list18channel_from_indexNtNtCs*_10raft_proto7eraf* .text.unlikely._RINvNtNtNtCs*_5tokio4sync4mpsc4list18channel_from_indexNtNtCs*_10raft_proto7eraf*
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputINtNtCs*_4core3pin3PinINtNtCs** .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputINtNtCs*_4core3pin3PinINtNtCs**
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a*
-      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs** .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs**
+      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka*
+      .text._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_18chronik_controller* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_18chronik_controller*
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka*
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
       .text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa*
@@ -652,7 +685,8 @@ SECTIONS
       .text._RINvNtNtNtCs*_5tokio7runtime4task7harness11cancel_taskINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11cancel_taskINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt*
       .text._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
       .text._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa*
-      .text._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCN* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCN*
+      .text._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCNCNvMs_NtNtCs*_11chronik_cli5* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCNCNvMs_NtNtCs*_11chronik_cli5*
+      .text._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCNvNtCs*_1* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCNvNtCs*_1*
       .text._RINvNtNtNtNtCs*_3std3sys* .text.unlikely._RINvNtNtNtNtCs*_3std3sys*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtCs*_14chronik_config8settings6*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB??_ENtNtCs*_14chronik_co*
@@ -671,10 +705,10 @@ SECTIONS
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runRNtNtCs*_14chronik_config8settings6*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runTTReB??_ENtNtCs*_14chronik_co*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortRNtNtCs*_14chronik_config8settings6*
-      .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_*
+      .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_co*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortNtNtCs*_12chronik_wire12api_versions13AdvertisedA* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortNtNtCs*_12chronik_wire12api_versions13AdvertisedA*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortRNtNtCs*_14chronik_config8settings6*
-      .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt*
+      .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINtNtB??_7flatten7FlatMapINtNtB?* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINtNtB??_7flatten7FlatMapINtNtB?*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTTReB?_ENtNtCs*_14chronik_con*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable5merge5mergeRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5merge5mergeRNtNtCs*_14chronik_config8settings6*
       .text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort16stable_partitionRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort16stable_partitionRNtNtCs*_14chronik_config8settings6*
@@ -713,8 +747,8 @@ SECTIONS
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5RangejENCNv* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5RangejENCNv*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5RangelENCNvMNtCs*_19chronik_coordinator7runtimeINtB??_18CoordinatorRuntimeNtNtCs*_13chronik_state5group* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5RangelENCNvMNtCs*_19chronik_coordinator7runtimeINtB??_18CoordinatorRuntimeNtNtCs*_13chronik_state5group*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter5SplitcENvMB??_e4trimENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNtB?_6filter15filter_try_f* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter5SplitcENvMB??_e4trimENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNtB?_6filter15filter_try_f*
-      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterNtNtNtCs*_12clap_builder7buil* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterNtNtNtCs*_12clap_builder7buil*
-      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterReKj* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterReKj*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterNtNtNtCs*_12clap_builder7builder3str3StrKj1_ENCINvMs_NtB?* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterNtNtNtCs*_12clap_builder7builder3str3StrKj1_ENCINvMs_NtB?*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterReKj2_ENvYB??_INtNtB?_7convert4In* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIterReKj2_ENvYB??_INtNtB?_7convert4In*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowRIB??_NtNtB??_5image5TopicEENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_TRB??_RB??_EuB??_NCB??_s_0NCIB??_B??_B??_uB??_NCNvB??_6values0NCINvNvB??_8find_map5checkB??_B* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowRIB??_NtNtB??_5image5TopicEENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_TRB??_RB??_EuB??_NCB??_s_0NCIB??_B??_B??_uB??_NCNvB??_6values0NCINvNvB??_8find_map5checkB??_B*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTNtB??_5LogIdRNtNtB??_5image9PartitionEENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_TRB??_RB??_EuB??_NCB??_s_0NCIB??_B??_B??_uB??_NCNvB??_6values0NCINvNtB?_10filter_map19filter_map_try_foldB??_RIB??_NtB??_5TopicEuB??_NCNvMB??_NtB??_5Image6topics0NCIB??_B??_IB?_IB?_INtB??_7FlatMapIB?_IB??_IB??_TlB??_EEEEIB?_B??_ENCNvMB??_IB??_lB??_E4iter0ENCB??_s_0ENCNCNvMs_NtB??_7membersB??_10partitions00EuB??_NCB??_0NCIB??_B??_uB??_NCIB??_B??_uB??_NCINvNvB??_4find5checkB??_QNCNvB??_18convert_partitionss* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTNtB??_5LogIdRNtNtB??_5image9PartitionEENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_TRB??_RB??_EuB??_NCB??_s_0NCIB??_B??_B??_uB??_NCNvB??_6values0NCINvNtB?_10filter_map19filter_map_try_foldB??_RIB??_NtB??_5TopicEuB??_NCNvMB??_NtB??_5Image6topics0NCIB??_B??_IB?_IB?_INtB??_7FlatMapIB?_IB??_IB??_TlB??_EEEEIB?_B??_ENCNvMB??_IB??_lB??_E4iter0ENCB??_s_0ENCNCNvMs_NtB??_7membersB??_10partitions00EuB??_NCB??_0NCIB??_B??_uB??_NCIB??_B??_uB??_NCINvNvB??_4find5checkB??_QNCNvB??_18convert_partitionss*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTRlRB??_EENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_B??_uB??_NCB??_s_0NCINvNvB??_4find5checkB??_QNCNvM* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTRlRB??_EENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_B??_uB??_NCB??_s_0NCINvNvB??_4find5checkB??_QNCNvM*
@@ -728,11 +762,12 @@ SECTIONS
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrEN* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrEN*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message13LeavingMemberENCNvMs_NtB??_7sessionNtB??_7Se* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message13LeavingMemberENCNvMs_NtB??_7sessionNtB??_7Se*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state8metadata6* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state8metadata6*
-      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config8security14ListenerCo* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config8security14ListenerCo*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3Ke* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3Ke*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6StringINtNtB??_3vec3Vec* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6StringINtNtB??_3vec3Vec*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterlENCNvMNtNtNtCs*_13chronik_state* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterlENCNvMNtNtNtCs*_13chronik_state*
-      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtCs*_5alloc3vec* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtCs*_5alloc3vec*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8security8O* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8security8O*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterTjNtNtCs*_14chronik_config* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterTjNtNtCs*_14chronik_config*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringB??_ENCNvMs0_NtNtCs*_13chronik_state* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringB??_ENCNvMs0_NtNtCs*_13chronik_state*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringINtB??_8BTreeMapxIB??_B??_IB??_lNtNtNtCs** .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringINtB??_8BTreeMapxIB??_B??_IB??_lNtNtNtCs**
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberENCNv* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberENCNv*
@@ -744,14 +779,16 @@ SECTIONS
       .text._RINvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc*
       .text._RINvXs1g_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXs1g_NtCs*_21chronik_metadata_raft5c*
       .text._RINvXs1n_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXs1n_NtCs*_21chronik_metadata_raft5c*
-      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters*
+      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINtNtB??_6cloned6ClonedINtNtNtB??_5slice4iter4IterTB??_INtNtB??_6option6OptionB??_EEEENCNvNtNtCs*_13chronik_state8metadata6topics16creation_configs* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINtNtB??_6cloned6ClonedINtNtNtB??_5slice4iter4IterTB??_INtNtB??_6option6OptionB??_EEEENCNvNtNtCs*_13chronik_state8metadata6topics16creation_configs*
+      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters5chain5ChainIB??_INtNtB??_6option8Into* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_EINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters5chain5ChainIB??_INtNtB??_6option8Into*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtB?_3vec3VechEEINtNtNtNtCs*_4core4ite* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringINtNtB?_3vec3VechEEINtNtNtNtCs*_4core4ite*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringmEINtNtNtNtCs*_4core4iter* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringmEINtNtNtNtCs*_4core4iter*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringsEINtNtNtNtCs*_4core4iter* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringsEINtNtNtNtCs*_4core4iter*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrmEINtNtNtN* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrmEINtNtNtN*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReRShEINtNtNtNtCs*_4core4ite* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReRShEINtNtNtNtCs*_4core4ite*
       .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTReB??_ENtNtCs*_14chronik_co*
-      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNt* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNt*
+      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtCs*_15chronik_runtime6config8H* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtCs*_15chronik_runtime6config8H*
+      .text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtNtCs*_13chronik_state9partition6leader8Standin* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtNtCs*_13chronik_state9partition6leader8Standin*
       .text._RINvXs1t_NtCs*_21chronik_metadat* .text.unlikely._RINvXs1t_NtCs*_21chronik_metadat*
       .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNvMs_B?_B?_16should_show_h* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNvMs_B?_B?_16should_show_h*
       .text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterReENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXsf_NtB?_3cmpB?_NtB??_13SliceContains14slice_contains0ECs*_4toml* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterReENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXsf_NtB?_3cmpB?_NtB??_13SliceContains14slice_contains0ECs*_4toml*
@@ -767,7 +804,6 @@ SECTIONS
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_14chronik_config8settings10AssignmentENtN* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_14chronik_config8settings10AssignmentENtN*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17chronik_consensus5entry5*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5co* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5co*
-      .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENtNtNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandENtNtNtNt*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_13chronik_state8metadata6record6RecordENtNtNtNtCs*_4core* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_13chronik_state8metadata6record6RecordENtNtNtNtCs*_4core*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8security* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8security*
       .text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTReNtNtB?_6string6StringEENtNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTReNtNtB?_6string6StringEENtNtNt*
@@ -807,13 +843,13 @@ SECTIONS
       .text._RINvXsi_NtCs*_5alloc3vecINtB?_3VecNtNt* .text.unlikely._RINvXsi_NtCs*_5alloc3vecINtB?_3VecNtNt*
       .text._RINvXsn_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXsn_NtCs*_21chronik_metadata_raft5c*
       .text._RINvXst_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXst_NtCs*_21chronik_metadata_raft5c*
-      .text._RINvXsz_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXsz_NtCs*_21chronik_metadata_ra*
+      .text._RINvXsz_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXsz_NtCs*_21chronik_metadata_raft5c*
       .text._RINvYINtNtCs*_10serde_json3ser8CompoundNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptorNtB?_16CompactFormatterENtNtCs*_10serde_core3ser12SerializeMap15serialize_entrye* .text.unlikely._RINvYINtNtCs*_10serde_json3ser8CompoundNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptorNtB?_16CompactFormatterENtNtCs*_10serde_core3ser12SerializeMap15serialize_entrye*
       .text._RINvYINtNtCs*_4core* .text.unlikely._RINvYINtNtCs*_4core*
       .text._RINvYINtNtNtCs*_4core3ops5range14RangeInclusive* .text.unlikely._RINvYINtNtNtCs*_4core3ops5range14RangeInclusive*
       .text._RINvYINtNtNtCs*_4core3ops5range5RangejENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9try_rfolduNCINvNvB?_5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0INtNtB?_12control_flow11ControlFlowjEECs*_11toml_parser* .text.unlikely._RINvYINtNtNtCs*_4core3ops5range5RangejENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9try_rfolduNCINvNvB?_5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0INtNtB?_12control_flow11ControlFlowjEECs*_11toml_parser*
       .text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12regex_syntax* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12regex_syntax*
-      .text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtNtNtCs*_11chronik_log9partition6sh* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtNtNtCs*_11chronik_log9partition6sh*
+      .text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtNtNtCs*_11chronik_log9partition6shared10ref* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtNtNtCs*_11chronik_log9partition6shared10ref*
       .text._RINvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvXs_NtNtB?_8adapters9enumerateINtB??_9EnumeratepEB?_8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB?_4find5checkB??_QNCNvNtNtCs*_11toml_parse* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvXs_NtNtB?_8adapters9enumerateINtB??_9EnumeratepEB?_8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB?_4find5checkB??_QNCNvNtNtCs*_11toml_parse*
       .text._RINvYINtNtNtCs*_4core5slice4iter7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvB?_3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0INtNtNtB?_3ops12control_flow11ControlFlowuEECs*_11toml_parser* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvB?_3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0INtNtNtB?_3ops12control_flow11ControlFlowuEECs*_11toml_parser*
       .text._RINvYINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB?_4skip4SkipINtNtB?* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB?_4skip4SkipINtNtB?*
@@ -821,6 +857,7 @@ SECTIONS
       .text._RINvYINtNtNtNtCs*_4core4iter8adapters9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8itera* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8itera*
       .text._RINvYNtCs*_10rustc_hash13FxBuildHasherNtNtCs*_4core4hash11BuildHasher8hash_oneRTRelEECs*_13chronik_kafka* .text.unlikely._RINvYNtCs*_10rustc_hash13FxBuildHasherNtNtCs*_4core4hash11BuildHasher8hash_oneRTRelEECs*_13chronik_kafka*
       .text._RINvYNtNtCs*_10serde_json3ser16CompactFormatterNtB?_9Formatter1* .text.unlikely._RINvYNtNtCs*_10serde_json3ser16CompactFormatterNtB?_9Formatter1*
+      .text._RINvYNtNtCs*_11chronik_cli12command_lin* .text.unlikely._RINvYNtNtCs*_11chronik_cli12command_lin*
       .text._RINvYNtNtCs*_21chronik_metadata_raft5co* .text.unlikely._RINvYNtNtCs*_21chronik_metadata_raft5co*
       .text._RINvYNtNtNtCs*_4rand4rngs6thread9ThreadRngNtNtB?_3rng3Rng9gen_rangejINtNtNtCs** .text.unlikely._RINvYNtNtNtCs*_4rand4rngs6thread9ThreadRngNtNtB?_3rng3Rng9gen_rangejINtNtNtCs**
       .text._RNCINvCs*_20signal_hook_registry8re* .text.unlikely._RNCINvCs*_20signal_hook_registry8re*
@@ -872,7 +909,7 @@ SECTIONS
       .text._RNCNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore9serve_log0Cs*_12chronik_* .text.unlikely._RNCNvMNtCs*_20chronik_schema_store5storeNtB?_11SchemaStore9serve_log0Cs*_12chronik_*
       .text._RNCNvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6sou* .text.unlikely._RNCNvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6sou*
       .text._RNCNvMNtNtCs*_11chronik_cli5start4cardNtB?_4Card4text* .text.unlikely._RNCNvMNtNtCs*_11chronik_cli5start4cardNtB?_4Card4text*
-      .text._RNCNvMNtNtCs*_11chronik_log7storage4openNtB?_7Storage4opens_0B?_* .text.unlikely._RNCNvMNtNtCs*_11chronik_log7storage4openNtB?_7Storage4opens_0B?_*
+      .text._RNCNvMNtNtCs*_11chronik_log7storage* .text.unlikely._RNCNvMNtNtCs*_11chronik_log7storage*
       .text._RNCNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio* .text.unlikely._RNCNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio*
       .text._RNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB?_6server12* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB?_6server12*
       .text._RNCNvMNtNtCs*_13chronik_kafka3net9processorNtB?_9Processor* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka3net9processorNtB?_9Processor*
@@ -904,7 +941,7 @@ SECTIONS
       .text._RNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Co* .text.unlikely._RNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Co*
       .text._RNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0Cs*_13chronik_kafka*
       .text._RNCNvMs_NtNtCs*_19chronik_coordinator7runtime5freshINtB?_7BarrierNtNtCs*_13chronik_state5group* .text.unlikely._RNCNvMs_NtNtCs*_19chronik_coordinator7runtime5freshINtB?_7BarrierNtNtCs*_13chronik_state5group*
-      .text._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared6roundsNtB?_6Shared11writ* .text.unlikely._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared6roundsNtB?_6Shared11writ*
+      .text._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared* .text.unlikely._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared*
       .text._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7configs8se* .text.unlikely._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7configs8se*
       .text._RNCNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNCNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
       .text._RNCNvMsd_NtNtNtCs*_10kafka_wire9genera* .text.unlikely._RNCNvMsd_NtNtNtCs*_10kafka_wire9genera*
@@ -952,7 +989,7 @@ SECTIONS
       .text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_1* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_1*
       .text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtNtCs*_13chronik_state8met* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtNtCs*_13chronik_state8met*
       .text._RNCNvXs6_NtCs*_11toml_parser6sourceRNtB?_4* .text.unlikely._RNCNvXs6_NtCs*_11toml_parser6sourceRNtB?_4*
-      .text._RNCNvXs_NtCs*_12chronik_disk9scheduledNtB* .text.unlikely._RNCNvXs_NtCs*_12chronik_disk9scheduledNtB*
+      .text._RNCNvXs_NtCs*_12chronik_disk9scheduledNtB?_13Sche* .text.unlikely._RNCNvXs_NtCs*_12chronik_disk9scheduledNtB?_13Sche*
       .text._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher* .text.unlikely._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher*
       .text._RNCNvXs_NtNtCs*_18tracing_subscriber5layer7* .text.unlikely._RNCNvXs_NtNtCs*_18tracing_subscriber5layer7*
       .text._RNCNvXsa_NtCs*_11toml_parser6sourceRNtNtNt* .text.unlikely._RNCNvXsa_NtCs*_11toml_parser6sourceRNtNtNt*
@@ -991,6 +1028,7 @@ SECTIONS
       .text._RNvMNtCs*_11chronik_log9run_filesNtB?_8RunFiles4logs* .text.unlikely._RNvMNtCs*_11chronik_log9run_filesNtB?_8RunFiles4logs*
       .text._RNvMNtCs*_11toml_parser* .text.unlikely._RNvMNtCs*_11toml_parser*
       .text._RNvMNtCs*_12chronik_disk* .text.unlikely._RNvMNtCs*_12chronik_disk*
+      .text._RNvMNtCs*_12chronik_link6statusNtB?_5Links3new* .text.unlikely._RNvMNtCs*_12chronik_link6statusNtB?_5Links3new*
       .text._RNvMNtCs*_12chronik_node* .text.unlikely._RNvMNtCs*_12chronik_node*
       .text._RNvMNtCs*_12chronik_wire5frameNtB?_7Request5* .text.unlikely._RNvMNtCs*_12chronik_wire5frameNtB?_7Request5*
       .text._RNvMNtCs*_12chronik_wire6* .text.unlikely._RNvMNtCs*_12chronik_wire6*
@@ -1032,15 +1070,16 @@ SECTIONS
       .text._RNvMNtCs*_4core5sliceSNtNtNtCs*_18tracing_subscriber6filter* .text.unlikely._RNvMNtCs*_4core5sliceSNtNtNtCs*_18tracing_subscriber6filter*
       .text._RNvMNtCs*_4core5sliceSRe8containsCs*_4toml* .text.unlikely._RNvMNtCs*_4core5sliceSRe8containsCs*_4toml*
       .text._RNvMNtCs*_4core5sliceSTNtNtCs*_5alloc6string6StringB?_E4iterCs*_12object_store* .text.unlikely._RNvMNtCs*_4core5sliceSTNtNtCs*_5alloc6string6StringB?_E4iterCs*_12object_store*
-      .text._RNvMNtCs*_4core5sliceSTTReB?_ENtNtCs*_14chronik_c* .text.unlikely._RNvMNtCs*_4core5sliceSTTReB?_ENtNtCs*_14chronik_c*
+      .text._RNvMNtCs*_4core5sliceSTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RNvMNtCs*_4core5sliceSTTReB?_ENtNtCs*_14chronik_con*
       .text._RNvMNtCs*_4core5sliceSh* .text.unlikely._RNvMNtCs*_4core5sliceSh*
       .text._RNvMNtCs*_4core6optionINtB?_6Option* .text.unlikely._RNvMNtCs*_4core6optionINtB?_6Option*
       .text._RNvMNtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VechENtNtNtCs*_3std2io5error5Error* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VechENtNtNtCs*_3std2io5error5Error*
       .text._RNvMNtCs*_4core6resultINtB?_6ResultINtNtNtB?_4task4poll4PollNtNtNtC* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultINtNtNtB?_4task4poll4PollNtNtNtC*
+      .text._RNvMNtCs*_4core6resultINtB?_6ResultNtNtCs*_14chronik_config5value5Val* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultNtNtCs*_14chronik_config5value5Val*
       .text._RNvMNtCs*_4core6resultINtB?_6ResultNtNtCs*_3std2fs8MetadataNtNtNtB?_2io5* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultNtNtCs*_3std2fs8MetadataNtNtNtB?_2io5*
       .text._RNvMNtCs*_4core6resultINtB?_6ResultNtNtNtB?_3net11socket_addr10Soc* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultNtNtNtB?_3net11socket_addr10Soc*
       .text._RNvMNtCs*_4core6resultINtB?_6ResulthNtNtNtB?_3num5error15TryFromI* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResulthNtNtNtB?_3num5error15TryFromI*
-      .text._RNvMNtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorE6expectCs*_* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorE6expectCs*_*
+      .text._RNvMNtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorE6expectCs*_6miette* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultuNtNtB?_3fmt5ErrorE6expectCs*_6miette*
       .text._RNvMNtCs*_4core6resultINtB?_6ResultyNtNtNtB?_3num5error13ParseIntErrorE2okCs*_4toml* .text.unlikely._RNvMNtCs*_4core6resultINtB?_6ResultyNtNtNtB?_3num5error13ParseIntErrorE2okCs*_4toml*
       .text._RNvMNtCs*_4raft* .text.unlikely._RNvMNtCs*_4raft*
       .text._RNvMNtCs*_4toml3mapINtB?_3MapINtNtCs*_13serde_spanned7* .text.unlikely._RNvMNtCs*_4toml3mapINtB?_3MapINtNtCs*_13serde_spanned7*
@@ -1145,7 +1184,7 @@ SECTIONS
       .text._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search3new* .text.unlikely._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search3new*
       .text._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search4join* .text.unlikely._RNvMs0_NtCs*_14chronik_search6searchNtB?_6Search4join*
       .text._RNvMs0_NtCs*_15kafka_wire_core3apiNtB?_1* .text.unlikely._RNvMs0_NtCs*_15kafka_wire_core3apiNtB?_1*
-      .text._RNvMs0_NtCs*_18tracing_subscriber6reloa* .text.unlikely._RNvMs0_NtCs*_18tracing_subscriber6reloa*
+      .text._RNvMs0_NtCs*_18tracing_subscriber6reload* .text.unlikely._RNvMs0_NtCs*_18tracing_subscriber6reload*
       .text._RNvMs0_NtCs*_20signal_hook_registry9hal* .text.unlikely._RNvMs0_NtCs*_20signal_hook_registry9hal*
       .text._RNvMs0_NtCs*_4raft* .text.unlikely._RNvMs0_NtCs*_4raft*
       .text._RNvMs0_NtCs*_9hashbrown3mapINtB?_7HashM* .text.unlikely._RNvMs0_NtCs*_9hashbrown3mapINtB?_7HashM*
@@ -1167,7 +1206,6 @@ SECTIONS
       .text._RNvMs0_NtNtCs*_18tracing_subscriber6filter* .text.unlikely._RNvMs0_NtNtCs*_18tracing_subscriber6filter*
       .text._RNvMs0_NtNtCs*_3std3ffi6os_strNtB?_8OsString* .text.unlikely._RNvMs0_NtNtCs*_3std3ffi6os_strNtB?_8OsString*
       .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_21chronik_metadata_raft5c*
-      .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandE32forget* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder7command7CommandE32forget*
       .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8s* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_15chronik_runtime6config8s*
       .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8setting*
       .text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTNtNtNtCs*_3std3ffi6os_str8OsStringB* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTNtNtNtCs*_3std3ffi6os_str8OsStringB*
@@ -1209,7 +1247,7 @@ SECTIONS
       .text._RNvMs1_NtCs*_9hashbrown3rawNtB?_11TableLayout20ca* .text.unlikely._RNvMs1_NtCs*_9hashbrown3rawNtB?_11TableLayout20ca*
       .text._RNvMs1_NtNtCs*_11chronik_log9partition* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log9partition*
       .text._RNvMs1_NtNtCs*_11toml_parser6parser5eventN* .text.unlikely._RNvMs1_NtNtCs*_11toml_parser6parser5eventN*
-      .text._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Com* .text.unlikely._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Com*
+      .text._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Command19subcommand_required* .text.unlikely._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Command19subcommand_required*
       .text._RNvMs1_NtNtCs*_13chronik_kafka3net6bufferNtB?_10Re* .text.unlikely._RNvMs1_NtNtCs*_13chronik_kafka3net6bufferNtB?_10Re*
       .text._RNvMs1_NtNtCs*_13chronik_state8metadata5imageNtB?_9Partition6copies* .text.unlikely._RNvMs1_NtNtCs*_13chronik_state8metadata5imageNtB?_9Partition6copies*
       .text._RNvMs1_NtNtCs*_13chronik_state8metadata6recordNtB?_18ConfigResour* .text.unlikely._RNvMs1_NtNtCs*_13chronik_state8metadata6recordNtB?_18ConfigResour*
@@ -1221,13 +1259,13 @@ SECTIONS
       .text._RNvMs1_NtNtNtCs*_3std11collections4hash3mapINtB?_7HashMapy* .text.unlikely._RNvMs1_NtNtNtCs*_3std11collections4hash3mapINtB?_7HashMapy*
       .text._RNvMs1_NtNtNtCs*_5tokio7runtime* .text.unlikely._RNvMs1_NtNtNtCs*_5tokio7runtime*
       .text._RNvMs1_NtNtNtNtCs*_13chronik_kafka3api7consu* .text.unlikely._RNvMs1_NtNtNtNtCs*_13chronik_kafka3api7consu*
-      .text._RNvMs1c_NtNtCs*_12clap_builder7builde* .text.unlikely._RNvMs1c_NtNtCs*_12clap_builder7builde*
       .text._RNvMs1m_NtCs*_10raft_proto7eraftpbNtB?_* .text.unlikely._RNvMs1m_NtCs*_10raft_proto7eraftpbNtB?_*
       .text._RNvMs2_NtCs*_11chronik_log* .text.unlikely._RNvMs2_NtCs*_11chronik_log*
       .text._RNvMs2_NtCs*_12sharded_slab5shardINtB?_5* .text.unlikely._RNvMs2_NtCs*_12sharded_slab5shardINtB?_5*
       .text._RNvMs2_NtCs*_15* .text.unlikely._RNvMs2_NtCs*_15*
       .text._RNvMs2_NtCs*_3std2fsNtB?_4File* .text.unlikely._RNvMs2_NtCs*_3std2fsNtB?_4File*
       .text._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10deallocateCs*_5gimli* .text.unlikely._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10deallocateCs*_5gimli*
+      .text._RNvMs2_NtNtCs*_11chronik_log9partition5filesNtB?_9Ope* .text.unlikely._RNvMs2_NtNtCs*_11chronik_log9partition5filesNtB?_9Ope*
       .text._RNvMs2_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs2_NtNtCs*_12clap_builder7builder*
       .text._RNvMs2_NtNtCs*_13chronik_kafka3* .text.unlikely._RNvMs2_NtNtCs*_13chronik_kafka3*
       .text._RNvMs2_NtNtCs*_13chronik_state* .text.unlikely._RNvMs2_NtNtCs*_13chronik_state*
@@ -1252,6 +1290,7 @@ SECTIONS
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_1* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_1*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyRecor* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyRecor*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1*
+      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtNtCs*_11chronik_log9partition6shared10ref* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtNtCs*_11chronik_log9partition6shared10ref*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTNtNtCs*_13chronik_state3ids5LogIdjE* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTNtNtCs*_13chronik_state3ids5LogIdjE*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTy* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTy*
       .text._RNvMs3_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr* .text.unlikely._RNvMs3_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr*
@@ -1271,7 +1310,7 @@ SECTIONS
       .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtCs*_1* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtCs*_1*
       .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtNtCs*_1* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNtNtCs*_1*
       .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerbE* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerbE*
-      .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InneruE8completeCs*_18chronik_co* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InneruE8completeCs*_18chronik_co*
+      .text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InneruE* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InneruE*
       .text._RNvMs4_NtNtNtCs*_4toml2de6parser7devalueNtB?_7DeValue12as_table_mut* .text.unlikely._RNvMs4_NtNtNtCs*_4toml2de6parser7devalueNtB?_7DeValue12as_table_mut*
       .text._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt* .text.unlikely._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt*
       .text._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a* .text.unlikely._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a*
@@ -1280,7 +1319,6 @@ SECTIONS
       .text._RNvMs5_NtCs*_5alloc4wtf8NtNtCs*_4core4w* .text.unlikely._RNvMs5_NtCs*_5alloc4wtf8NtNtCs*_4core4w*
       .text._RNvMs5_NtNtCs*_12clap_builder7builder7comm* .text.unlikely._RNvMs5_NtNtCs*_12clap_builder7builder7comm*
       .text._RNvMs5_NtNtCs*_3std2io5errorNtB?_5Error4kind* .text.unlikely._RNvMs5_NtNtCs*_3std2io5errorNtB?_5Error4kind*
-      .text._RNvMs5_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivejE3newCs*_14regex_automat* .text.unlikely._RNvMs5_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivejE3newCs*_14regex_automat*
       .text._RNvMs5_NtNtCs*_5tokio4sync* .text.unlikely._RNvMs5_NtNtCs*_5tokio4sync*
       .text._RNvMs5_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvMs5_NtNtNtCs*_10kafka_wire9generated1*
       .text._RNvMs5_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvMs5_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
@@ -1306,11 +1344,11 @@ SECTIONS
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE12ins* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE12ins*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringsE12insert_entryCs*_13chr* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringsE12insert_entryCs*_13chr*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state13fetch_session14FetchPar* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state13fetch_session14FetchPar*
-      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state3ids7TopicIdNtNtB?_7set_val9SetValZSTE12i* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state3ids7TopicIdNtNtB?_7set_val9SetValZSTE12i*
+      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state3ids7TopicIdNtNtB?_7set_val9SetValZSTE12inse* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtCs*_13chronik_state3ids7TopicIdNtNtB?_7set_val9SetValZSTE12inse*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtNtCs*_13chronik_state5group6timers5TimerxE12in* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtNtCs*_13chronik_state5group6timers5TimerxE12in*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRINtNtCs*_4core6result6ResultRe* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRINtNtCs*_4core6result6ResultRe*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRNtNt* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRNtNt*
-      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryReNtNtB?_7set_val9SetValZSTE12i* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryReNtNtB?_7set_val9SetValZSTE12i*
+      .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryReNtNtB?_7set_val9SetValZSTE12inse* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryReNtNtB?_7set_val9SetValZSTE12inse*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRejE12insert_entryCs*_13chronik_state* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRejE12insert_entryCs*_13chronik_state*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryTRelENtNtB?_7set_val9SetValZ* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryTRelENtNtB?_7set_val9SetValZ*
       .text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryTxNtNtNtCs*_13chronik_state5gro*
@@ -1358,7 +1396,6 @@ SECTIONS
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request20Metada* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request20Metada*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_12clap_builder6parser7matc*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecRNtNtNtCs*_12clap_builder4util2id2IdE* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecRNtNtNtCs*_12clap_builder4util2id2IdE*
-      .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_12clap_builder7builder3str3* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_12clap_builder7builder3str3*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTReNtNtNtCs*_4core3net11socket_addr10S* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTReNtNtNtCs*_4core3net11socket_addr10S*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecjE4pushCs*_12clap_builder* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecjE4pushCs*_12clap_builder*
       .text._RNvMsF_NtCs*_5alloc3vecINtB?_3VeclE8push_mutCs*_10kafka_wire* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VeclE8push_mutCs*_10kafka_wire*
@@ -1386,9 +1423,7 @@ SECTIONS
       .text._RNvMs_NtCs*_13chronik_kafka5quotaNtB?_12QuotaManager* .text.unlikely._RNvMs_NtCs*_13chronik_kafka5quotaNtB?_12QuotaManager*
       .text._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13Fetc* .text.unlikely._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13Fetc*
       .text._RNvMs_NtCs*_14chronik_config* .text.unlikely._RNvMs_NtCs*_14chronik_config*
-      .text._RNvMs_NtCs*_15chronik_command9argumentsNtB?_13NodeArgu* .text.unlikely._RNvMs_NtCs*_15chronik_command9argumentsNtB?_13NodeArgu*
-      .text._RNvMs_NtCs*_15chronik_runtime* .text.unlikely._RNvMs_NtCs*_15chronik_runtime*
-      .text._RNvMs_NtCs*_15kafka_wire_core6taggedNtB* .text.unlikely._RNvMs_NtCs*_15kafka_wire_core6taggedNtB*
+      .text._RNvMs_NtCs*_15* .text.unlikely._RNvMs_NtCs*_15*
       .text._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5parse* .text.unlikely._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5parse*
       .text._RNvMs_NtCs*_17chronik_consensus* .text.unlikely._RNvMs_NtCs*_17chronik_consensus*
       .text._RNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata* .text.unlikely._RNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata*
@@ -1399,7 +1434,6 @@ SECTIONS
       .text._RNvMs_NtCs*_5alloc3vecINtB?_3Vec* .text.unlikely._RNvMs_NtCs*_5alloc3vecINtB?_3Vec*
       .text._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxINtNtNtNtB?_11collections5btree4node12InternalNodeTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxINtNtNtNtB?_11collections5btree4node12InternalNodeTReB??_ENtNtCs*_14chronik_co*
       .text._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxINtNtNtNtB?_11collections5btree4node8LeafNode* .text.unlikely._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxINtNtNtNtB?_11collections5btree4node8LeafNode*
-      .text._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6pa* .text.unlikely._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6pa*
       .text._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut1* .text.unlikely._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut1*
       .text._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut8split_to* .text.unlikely._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut8split_to*
       .text._RNvMs_NtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvMs_NtCs*_7socket26socketNtB?_6Socke*
@@ -1407,13 +1441,17 @@ SECTIONS
       .text._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde*
       .text._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Produ* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Produ*
       .text._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort*
-      .text._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18suspend_references* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18suspend_references*
+      .text._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog1* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog1*
       .text._RNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node* .text.unlikely._RNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node*
       .text._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage23get_required_usage_from* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage23get_required_usage_from*
       .text._RNvMs_NtNtCs*_12clap_builder6parser* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser*
-      .text._RNvMs_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs_NtNtCs*_12clap_builder7builder*
+      .text._RNvMs_NtNtCs*_12clap_builder7builder12value_parserNtB?_11Value* .text.unlikely._RNvMs_NtNtCs*_12clap_builder7builder12value_parserNtB?_11Value*
       .text._RNvMs_NtNtCs*_13chronik_kafka3net* .text.unlikely._RNvMs_NtNtCs*_13chronik_kafka3net*
-      .text._RNvMs_NtNtCs*_13chronik_state* .text.unlikely._RNvMs_NtNtCs*_13chronik_state*
+      .text._RNvMs_NtNtCs*_13chronik_state4disk* .text.unlikely._RNvMs_NtNtCs*_13chronik_state4disk*
+      .text._RNvMs_NtNtCs*_13chronik_state4tier8settingsNtNtB?_8metadata10Controller13check_tiering* .text.unlikely._RNvMs_NtNtCs*_13chronik_state4tier8settingsNtNtB?_8metadata10Controller13check_tiering*
+      .text._RNvMs_NtNtCs*_13chronik_state5group* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group*
+      .text._RNvMs_NtNtCs*_13chronik_state6access5usersNtB?_5Users9decoy_key* .text.unlikely._RNvMs_NtNtCs*_13chronik_state6access5usersNtB?_5Users9decoy_key*
+      .text._RNvMs_NtNtCs*_13chronik_state8metadata* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition11leads_since* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition11leads_since*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition13* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition13*
@@ -1465,7 +1503,6 @@ SECTIONS
       .text._RNvMsc_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtB?_6string6StringE12intersectionCs*_13chron* .text.unlikely._RNvMsc_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtB?_6string6StringE12intersectionCs*_13chron*
       .text._RNvMsc_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeaf* .text.unlikely._RNvMsc_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeaf*
       .text._RNvMsd_NtNtCs*_18tracing_subscriber6filte* .text.unlikely._RNvMsd_NtNtCs*_18tracing_subscriber6filte*
-      .text._RNvMsd_NtNtCs*_4core3ops5rangeINtB?_5Boun* .text.unlikely._RNvMsd_NtNtCs*_4core3ops5rangeINtB?_5Boun*
       .text._RNvMsd_NtNtNtCs*_* .text.unlikely._RNvMsd_NtNtNtCs*_*
       .text._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_12chronik_disk9scheduled13S* .text.unlikely._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_12chronik_disk9scheduled13S*
       .text._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_5tokio4sync9semaphore9Sem* .text.unlikely._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_5tokio4sync9semaphore9Sem*
@@ -1513,7 +1550,8 @@ SECTIONS
       .text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapxNtNtNtCs*_13chronik_state9partition9producers13ProducerStateE5entryB??_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapxNtNtNtCs*_13chronik_state9partition9producers13ProducerStateE5entryB??_*
       .text._RNvMsk_Nt* .text.unlikely._RNvMsk_Nt*
       .text._RNvMsl_Nt* .text.unlikely._RNvMsl_Nt*
-      .text._RNvMsn_Nt* .text.unlikely._RNvMsn_Nt*
+      .text._RNvMsn_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3Arc*
+      .text._RNvMsn_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node7NodeRefNtNtB??_6marker3Mut* .text.unlikely._RNvMsn_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node7NodeRefNtNtB??_6marker3Mut*
       .text._RNvMso_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNvMso_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
       .text._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spanned7S*
       .text._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingRNtNtCs*_14chronik_config8sett*
@@ -1527,7 +1565,6 @@ SECTIONS
       .text._RNvMsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet* .text.unlikely._RNvMsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet*
       .text._RNvMss_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet* .text.unlikely._RNvMss_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet*
       .text._RNvMst_NtCs*_4core4cellINtB?_7RefCellINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime9scheduler6HandleEE6borrowCs*_7reqwest* .text.unlikely._RNvMst_NtCs*_4core4cellINtB?_7RefCellINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime9scheduler6HandleEE6borrowCs*_7reqwest*
-      .text._RNvMst_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvMst_NtNtCs*_12clap_builder7builder12val*
       .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutINtNt* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutINtNt*
       .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt*
       .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutRNtNtCs*_14chronik_config8sett*
@@ -1536,7 +1573,6 @@ SECTIONS
       .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlINtNtB?_4sync3ArcNtNtNtCs*_13chro* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlINtNtB?_4sync3ArcNtNtNtCs*_13chro*
       .text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlNtNtNtCs*_13chronik_state5group7offsets15Committed* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutlNtNtNtCs*_13chronik_state5group7offsets15Committed*
       .text._RNvMsv_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMsv_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
-      .text._RNvMsx_NtNtCs*_12clap_builder7builder12value_parserNtB?_20RangedU64ValueParser3newB?_* .text.unlikely._RNvMsx_NtNtCs*_12clap_builder7builder12value_parserNtB?_20RangedU64ValueParser3newB?_*
       .text._RNvMsz_NtCs*_4core3numt16from_asci* .text.unlikely._RNvMsz_NtCs*_4core3numt16from_asci*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_3vec3VecReEINtNtB?_3set8BTreeSetN* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_3vec3VecReEINtNtB?_3set8BTreeSetN*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_4sync3ArceENtNtB?_7set_val9SetValZSTE10dying_nextCs*_13chronik_state* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_4sync3ArceENtNtB?_7set_val9SetValZSTE10dying_nextCs*_13chronik_state*
@@ -1569,13 +1605,13 @@ SECTIONS
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterxNtNt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterxNtNt*
       .text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIteryNtNt* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIteryNtNt*
       .text._RNvNtCs*_10raft_proto11conf_change13c* .text.unlikely._RNvNtCs*_10raft_proto11conf_change13c*
-      .text._RNvNtCs*_11chronik_cli12command_line* .text.unlikely._RNvNtCs*_11chronik_cli12command_line*
-      .text._RNvNtCs*_11chronik_cli13configuration4* .text.unlikely._RNvNtCs*_11chronik_cli13configuration4*
+      .text._RNvNtCs*_11chronik_cli13configuration* .text.unlikely._RNvNtCs*_11chronik_cli13configuration*
       .text._RNvNtCs*_11chronik_cli5start3run* .text.unlikely._RNvNtCs*_11chronik_cli5start3run*
       .text._RNvNtCs*_11chronik_cli7version7program* .text.unlikely._RNvNtCs*_11chronik_cli7version7program*
       .text._RNvNtCs*_11chronik_log10checkpoint12encode_group* .text.unlikely._RNvNtCs*_11chronik_log10checkpoint12encode_group*
       .text._RNvNtCs*_11chronik_log13wal_directory10configured* .text.unlikely._RNvNtCs*_11chronik_log13wal_directory10configured*
       .text._RNvNtCs*_11chronik_log4vote4read* .text.unlikely._RNvNtCs*_11chronik_log4vote4read*
+      .text._RNvNtCs*_11chronik_log6gather14write_gathered* .text.unlikely._RNvNtCs*_11chronik_log6gather14write_gathered*
       .text._RNvNtCs*_11chronik_log8snapshot11read_latest* .text.unlikely._RNvNtCs*_11chronik_log8snapshot11read_latest*
       .text._RNvNtCs*_11rand_chacha4guts11* .text.unlikely._RNvNtCs*_11rand_chacha4guts11*
       .text._RNvNtCs*_11toml_parser5lexer* .text.unlikely._RNvNtCs*_11toml_parser5lexer*
@@ -1586,7 +1622,6 @@ SECTIONS
       .text._RNvNtCs*_12chronik_wire12api_versions21api_versions_response* .text.unlikely._RNvNtCs*_12chronik_wire12api_versions21api_versions_response*
       .text._RNvNtCs*_12chronik_wire5frame1* .text.unlikely._RNvNtCs*_12chronik_wire5frame1*
       .text._RNvNtCs*_12tracing_core* .text.unlikely._RNvNtCs*_12tracing_core*
-      .text._RNvNtCs*_13anstyle_parse5state12stat* .text.unlikely._RNvNtCs*_13anstyle_parse5state12stat*
       .text._RNvNtCs*_13chronik_kafka11protections11prote* .text.unlikely._RNvNtCs*_13chronik_kafka11protections11prote*
       .text._RNvNtCs*_13chronik_state* .text.unlikely._RNvNtCs*_13chronik_state*
       .text._RNvNtCs*_14chronik_config10look_alike2of* .text.unlikely._RNvNtCs*_14chronik_config10look_alike2of*
@@ -1599,7 +1634,7 @@ SECTIONS
       .text._RNvNtCs*_14chronik_config7cluster* .text.unlikely._RNvNtCs*_14chronik_config7cluster*
       .text._RNvNtCs*_14chronik_config8settings4text* .text.unlikely._RNvNtCs*_14chronik_config8settings4text*
       .text._RNvNtCs*_14chronik_config9addresses* .text.unlikely._RNvNtCs*_14chronik_config9addresses*
-      .text._RNvNtCs*_15chronik_command4* .text.unlikely._RNvNtCs*_15chronik_command4*
+      .text._RNvNtCs*_15chronik_command4text* .text.unlikely._RNvNtCs*_15chronik_command4text*
       .text._RNvNtCs*_15chronik_command5print12is_colourful* .text.unlikely._RNvNtCs*_15chronik_command5print12is_colourful*
       .text._RNvNtCs*_15chronik_command5print6source* .text.unlikely._RNvNtCs*_15chronik_command5print6source*
       .text._RNvNtCs*_15chronik_command5print8problems* .text.unlikely._RNvNtCs*_15chronik_command5print8problems*
@@ -1619,7 +1654,6 @@ SECTIONS
       .text._RNvNtCs*_9getrandom3imp15getrandom_* .text.unlikely._RNvNtCs*_9getrandom3imp15getrandom_*
       .text._RNvNtCs*_9once_cell3imp18initialize* .text.unlikely._RNvNtCs*_9once_cell3imp18initialize*
       .text._RNvNtNtCs*_10std_detect6detect5cache21d* .text.unlikely._RNvNtNtCs*_10std_detect6detect5cache21d*
-      .text._RNvNtNtCs*_11chronik_cli5group9arguments7to_help* .text.unlikely._RNvNtNtCs*_11chronik_cli5group9arguments7to_help*
       .text._RNvNtNtCs*_11chronik_cli5start1* .text.unlikely._RNvNtNtCs*_11chronik_cli5start1*
       .text._RNvNtNtCs*_11chronik_cli5start6notify4send* .text.unlikely._RNvNtNtCs*_11chronik_cli5start6notify4send*
       .text._RNvNtNtCs*_11chronik_cli5start7logging* .text.unlikely._RNvNtNtCs*_11chronik_cli5start7logging*
@@ -1642,7 +1676,7 @@ SECTIONS
       .text._RNvNtNtCs*_11toml_parser7decoder6string19decode_* .text.unlikely._RNvNtNtCs*_11toml_parser7decoder6string19decode_*
       .text._RNvNtNtCs*_12clap_builder6parser9validator23gather_* .text.unlikely._RNvNtNtCs*_12clap_builder6parser9validator23gather_*
       .text._RNvNtNtCs*_13chronik_kafka3api7produce* .text.unlikely._RNvNtNtCs*_13chronik_kafka3api7produce*
-      .text._RNvNtNtCs*_13chronik_state4tier8settings7is_true* .text.unlikely._RNvNtNtCs*_13chronik_state4tier8settings7is_true*
+      .text._RNvNtNtCs*_13chronik_state4link7configs18check_link_configs* .text.unlikely._RNvNtNtCs*_13chronik_state4link7configs18check_link_configs*
       .text._RNvNtNtCs*_13chronik_state5group* .text.unlikely._RNvNtNtCs*_13chronik_state5group*
       .text._RNvNtNtCs*_13chronik_state8metadata* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata*
       .text._RNvNtNtCs*_14chronik_config4file* .text.unlikely._RNvNtNtCs*_14chronik_config4file*
@@ -1714,15 +1748,14 @@ SECTIONS
       .text._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapNtNtCs*_3std2fs7ReadDirNCNvXN* .text.unlikely._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapNtNtCs*_3std2fs7ReadDirNCNvXN*
       .text._RNvXNtNtCs*_4core6future* .text.unlikely._RNvXNtNtCs*_4core6future*
       .text._RNvXNtNtCs*_4rand4rngs6threadNtB?_9Thr* .text.unlikely._RNvXNtNtCs*_4rand4rngs6threadNtB?_9Thr*
-      .text._RNvXNtNtCs*_5alloc3vec1* .text.unlikely._RNvXNtNtCs*_5alloc3vec1*
+      .text._RNvXNtNtCs*_5alloc3vec10partial_eqINtB?_3Vec* .text.unlikely._RNvXNtNtCs*_5alloc3vec10partial_eqINtB?_3Vec*
+      .text._RNvXNtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_11toml_parser5lexer5token5T* .text.unlikely._RNvXNtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_11toml_parser5lexer5token5T*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coor* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coor*
-      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNt*
+      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_7flatten7FlatMapINtNtB??_6option4IterB??_EIB??_INtNtNtB??_3str4iter5SplitcENvMB??_e4trimENCNvNtCs*_14chronik_config13node_security13allowed_* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_7flatten7FlatMapINtNtB??_6option4IterB??_EIB??_INtNtNtB??_3str4iter5SplitcENvMB??_e4trimENCNvNtCs*_14chronik_config13node_security13allowed_*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_*
-      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_13chronik_state3ids5LogIdEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtB??_7flatten7FlatMapI* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_13chronik_state3ids5LogIdEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtB??_7flatten7FlatMapI*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_14chronik_config* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_14chronik_config*
-      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_15chronik_command4exit4ExitEINtB?_1* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_15chronik_command4exit4ExitEINtB?_1*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder14possible_value13Possibl* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder14possible_value13Possibl*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state5group7message13FetchedOffsetEI* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state5group7message13FetchedOffsetEI*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7Fla* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7Fla*
@@ -1739,14 +1772,14 @@ SECTIONS
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTReNtNtB?_6string6StringEEINtB?_* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTReNtNtB?_6string6StringEEINtB?_*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTjINtNtCs*_4core6result6Res* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTjINtNtCs*_4core6result6Res*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTlNtNtCs*_15chronik_runtime6config8H* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTlNtNtCs*_15chronik_runtime6config8H*
-      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTllEEINtB?_18SpecFromIterNe* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTllEEINtB?_18SpecFromIterNe*
+      .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTllEEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtNtB??_3str4iter5SplitcENCNvMNtN* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTllEEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtNtB??_3str4iter5SplitcENCNvMNtN*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map6ValueslINtNtB?_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvNtB??_9placement5place0ENCB* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map6ValueslINtNtB?_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvNtB??_9placement5place0ENCB*
       .text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtNtCs*_4core4iter8adapters* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtNtCs*_4core4iter8adapters*
       .text._RNvXNtNtNtCs*_10kafka_wire9generated16init_producer_id25init_producer_id_respons* .text.unlikely._RNvXNtNtNtCs*_10kafka_wire9generated16init_producer_id25init_producer_id_respons*
-      .text._RNvXNtNtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXNtNtNtCs*_12clap_builder7builder12val*
       .text._RNvXNtNtNtCs*_18tracing_subscriber3fmt4t* .text.unlikely._RNvXNtNtNtCs*_18tracing_subscriber3fmt4t*
       .text._RNvXNtNtNtCs*_3std6thread6thread18thread_na* .text.unlikely._RNvXNtNtNtCs*_3std6thread6thread18thread_na*
-      .text._RNvXNtNtNtCs*_4core* .text.unlikely._RNvXNtNtNtCs*_4core*
+      .text._RNvXNtNtNtCs*_4core3* .text.unlikely._RNvXNtNtNtCs*_4core3*
+      .text._RNvXNtNtNtCs*_4core4iter6traits7collect* .text.unlikely._RNvXNtNtNtCs*_4core4iter6traits7collect*
       .text._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMap* .text.unlikely._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMap*
       .text._RNvXNtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt* .text.unlikely._RNvXNtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt*
       .text._RNvXNtNtNtNtCs*_5tokio3net3tcp* .text.unlikely._RNvXNtNtNtNtCs*_5tokio3net3tcp*
@@ -1755,19 +1788,18 @@ SECTIONS
       .text._RNvXNvNtNtCs*_5tokio4task4coop11with_bud* .text.unlikely._RNvXNvNtNtCs*_5tokio4task4coop11with_bud*
       .text._RNvXNvNtNtNtCs*_4core4iter6traits7collect14default_extendTINtNtCs*_5alloc3vec3VecINtNtNtCs*_3std6thread11j* .text.unlikely._RNvXNvNtNtNtCs*_4core4iter6traits7collect14default_extendTINtNtCs*_5alloc3vec3VecINtNtNtCs*_3std6thread11j*
       .text._RNvXNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerppENtNtCs*_10serde_core3ser10Serializer11collect_strINtB?_7AdapterNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerppENtNtCs*_10serde_core3ser10Serializer11collect_strINtB?_7AdapterNtNtNtCs*_18tracing_subsc*
-      .text._RNvXNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_9DropGuardNtNtNtCs*_12clap_builder7builder3arg3* .text.unlikely._RNvXNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_9DropGuardNtNtNtCs*_12clap_builder7builder3arg3*
       .text._RNvXNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_7DropperINtNtB?_3vec3VechEEB??_4dropCs*_* .text.unlikely._RNvXNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_7DropperINtNtB?_3vec3VechEEB??_4dropCs*_*
       .text._RNvXNvXse_NtNtCs*_5alloc3vec9into* .text.unlikely._RNvXNvXse_NtNtCs*_5alloc3vec9into*
-      .text._RNvXs0_NtCs*_11chronik_cli* .text.unlikely._RNvXs0_NtCs*_11chronik_cli*
       .text._RNvXs0_NtCs*_11toml_parser7decoderReNtB?* .text.unlikely._RNvXs0_NtCs*_11toml_parser7decoderReNtB?*
       .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedF* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedF*
       .text._RNvXs0_NtCs*_15* .text.unlikely._RNvXs0_NtCs*_15*
       .text._RNvXs0_NtCs*_3std3envNtB?_6VarsOsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4next* .text.unlikely._RNvXs0_NtCs*_3std3envNtB?_6VarsOsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4next*
       .text._RNvXs0_NtCs*_4* .text.unlikely._RNvXs0_NtCs*_4*
-      .text._RNvXs0_NtCs*_5alloc* .text.unlikely._RNvXs0_NtCs*_5alloc*
+      .text._RNvXs0_NtCs*_5alloc3strNtNtB?_6string6StringINtNtCs*_4core6borrow6BorroweE6borrowCs*_12regex_syntax* .text.unlikely._RNvXs0_NtCs*_5alloc3strNtNtB?_6string6StringINtNtCs*_4core6borrow6BorroweE6borrowCs*_12regex_syntax*
+      .text._RNvXs0_NtCs*_5alloc5sliceSRShINtB?_6ConcathE6concatCs*_21chronik_metadata_raft* .text.unlikely._RNvXs0_NtCs*_5alloc5sliceSRShINtB?_6ConcathE6concatCs*_21chronik_metadata_raft*
+      .text._RNvXs0_NtCs*_5alloc6borrowINtB?_3CoweENtNtCs*_4core5clone5Clone5cloneCs*_4toml* .text.unlikely._RNvXs0_NtCs*_5alloc6borrowINtB?_3CoweENtNtCs*_4core5clone5Clone5cloneCs*_4toml*
       .text._RNvXs0_NtCs*_5bytes9bytes_mutNtB?_8Byte* .text.unlikely._RNvXs0_NtCs*_5bytes9bytes_mutNtB?_8Byte*
       .text._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_*
-      .text._RNvXs0_NtNtCs*_11chronik_cli7cluster* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli7cluster*
       .text._RNvXs0_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXs0_NtNtCs*_12clap_builder7builder*
       .text._RNvXs0_NtNtCs*_13chronik_* .text.unlikely._RNvXs0_NtNtCs*_13chronik_*
       .text._RNvXs0_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs0_NtNtCs*_18tracing_subscriber*
@@ -1778,7 +1810,7 @@ SECTIONS
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNCNvMNtCs*_19chronik_coordina* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNCNvMNtCs*_19chronik_coordina*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_12chronik_node* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_12chronik_node*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_19chronik_coordinator7runt* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_19chronik_coordinator7runt*
-      .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_5tokio6signalNtB??_8RxFuture4recv00ENtNtB?_6future6Future4pollCs*_12chronik_node* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_5tokio6signalNtB??_8RxFuture4recv00ENtNtB?_6future6Future4pollCs*_12chronik_node*
+      .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_5tokio6signalNtB??_8RxFut* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_5tokio6signalNtB??_8RxFut*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB??_6ser* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB??_6ser*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB??_* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB??_*
       .text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_12chronik_node3run8run_nod* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_12chronik_node3run8run_nod*
@@ -1788,18 +1820,17 @@ SECTIONS
       .text._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecINtNtNtCs*_3std6thread11join_h* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecINtNtNtCs*_3std6thread11join_h*
       .text._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemEINtB?_10* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemEINtB?_10*
       .text._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_1* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_1*
-      .text._RNvXs0_NtNtCs*_8anstream7adapter5stripNtB?* .text.unlikely._RNvXs0_NtNtCs*_8anstream7adapter5stripNtB?*
+      .text._RNvXs0_NtNtCs*_5tokio4sync7oneshotINtB?_6Sender* .text.unlikely._RNvXs0_NtNtCs*_5tokio4sync7oneshotINtB?_6Sender*
       .text._RNvXs0_NtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvXs0_NtNtNtCs*_10kafka_wire9generated13*
       .text._RNvXs0_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?* .text.unlikely._RNvXs0_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?*
-      .text._RNvXs0_NtNtNtCs*_11chronik_cli7cluster8reas* .text.unlikely._RNvXs0_NtNtNtCs*_11chronik_cli7cluster8reas*
       .text._RNvXs0_NtNtNtCs*_3mio3net3tcp6streamRNtB?_9TcpStrea* .text.unlikely._RNvXs0_NtNtNtCs*_3mio3net3tcp6streamRNtB?_9TcpStrea*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6OptionNt* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6OptionNt*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringENCNvMNtCs*_11chronik_log9run_filesNtB??_8RunFiles4logs0ENtNtNtB?_6traits8ite* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringENCNvMNtCs*_11chronik_log9run_filesNtB??_8RunFiles4logs0ENtNtNtB?_6traits8ite*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_IB?_INtNtNtB?_5slice4iter4* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_IB?_INtNtNtB?_5slice4iter4*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerERINtNtCs*_5alloc3vec3VecNtNtB??_8settings10AssignmentENCNvB??_5given0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerERINtNtCs*_5alloc3vec3VecNtNtB??_8settings10AssignmentENCNvB??_5given0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_15chronik_command* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_15chronik_command*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder9arg_group8ArgGroupENCNvM* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder9arg_group8ArgGroupENCNvM*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvMs_NtCs*_15chronik_replica* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvMs_NtCs*_15chronik_replica*
@@ -1814,18 +1845,15 @@ SECTIONS
       .text._RNvXs10_NtNtNtCs*_5alloc11collections5btree3mapINtB?_9ValuesMutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvXs10_NtNtNtCs*_5alloc11collections5btree3mapINtB?_9ValuesMutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5gro*
       .text._RNvXs12_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs12_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXs13_NtCs*_12tracing_core5fieldyNtB?_* .text.unlikely._RNvXs13_NtCs*_12tracing_core5fieldyNtB?_*
-      .text._RNvXs13_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs13_NtNtCs*_12clap_builder7builder12va*
-      .text._RNvXs14_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs14_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXs15_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs15_NtNtCs*_12clap_builder7builder12va*
-      .text._RNvXs16_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs16_NtNtCs*_12clap_builder7builder12va*
-      .text._RNvXs17_Nt* .text.unlikely._RNvXs17_Nt*
+      .text._RNvXs17_NtCs*_12tracing_core5fieldjNtB?_5* .text.unlikely._RNvXs17_NtCs*_12tracing_core5fieldjNtB?_5*
+      .text._RNvXs17_NtNtCs*_4core3str4iterINtB?_15SplitTer* .text.unlikely._RNvXs17_NtNtCs*_4core3str4iterINtB?_15SplitTer*
       .text._RNvXs1F_NtCs*_5alloc6stringlNtB?_12* .text.unlikely._RNvXs1F_NtCs*_5alloc6stringlNtB?_12*
-      .text._RNvXs1G_NtCs*_* .text.unlikely._RNvXs1G_NtCs*_*
+      .text._RNvXs1G_NtCs*_6winnow6streamThhEINtB?_13ContainsTokenhE14contains_tokenCs*_11t* .text.unlikely._RNvXs1G_NtCs*_6winnow6streamThhEINtB?_13ContainsTokenhE14contains_tokenCs*_11t*
       .text._RNvXs1J_NtCs*_6winnow6streamT* .text.unlikely._RNvXs1J_NtCs*_6winnow6streamT*
       .text._RNvXs1K_NtCs*_5alloc6stringjNtB?_12SpecToString14spec_to_stringCs*_12regex_syntax* .text.unlikely._RNvXs1K_NtCs*_5alloc6stringjNtB?_12SpecToString14spec_to_stringCs*_12regex_syntax*
       .text._RNvXs1Y_NtCs*_3std4pathNtB?_9ComponentN* .text.unlikely._RNvXs1Y_NtCs*_3std4pathNtB?_9ComponentN*
       .text._RNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc*
-      .text._RNvXs1_NtCs*_11chronik_cli1* .text.unlikely._RNvXs1_NtCs*_11chronik_cli1*
       .text._RNvXs1_NtCs*_11to* .text.unlikely._RNvXs1_NtCs*_11to*
       .text._RNvXs1_NtCs*_12c* .text.unlikely._RNvXs1_NtCs*_12c*
       .text._RNvXs1_NtCs*_14chronik_schema13compatibilityNtB?_5Leve* .text.unlikely._RNvXs1_NtCs*_14chronik_schema13compatibilityNtB?_5Leve*
@@ -1837,10 +1865,10 @@ SECTIONS
       .text._RNvXs1_NtCs*_5alloc7raw_vecINtB?_6RawVe* .text.unlikely._RNvXs1_NtCs*_5alloc7raw_vecINtB?_6RawVe*
       .text._RNvXs1_NtCs*_5bytes5bytesNtB?_5BytesNtNtNtCs*_4core3ops4drop4Drop4dropCs*_10kafka_wire* .text.unlikely._RNvXs1_NtCs*_5bytes5bytesNtB?_5BytesNtNtNtCs*_4core3ops4drop4Drop4dropCs*_10kafka_wire*
       .text._RNvXs1_NtCs*_7socket28sockaddrNtB?_8Soc* .text.unlikely._RNvXs1_NtCs*_7socket28sockaddrNtB?_8Soc*
-      .text._RNvXs1_NtNtCs*_11chronik_* .text.unlikely._RNvXs1_NtNtCs*_11chronik_*
+      .text._RNvXs1_NtNtCs*_11chronik_log3wal6commitNtB?_10OpenCom* .text.unlikely._RNvXs1_NtNtCs*_11chronik_log3wal6commitNtB?_10OpenCom*
       .text._RNvXs1_NtNtCs*_12clap_builder* .text.unlikely._RNvXs1_NtNtCs*_12clap_builder*
       .text._RNvXs1_NtNtCs*_18tracing_subscriber8registry7shardedNtB?_8Re* .text.unlikely._RNvXs1_NtNtCs*_18tracing_subscriber8registry7shardedNtB?_8Re*
-      .text._RNvXs1_NtNtCs*_3std3net3tcpRNtB?_9TcpStr* .text.unlikely._RNvXs1_NtNtCs*_3std3net3tcpRNtB?_9TcpStr*
+      .text._RNvXs1_NtNtCs*_3std3net3tcpRNtB?_9TcpStreamN* .text.unlikely._RNvXs1_NtNtCs*_3std3net3tcpRNtB?_9TcpStreamN*
       .text._RNvXs1_NtNtCs*_4core* .text.unlikely._RNvXs1_NtNtCs*_4core*
       .text._RNvXs1_NtNtCs*_5tokio4* .text.unlikely._RNvXs1_NtNtCs*_5tokio4*
       .text._RNvXs1_NtNtCs*_6winnow6stream5tokenINtB?_* .text.unlikely._RNvXs1_NtNtCs*_6winnow6stream5tokenINtB?_*
@@ -1849,7 +1877,7 @@ SECTIONS
       .text._RNvXs1_NtNtNtCs*_3std* .text.unlikely._RNvXs1_NtNtNtCs*_3std*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters10filter_map19filter_map_try_foldTRNtNtCs*_5alloc6string6S* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters10filter_map19filter_map_try_foldTRNtNtCs*_5alloc6string6S*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvNtNtNtNtB?_4iter6traits8iterator8Iterator4find5checkRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvNtNtNtNtB?_4iter6traits8iterator8Iterator4find5checkRNtNtCs*_14chronik_config8sett*
-      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4takeINtB?_4TakepENtNtNtB??_6traits8iterator8Iterator8try_fold5checkRTINtNtB?_6result6ResultRe* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4takeINtB?_4TakepENtNtNtB??_6traits8iterator8Iterator8try_fold5checkRTINtNtB?_6result6ResultRe*
+      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inherite* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inherite*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_15chronik_command9argument* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_15chronik_command9argument*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator1* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator1*
@@ -1858,16 +1886,13 @@ SECTIONS
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs5_NtNtCs*_12clap_builder7builde* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs5_NtNtCs*_12clap_builder7builde*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs_NtNtCs*_13chronik_state5group7classicNtB?_12Clas* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs_NtNtCs*_13chronik_state5group7classicNtB?_12Clas*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_14chronik_config* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_14chronik_config*
-      .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_15chronik_command4exit5tables* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_15chronik_command4exit5tables*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtCs*_11toml_parser7decoder6strin* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtCs*_11toml_parser7decoder6strin*
       .text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inheriteds_0INtB* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtNtCs*_13chronik_state8metadata7configs8settings9inheriteds_0INtB*
       .text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_3map3MapIB??_NtNtCs*_3std3env6VarsOsNCNvNtCs*_14chronik_config11environment17process_variables0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_3map3MapIB??_NtNtCs*_3std3env6VarsOsNCNvNtCs*_14chronik_config11environment17process_variables0ENCB??_s_0ENCB??_s0_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_*
-      .text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_5chain5ChainINtNtB?_6option8IntoIterNtNtCs* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_5chain5ChainINtNtB?_6option8IntoIterNtNtCs*
       .text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENCNvNtNtCs*_11toml_par* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENCNvNtNtCs*_11toml_par*
-      .text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterTReRSRSNtN* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterTReRSRSNtN*
       .text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6option4IterNtNtCs*_15chronik_runtime6config13* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6option4IterNtNtCs*_15chronik_runtime6config13*
       .text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_8lock_api6rwlock* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_8lock_api6rwlock*
-      .text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerEINtNtCs*_5alloc3vec3VecNtNtB??_8settings8ListenerENCNvNtB??_4load3lays_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerEINtNtCs*_5alloc3vec3VecNtNtB??_8settings8ListenerENCNvNtB??_4load3lays_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_*
+      .text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerEINtNtCs*_5al* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerEINtNtCs*_5al*
       .text._RNvXs1_NtNtNtCs*_5tokio* .text.unlikely._RNvXs1_NtNtNtCs*_5tokio*
       .text._RNvXs1_NtNtNtNtCs*_5tokio3net4unix8datagram6soc* .text.unlikely._RNvXs1_NtNtNtNtCs*_5tokio3net4unix8datagram6soc*
       .text._RNvXs1b_NtCs*_3std4pathNtB?_7DisplayNtN* .text.unlikely._RNvXs1b_NtCs*_3std4pathNtB?_7DisplayNtN*
@@ -1889,7 +1914,6 @@ SECTIONS
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7S*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_1* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_1*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtB?_3net11socket_addr10Socket* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtB?_3net11socket_addr10Socket*
-      .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder3arg3ArgENtNtNtNtB?_4iter* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder3arg3ArgENtNtNtNtB?_4iter*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_response23Joi* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_response23Joi*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated12*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated13*
@@ -1897,20 +1921,19 @@ SECTIONS
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterTReB?_EENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_12object_store* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterTReB?_EENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_12object_store*
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_*
       .text._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits* .text.unlikely._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits*
-      .text._RNvXs2_NtCs*_11chronik_* .text.unlikely._RNvXs2_NtCs*_11chronik_*
+      .text._RNvXs2_NtCs*_11chronik_log5chunkNtB?_5ChunkNtNtN* .text.unlikely._RNvXs2_NtCs*_11chronik_log5chunkNtB?_5ChunkNtNtN*
       .text._RNvXs2_NtCs*_12chronik_disk4realNtB?_10C* .text.unlikely._RNvXs2_NtCs*_12chronik_disk4realNtB?_10C*
       .text._RNvXs2_NtCs*_14chronik_config5valueNtB?_5ValueNtN* .text.unlikely._RNvXs2_NtCs*_14chronik_config5valueNtB?_5ValueNtN*
       .text._RNvXs2_NtCs*_15kafka_wire_core6stringNtB* .text.unlikely._RNvXs2_NtCs*_15kafka_wire_core6stringNtB*
       .text._RNvXs2_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik* .text.unlikely._RNvXs2_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik*
       .text._RNvXs2_NtCs*_5alloc* .text.unlikely._RNvXs2_NtCs*_5alloc*
       .text._RNvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut9put_slice* .text.unlikely._RNvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut9put_slice*
-      .text._RNvXs2_NtNtCs*_11* .text.unlikely._RNvXs2_NtNtCs*_11*
+      .text._RNvXs2_NtNtCs*_11toml_parser6parser5eventN* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventN*
       .text._RNvXs2_NtNtCs*_12clap_builder* .text.unlikely._RNvXs2_NtNtCs*_12clap_builder*
       .text._RNvXs2_NtNtCs*_3std* .text.unlikely._RNvXs2_NtNtCs*_3std*
       .text._RNvXs2_NtNtCs*_4core3* .text.unlikely._RNvXs2_NtNtCs*_4core3*
-      .text._RNvXs2_NtNtCs*_4core5array4iterINtB?_8IntoIterReKj* .text.unlikely._RNvXs2_NtNtCs*_4core5array4iterINtB?_8IntoIterReKj*
       .text._RNvXs2_NtNtCs*_4core5slice3cmpNtNtNtCs*_13chronik_state5group6record11MemberValueINtB?* .text.unlikely._RNvXs2_NtNtCs*_4core5slice3cmpNtNtNtCs*_13chronik_state5group6record11MemberValueINtB?*
-      .text._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINt* .text.unlikely._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINt*
+      .text._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINtB?_3VechEINtB?_10SpecExtendRhINt* .text.unlikely._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINtB?_3VechEINtB?_10SpecExtendRhINt*
       .text._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiverbENtNtNtCs*_4core3ops4dro* .text.unlikely._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiverbENtNtNtCs*_4core3ops4dro*
       .text._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiveruENtNtNtCs*_4core3ops4drop4Drop4dropCs*_18chronik_controller* .text.unlikely._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiveruENtNtNtCs*_4core3ops4drop4Drop4dropCs*_18chronik_controller*
       .text._RNvXs2_NtNtCs*_8arc_swap4debt4listNtB?_9* .text.unlikely._RNvXs2_NtNtCs*_8arc_swap4debt4listNtB?_9*
@@ -1924,15 +1947,13 @@ SECTIONS
       .text._RNvXs2_NtNtNtCs*_4* .text.unlikely._RNvXs2_NtNtNtCs*_4*
       .text._RNvXs2_NtNtNtCs*_5* .text.unlikely._RNvXs2_NtNtNtCs*_5*
       .text._RNvXs2_NtNtNtNt* .text.unlikely._RNvXs2_NtNtNtNt*
-      .text._RNvXs3_NtCs*_11chronik_cli12command_lineNtB?_9Ar* .text.unlikely._RNvXs3_NtCs*_11chronik_cli12command_lineNtB?_9Ar*
       .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10D* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10D*
-      .text._RNvXs3_NtCs*_14chronik_* .text.unlikely._RNvXs3_NtCs*_14chronik_*
+      .text._RNvXs3_NtCs*_14chronik_config5valueNtB?_7Address* .text.unlikely._RNvXs3_NtCs*_14chronik_config5valueNtB?_7Address*
       .text._RNvXs3_NtCs*_15* .text.unlikely._RNvXs3_NtCs*_15*
       .text._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt* .text.unlikely._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt*
       .text._RNvXs3_NtCs*_4core* .text.unlikely._RNvXs3_NtCs*_4core*
       .text._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN* .text.unlikely._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN*
       .text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_*
-      .text._RNvXs3_NtNtCs*_15chronik_command4http4nod* .text.unlikely._RNvXs3_NtNtCs*_15chronik_command4http4nod*
       .text._RNvXs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs3_NtNtCs*_18tracing_subscriber*
       .text._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsString* .text.unlikely._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsString*
       .text._RNvXs3_NtNtCs*_4core3str* .text.unlikely._RNvXs3_NtNtCs*_4core3str*
@@ -1955,7 +1976,7 @@ SECTIONS
       .text._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtNtCs*_12clap_builder7builder12value_parser11ValueParserENtNtB?_5clone5Clone5cloneB?_* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptionNtNtNtCs*_12clap_builder7builder12value_parser11ValueParserENtNtB?_5clone5Clone5cloneB?_*
       .text._RNvXs4_NtCs*_4core6optionINtB?_6OptiontENtNtB?_5clone5Clone5clo* .text.unlikely._RNvXs4_NtCs*_4core6optionINtB?_6OptiontENtNtB?_5clone5Clone5clo*
       .text._RNvXs4_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core5clone5Clone5clone* .text.unlikely._RNvXs4_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core5clone5Clone5clone*
-      .text._RNvXs4_NtNtCs*_11* .text.unlikely._RNvXs4_NtNtCs*_11*
+      .text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14Recur* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14Recur*
       .text._RNvXs4_NtNtCs*_12clap_builder* .text.unlikely._RNvXs4_NtNtCs*_12clap_builder*
       .text._RNvXs4_NtNtCs*_13chronik_state5group6timersNtB?_5TimerN* .text.unlikely._RNvXs4_NtNtCs*_13chronik_state5group6timersNtB?_5TimerN*
       .text._RNvXs4_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs4_NtNtCs*_18tracing_subscriber*
@@ -1971,25 +1992,21 @@ SECTIONS
       .text._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleuENtNtNtCs*_4core6future6future6Future4pollCs*_12chronik_node* .text.unlikely._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleuENtNtNtCs*_4core6future6future6Future4pollCs*_12chronik_node*
       .text._RNvXs4_NtNtNtNtCs*_3std2os4unix3net6streamRN* .text.unlikely._RNvXs4_NtNtNtNtCs*_3std2os4unix3net6streamRN*
       .text._RNvXs5_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNt* .text.unlikely._RNvXs5_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNt*
-      .text._RNvXs5_NtCs*_11* .text.unlikely._RNvXs5_NtCs*_11*
+      .text._RNvXs5_NtCs*_11toml_parser6sourceNtB?_4S* .text.unlikely._RNvXs5_NtCs*_11toml_parser6sourceNtB?_4S*
       .text._RNvXs5_NtCs*_12tracing_core5fieldeNtB?_5V* .text.unlikely._RNvXs5_NtCs*_12tracing_core5fieldeNtB?_5V*
       .text._RNvXs5_NtCs*_18tracing_subscriber5fieldRNtNtCs*_12tracing_core5event5EventNtB?_12Record* .text.unlikely._RNvXs5_NtCs*_18tracing_subscriber5fieldRNtNtCs*_12tracing_core5event5EventNtB?_12Record*
-      .text._RNvXs5_NtNtCs*_11chronik_cli* .text.unlikely._RNvXs5_NtNtCs*_11chronik_cli*
       .text._RNvXs5_NtNtCs*_18tracing_subscriber3fmt6fo* .text.unlikely._RNvXs5_NtNtCs*_18tracing_subscriber3fmt6fo*
       .text._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5range5RangejEINtNtNtB?_5slice5index10SliceIndexeE3getCs*_11toml_parser* .text.unlikely._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5range5RangejEINtNtNtB?_5slice5index10SliceIndexeE3getCs*_11toml_parser*
       .text._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5range5RangejEINtNtNtB?_5slice5index10SliceIndexeE5indexCs*_11toml_parser* .text.unlikely._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5range5RangejEINtNtNtB?_5slice5index10SliceIndexeE5indexCs*_11toml_parser*
       .text._RNvXs5_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range5RangejENtNtNtB?_6traits12double_ended19DoubleEndedIterator9next_backCs*_11toml_parser* .text.unlikely._RNvXs5_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range5RangejENtNtNtB?_6traits12double_ended19DoubleEndedIterator9next_backCs*_11toml_parser*
-      .text._RNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainNtNtNtCs*_12clap_builder7builder3arg3* .text.unlikely._RNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainNtNtNtCs*_12clap_builder7builder3arg3*
       .text._RNvXs5_NtNtNtCs*_10kafka_wire9generated10join_group19join_group_responseNtB?_* .text.unlikely._RNvXs5_NtNtNtCs*_10kafka_wire9generated10join_group19join_group_responseNtB?_*
       .text._RNvXs5_NtNtNtCs*_10kafka_wire9generated12api_versions20api_versio* .text.unlikely._RNvXs5_NtNtNtCs*_10kafka_wire9generated12api_versions20api_versio*
       .text._RNvXs5_NtNtNtCs*_10kafka_wire9generated16init_producer_id24init_pr* .text.unlikely._RNvXs5_NtNtNtCs*_10kafka_wire9generated16init_producer_id24init_pr*
-      .text._RNvXs5_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXs5_NtNtNtCs*_11chronik_cli7cluster7memb*
       .text._RNvXs5_NtNtNtCs*_3std2os* .text.unlikely._RNvXs5_NtNtNtCs*_3std2os*
       .text._RNvXs5_NtNtNtCs*_5tokio* .text.unlikely._RNvXs5_NtNtNtCs*_5tokio*
       .text._RNvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc*
-      .text._RNvXs6_NtCs*_11* .text.unlikely._RNvXs6_NtCs*_11*
-      .text._RNvXs6_NtCs*_14chronik_backup9argumentsNtB?_15Co* .text.unlikely._RNvXs6_NtCs*_14chronik_backup9argumentsNtB?_15Co*
-      .text._RNvXs6_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXs6_NtNtCs*_12clap_builder7builder*
+      .text._RNvXs6_NtCs*_11toml_parser6sourceRNtB?_4* .text.unlikely._RNvXs6_NtCs*_11toml_parser6sourceRNtB?_4*
+      .text._RNvXs6_NtNtCs*_12clap_builder7builder10resettableINtNtCs*_4core6* .text.unlikely._RNvXs6_NtNtCs*_12clap_builder7builder10resettableINtNtCs*_4core6*
       .text._RNvXs6_NtNtCs*_18tracing_subscriber6filter9directiveNtB?_15S* .text.unlikely._RNvXs6_NtNtCs*_18tracing_subscriber6filter9directiveNtB?_15S*
       .text._RNvXs6_NtNtCs*_4core3net* .text.unlikely._RNvXs6_NtNtCs*_4core3net*
       .text._RNvXs6_NtNtCs*_4core5slice3cmphNtB?_15SlicePartialOrd15partial_compareCs*_14regex_automata* .text.unlikely._RNvXs6_NtNtCs*_4core5slice3cmphNtB?_15SlicePartialOrd15partial_compareCs*_14regex_automata*
@@ -2002,7 +2019,9 @@ SECTIONS
       .text._RNvXs7_NtCs*_3std2fsRNtB?_4FileNtNtB?_2* .text.unlikely._RNvXs7_NtCs*_3std2fsRNtB?_4FileNtNtB?_2*
       .text._RNvXs7_NtCs*_4core* .text.unlikely._RNvXs7_NtCs*_4core*
       .text._RNvXs7_NtCs*_5alloc* .text.unlikely._RNvXs7_NtCs*_5alloc*
-      .text._RNvXs7_NtNtCs*_1* .text.unlikely._RNvXs7_NtNtCs*_1*
+      .text._RNvXs7_NtNtCs*_12clap_builder7builder7commandNtB?_7CommandINtN* .text.unlikely._RNvXs7_NtNtCs*_12clap_builder7builder7commandNtB?_7CommandINtN*
+      .text._RNvXs7_NtNtCs*_13chronik_state5group6recor* .text.unlikely._RNvXs7_NtNtCs*_13chronik_state5group6recor*
+      .text._RNvXs7_NtNtCs*_18tracing_subscriber3fmt6writerINtB?_5BoxedNCNvNtNtCs*_11chronik_cli5start7logging9to_stderr0ENtB?_10MakeWriter15make_writer_forB??_* .text.unlikely._RNvXs7_NtNtCs*_18tracing_subscriber3fmt6writerINtB?_5BoxedNCNvNtNtCs*_11chronik_cli5start7logging9to_stderr0ENtB?_10MakeWriter15make_writer_forB??_*
       .text._RNvXs7_NtNtCs*_4core3cmp5implsR* .text.unlikely._RNvXs7_NtNtCs*_4core3cmp5implsR*
       .text._RNvXs7_NtNtCs*_4core3str7patternINtB?_18MultiCharEqPatternNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvXs7_NtNtCs*_4core3str7patternINtB?_18MultiCharEqPatternNvMNtNtB?_4char7methodsc13i*
       .text._RNvXs7_NtNtCs*_5tokio4sync7oneshotINtB?_5* .text.unlikely._RNvXs7_NtNtCs*_5tokio4sync7oneshotINtB?_5*
@@ -2016,50 +2035,42 @@ SECTIONS
       .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDG_INtNtNtCs*_4core3ops8function2FnTRL0_NtNtNtCs*_11chronik_c* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDG_INtNtNtCs*_4core3ops8function2FnTRL0_NtNtNtCs*_11chronik_c*
       .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtCs*_4core5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_12clap_builder* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtCs*_4core5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_12clap_builder*
       .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtNtCs*_4core6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_7reqwest* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtNtCs*_4core6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_7reqwest*
-      .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6parser7matc*
+      .text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6parser7matches11arg_matches10SubCommandENtNtNtCs*_4core3ops4drop4Drop4dropB?_* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6parser7matches11arg_matches10SubCommandENtNtNtCs*_4core3ops4drop4Drop4dropB?_*
       .text._RNvXs8_NtCs*_5alloc5sliceINtNtB?_3vec3VecTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RNvXs8_NtCs*_5alloc5sliceINtNtB?_3vec3VecTTReB?_ENtNtCs*_14chronik_con*
-      .text._RNvXs8_NtNtCs*_11chronik_cli* .text.unlikely._RNvXs8_NtNtCs*_11chronik_cli*
-      .text._RNvXs8_NtNtCs*_12clap_builder7builder12value_parserNtB?_11Valu* .text.unlikely._RNvXs8_NtNtCs*_12clap_builder7builder12value_parserNtB?_11Valu*
       .text._RNvXs8_NtNtCs*_18tracing_subscriber6filter* .text.unlikely._RNvXs8_NtNtCs*_18tracing_subscriber6filter*
       .text._RNvXs8_NtNtCs*_4core* .text.unlikely._RNvXs8_NtNtCs*_4core*
       .text._RNvXs8_NtNtNtCs*_10kafka_wire9generated13create_topics22create_to* .text.unlikely._RNvXs8_NtNtNtCs*_10kafka_wire9generated13create_topics22create_to*
-      .text._RNvXs8_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXs8_NtNtNtCs*_11chronik_cli7cluster7memb*
       .text._RNvXs8_NtNtNtCs*_4core3fmt3num3impmNtB?_7Displa* .text.unlikely._RNvXs8_NtNtNtCs*_4core3fmt3num3impmNtB?_7Displa*
       .text._RNvXs8_NtNtNtCs*_5tokio7runtime9scheduler14curre* .text.unlikely._RNvXs8_NtNtNtCs*_5tokio7runtime9scheduler14curre*
-      .text._RNvXs9_NtCs*_11* .text.unlikely._RNvXs9_NtCs*_11*
+      .text._RNvXs9_NtCs*_11toml_parser6sourceNtNtNtB* .text.unlikely._RNvXs9_NtCs*_11toml_parser6sourceNtNtNtB*
       .text._RNvXs9_NtCs*_13serde_spanned7spannedINtB* .text.unlikely._RNvXs9_NtCs*_13serde_spanned7spannedINtB*
-      .text._RNvXs9_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXs9_NtCs*_14chronik_backup9arguments*
-      .text._RNvXs9_NtCs*_15chronik_command10connect* .text.unlikely._RNvXs9_NtCs*_15chronik_command10connect*
-      .text._RNvXs9_NtNtCs*_11chronik_cli7consume9argumentsNtB?_12* .text.unlikely._RNvXs9_NtNtCs*_11chronik_cli7consume9argumentsNtB?_12*
       .text._RNvXs9_NtNtCs*_4core3* .text.unlikely._RNvXs9_NtNtCs*_4core3*
       .text._RNvXs9_NtNtNtCs*_4core3fmt3num3implNtB?_7Displa* .text.unlikely._RNvXs9_NtNtNtCs*_4core3fmt3num3implNtB?_7Displa*
       .text._RNvXs9_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlattenINtNtNtCs*_5alloc3vec9into_iter8* .text.unlikely._RNvXs9_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlattenINtNtNtCs*_5alloc3vec9into_iter8*
       .text._RNvXs9_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2TxNtNt* .text.unlikely._RNvXs9_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2TxNtNt*
       .text._RNvXsA_NtNtNtCs*_3std2os2fd5ownedNtNtNtB?_2io4* .text.unlikely._RNvXsA_NtNtNtCs*_3std2os2fd5ownedNtNtNtB?_2io4*
-      .text._RNvXsB_NtCs*_* .text.unlikely._RNvXsB_NtCs*_*
+      .text._RNvXsB_NtCs*_3std2fsNtB?_7ReadDirNtNtN* .text.unlikely._RNvXsB_NtCs*_3std2fsNtB?_7ReadDirNtNtN*
+      .text._RNvXsB_NtCs*_5alloc6string* .text.unlikely._RNvXsB_NtCs*_5alloc6string*
       .text._RNvXsB_NtNtCs*_4core4iter5rangemNtB?_4Step17forward_uncheckedCs*_12regex_syntax* .text.unlikely._RNvXsB_NtNtCs*_4core4iter5rangemNtB?_4Step17forward_uncheckedCs*_12regex_syntax*
       .text._RNvXsC_NtCs*_12tracing_core5fieldINtNtCs* .text.unlikely._RNvXsC_NtCs*_12tracing_core5fieldINtNtCs*
       .text._RNvXsC_NtCs*_4core3numyNtNtNtB?_3str6traits7FromStr8from_strCs*_5yasna* .text.unlikely._RNvXsC_NtCs*_4core3numyNtNtNtB?_3str6traits7FromStr8from_strCs*_5yasna*
-      .text._RNvXsC_NtCs*_5alloc6stringNtNtNtCs*_12clap_builder7builder10styled_str9StyledStrNtB* .text.unlikely._RNvXsC_NtCs*_5alloc6stringNtNtNtCs*_12clap_builder7builder10styled_str9StyledStrNtB*
       .text._RNvXsC_NtNtCs*_* .text.unlikely._RNvXsC_NtNtCs*_*
-      .text._RNvXsD_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsD_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXsE_NtCs*_12tracing_core5fieldNtB?_5F* .text.unlikely._RNvXsE_NtCs*_12tracing_core5fieldNtB?_5F*
       .text._RNvXsE_NtCs*_5alloc4syncINtB?_3ArcNtNtNt* .text.unlikely._RNvXsE_NtCs*_5alloc4syncINtB?_3ArcNtNtNt*
       .text._RNvXsE_NtCs*_5alloc4syncINtB?_3ArceENtNtNtCs*_4core3ops4drop4Drop4dropCs*_14regex_automata* .text.unlikely._RNvXsE_NtCs*_5alloc4syncINtB?_3ArceENtNtNtCs*_4core3ops4drop4Drop4dropCs*_14regex_automata*
       .text._RNvXsE_NtCs*_5bytes5bytesNtB?_5BytesINt* .text.unlikely._RNvXsE_NtCs*_5bytes5bytesNtB?_5BytesINt*
       .text._RNvXsF_NtNtCs*_4core4iter5rangejNtB?_4Step1* .text.unlikely._RNvXsF_NtNtCs*_4core4iter5rangejNtB?_4Step1*
       .text._RNvXsG_NtCs*_4core4cellNtB?_9BorrowRefNtNtNtB?_3ops4drop4Drop4dropCs*_7reqwest* .text.unlikely._RNvXsG_NtCs*_4core4cellNtB?_9BorrowRefNtNtNtB?_3ops4drop4Drop4dropCs*_7reqwest*
-      .text._RNvXsG_NtNtCs*_* .text.unlikely._RNvXsG_NtNtCs*_*
-      .text._RNvXsH_Nt* .text.unlikely._RNvXsH_Nt*
+      .text._RNvXsG_NtNtCs*_3std3ffi6os_strNtB?_5OsSt* .text.unlikely._RNvXsG_NtNtCs*_3std3ffi6os_strNtB?_5OsSt*
+      .text._RNvXsH_NtCs*_5bytes5bytesNtB?_5BytesINt* .text.unlikely._RNvXsH_NtCs*_5bytes5bytesNtB?_5BytesINt*
+      .text._RNvXsH_NtNtCs*_4core3str4iterINtB?_14SplitInclusivecENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_12regex_syntax* .text.unlikely._RNvXsH_NtNtCs*_4core3str4iterINtB?_14SplitInclusivecENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_12regex_syntax*
       .text._RNvXsI_NtCs*_5bytes5bytesINtNtCs*_5all* .text.unlikely._RNvXsI_NtCs*_5bytes5bytesINtNtCs*_5all*
       .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringENtNt* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringENtNt*
       .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionjENtNtNtB?_3ops9try_trait* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionjENtNtNtB?_3ops9try_trait*
       .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionmENtNtNtB?_3ops9try_trait3Try6branchCs*_11prost_types* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionmENtNtNtB?_3ops9try_trait3Try6branchCs*_11prost_types*
       .text._RNvXsJ_NtCs*_4core6optionINtB?_6OptionxENtNtNtB?_3ops9try_trait* .text.unlikely._RNvXsJ_NtCs*_4core6optionINtB?_6OptionxENtNtNtB?_3ops9try_trait*
-      .text._RNvXsJ_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXsJ_NtNtCs*_12clap_builder7builder12val*
       .text._RNvXsK_Nt* .text.unlikely._RNvXsK_Nt*
       .text._RNvXsL_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_5clone5Clone5cloneCs*_11toml_parser* .text.unlikely._RNvXsL_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_5clone5Clone5cloneCs*_11toml_parser*
-      .text._RNvXsM_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsM_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXsM_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_7default7Default7defaultCs*_4toml* .text.unlikely._RNvXsM_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_7default7Default7defaultCs*_4toml*
       .text._RNvXsM_NtNtNtCs*_5alloc11collections5btree3mapINtB?_6ValueslINtNtB?_4sync3ArcNtNtNtCs* .text.unlikely._RNvXsM_NtNtNtCs*_5alloc11collections5btree3mapINtB?_6ValueslINtNtB?_4sync3ArcNtNtNtCs*
       .text._RNvXsO_NtCs*_* .text.unlikely._RNvXsO_NtCs*_*
@@ -2068,7 +2079,6 @@ SECTIONS
       .text._RNvXsS_NtNtNtCs*_5alloc11collections5btree3setINtB?_12IntersectionNtNtB?_6string6StringENtN* .text.unlikely._RNvXsS_NtNtNtCs*_5alloc11collections5btree3setINtB?_12IntersectionNtNtB?_6string6StringENtN*
       .text._RNvXsT_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsT_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXsU_NtCs*_4core5arrayAINtNtCs*_8lock_api5mutex5Mutex* .text.unlikely._RNvXsU_NtCs*_4core5arrayAINtNtCs*_8lock_api5mutex5Mutex*
-      .text._RNvXsV_NtNtCs*_12clap_builder7builder12v* .text.unlikely._RNvXsV_NtNtCs*_12clap_builder7builder12v*
       .text._RNvXsX_Nt* .text.unlikely._RNvXsX_Nt*
       .text._RNvXsY_NtCs*_* .text.unlikely._RNvXsY_NtCs*_*
       .text._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_11toml_parser* .text.unlikely._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_11toml_parser*
@@ -2097,23 +2107,24 @@ SECTIONS
       .text._RNvXs_NtNtCs*_4core3ops12control_flowINtB?_11Con* .text.unlikely._RNvXs_NtNtCs*_4core3ops12control_flowINtB?_11Con*
       .text._RNvXs_NtNtCs*_4core3ops9try_traitINtB?_7WrappedRNtNtCs*_14chronik_config6* .text.unlikely._RNvXs_NtNtCs*_4core3ops9try_traitINtB?_7WrappedRNtNtCs*_14chronik_config6*
       .text._RNvXs_NtNtCs*_4core3str* .text.unlikely._RNvXs_NtNtCs*_4core3str*
-      .text._RNvXs_NtNtCs*_4core5array4iterARej* .text.unlikely._RNvXs_NtNtCs*_4core5array4iterARej*
+      .text._RNvXs_NtNtCs*_4core5array4iterARej2_NtNtNtNtB?_4iter6traits* .text.unlikely._RNvXs_NtNtCs*_4core5array4iterARej2_NtNtNtNtB?_4iter6traits*
       .text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6Outputu* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6Outputu*
       .text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinQNCNCNvMs_NtNtCs*_11chronik_cl* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinQNCNCNvMs_NtNtCs*_11chronik_cl*
       .text._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDeque* .text.unlikely._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDeque*
       .text._RNvXs_NtNtCs*_5alloc3vec1* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec1*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecIB?_lEEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecIB?_lEEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9p* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9p*
-      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtCs*_4core6result6Result* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtCs*_4core6result6Result*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtCs*_4core6result6ResultINtNtB?_4sync3ArcNtNtNtCs*_13chr* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtCs*_4core6result6ResultINtNtB?_4sync3ArcNtNtNtCs*_13chr*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtCs*_4core6result6ResultNtNtNtCs*_13chronik_state8metad* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtCs*_4core6result6ResultNtNtNtCs*_13chronik_state8metad*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6option4IterNtNtCs*_3std4p* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6option4IterNtNtCs*_3std4p*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??_3net11socket_addr10So* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??_3net11socket_addr10So*
-      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config8security14* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config8security14*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB??_NtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB??_NtNt*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryEINtB?_18SpecFromIt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryEINtB?_18SpecFromIt*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_17chronik_consensus5entry5*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointEINtB?_18SpecFro* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointEINtB?_18SpecFro*
-      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder*
+      .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder3str3StrEINtB?_18SpecFrom* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder3str3StrEINtB?_18SpecFrom*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state5group* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state5group*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB?_9into_iter8IntoIterB??* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB?_9into_iter8IntoIterB??*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8a* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8a*
@@ -2128,14 +2139,13 @@ SECTIONS
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB??_5chain* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB??_5chain*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEEE9* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEEE9*
       .text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtCs*_4core5array4iter8Into* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtCs*_4core5array4iter8Into*
-      .text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQQRShENtNtB?_8buf_impl3Buf7* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQQRShENtNtB?_8buf_impl3Buf7*
+      .text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQQRShENtNtB?_8buf_impl3Buf7advanceCs*_21chronik_metadata_raft* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQQRShENtNtB?_8buf_impl3Buf7advanceCs*_21chronik_metadata_raft*
       .text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQRShENtNtB?_8buf_impl3Buf7advanceCs*_17chronik_consensus* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQRShENtNtB?_8buf_impl3Buf7advanceCs*_17chronik_consensus*
       .text._RNvXs_NtNtCs*_5tokio4time5sleepNtB?_5SleepNtNtNtCs* .text.unlikely._RNvXs_NtNtCs*_5tokio4time5sleepNtB?_5SleepNtNtNtCs*
       .text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator5shar* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator5shar*
       .text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNvM* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNvM*
       .text._RNvXs_NtNtCs*_5tokio6signal4unixNtB?_9OsStorag* .text.unlikely._RNvXs_NtNtCs*_5tokio6signal4unixNtB?_9OsStorag*
       .text._RNvXs_NtNtCs*_5tokio7runtime7runtimeNtB?_7RuntimeNtNt* .text.unlikely._RNvXs_NtNtCs*_5tokio7runtime7runtimeNtB?_7RuntimeNtNt*
-      .text._RNvXs_NtNtNtCs*_12clap_builder7builder12value_parser12impl_prel* .text.unlikely._RNvXs_NtNtNtCs*_12clap_builder7builder12value_parser12impl_prel*
       .text._RNvXs_NtNtNtCs*_18tracing_subscriber3fmt4t* .text.unlikely._RNvXs_NtNtNtCs*_18tracing_subscriber3fmt4t*
       .text._RNvXs_NtNtNtCs*_3mio3* .text.unlikely._RNvXs_NtNtNtCs*_3mio3*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_add* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_add*
@@ -2148,7 +2158,6 @@ SECTIONS
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterINtNtCs*_13serde_spanned7spanned7S*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringEENtN* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringEENtN*
       .text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterTReB??_EEENtNtNtB?_6traits* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterTReB??_EEENtNtNtB?_6traits*
-      .text._RNvXs_NtNtNtCs*_4core5array4iter10iter_innerAINtNtNtB?_3mem12maybe_uninit11MaybeUninitNtNtCs*_5alloc6string6StringEj1_NtB?_11PartialDrop12par* .text.unlikely._RNvXs_NtNtNtCs*_4core5array4iter10iter_innerAINtNtNtB?_3mem12maybe_uninit11MaybeUninitNtNtCs*_5alloc6string6StringEj1_NtB?_11PartialDrop12par*
       .text._RNvXs_NtNtNtCs*_4toml2de6parser8documentNtB?_5StateNtNtC* .text.unlikely._RNvXs_NtNtNtCs*_4toml2de6parser8documentNtB?_5StateNtNtC*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4nextCs*_13chronik_state* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4nextCs*_13chronik_state*
@@ -2158,14 +2167,23 @@ SECTIONS
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterRNtNtCs*_14chronik_config8settings6* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterRNtNtCs*_14chronik_config8settings6*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterRe* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterRe*
       .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterTReB??_ENtNtCs*_14chronik_co*
-      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6*
+      .text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6leader8Standin* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6leader8Standin*
       .text._RNvXs_NtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt* .text.unlikely._RNvXs_NtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt*
       .text._RNvXs_NtNtNtCs*_5tokio7runtime* .text.unlikely._RNvXs_NtNtNtCs*_5tokio7runtime*
       .text._RNvXs_NtNtNtNtCs*_5tokio3net3tcp* .text.unlikely._RNvXs_NtNtNtNtCs*_5tokio3net3tcp*
       .text._RNvXs_NvNtNtCs*_4core3fmt5Write9write_fmtQNtNtCs*_5alloc6string6Str* .text.unlikely._RNvXs_NvNtNtCs*_4core3fmt5Write9write_fmtQNtNtCs*_5alloc6string6Str*
       .text._RNvXsa_NtCs*_11toml_parser6sourceRNtNtNt* .text.unlikely._RNvXsa_NtCs*_11toml_parser6sourceRNtNtNt*
-      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3Vec* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3Vec*
-      .text._RNvXsa_NtNtCs*_11chronik_cli* .text.unlikely._RNvXsa_NtNtCs*_11chronik_cli*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecI* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecI*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringENtNtCs*_4core5clone5Clone5cloneCs*_* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringENtNtCs*_4core5clone5Clone5cloneCs*_*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config8settings* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config8settings*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecT* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecT*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VechENtNtCs*_4core5clone5Clo* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VechENtNtCs*_4core5clone5Clo*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecjENtNtCs*_4core5clone5Clone5cloneCs*_12clap_builder* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecjENtNtCs*_4core5clone5Clone5cloneCs*_12clap_builder*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VeclENtNtCs*_4core5clone5Clone5cloneCs*_13chronik_state* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VeclENtNtCs*_4core5clone5Clone5cloneCs*_13chronik_state*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecmENtNtCs*_4core5clone5Clone5cloneCs*_13chronik_state* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecmENtNtCs*_4core5clone5Clone5cloneCs*_13chronik_state*
+      .text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecyENtNtCs*_4core5clone5Clone5cloneCs*_4raft* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecyENtNtCs*_4core5clone5Clone5cloneCs*_4raft*
       .text._RNvXsa_NtNtCs*_5tokio4sync6notifyNtB?_8No* .text.unlikely._RNvXsa_NtNtCs*_5tokio4sync6notifyNtB?_8No*
       .text._RNvXsa_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_requestNtB?* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_requestNtB?*
       .text._RNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?*
@@ -2175,7 +2193,6 @@ SECTIONS
       .text._RNvXsb_NtCs*_18tracing_subscriber5layerI* .text.unlikely._RNvXsb_NtCs*_18tracing_subscriber5layerI*
       .text._RNvXsb_NtCs*_4core3fmtNtB?_9FormatterNtB?_5Write9write_str* .text.unlikely._RNvXsb_NtCs*_4core3fmtNtB?_9FormatterNtB?_5Write9write_str*
       .text._RNvXsb_NtCs*_9hashbrown3rawINtB?_8RawTableTyuEENtNtCs*_4core5clone5C* .text.unlikely._RNvXsb_NtCs*_9hashbrown3rawINtB?_8RawTableTyuEENtNtCs*_4core5clone5C*
-      .text._RNvXsb_NtNtCs*_11chronik_cli5* .text.unlikely._RNvXsb_NtNtCs*_11chronik_cli5*
       .text._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtNtB?_6format4json10JsonFieldsINtB??_6FormatNtB??_4JsonENtNtB?_6writer13BoxMakeWriterEINtNtB?_5layer5LayerB??_E8on_eventCs*_11chronik_cli* .text.unlikely._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtNtB?_6format4json10JsonFieldsINtB??_6FormatNtB??_4JsonENtNtB?_6writer13BoxMakeWriterEINtNtB?_5layer5LayerB??_E8on_eventCs*_11chronik_cli*
       .text._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtNtCs*_11chronik_cli5start6escape13EscapedFieldsNtNtB?_6format6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E8on_eventB??_* .text.unlikely._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtNtCs*_11chronik_cli5start6escape13EscapedFieldsNtNtB?_6format6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E8on_eventB??_*
       .text._RNvXsb_NtNtCs*_5tokio4sync6notifyNtB?_8Notified* .text.unlikely._RNvXsb_NtNtCs*_5tokio4sync6notifyNtB?_8Notified*
@@ -2185,7 +2202,8 @@ SECTIONS
       .text._RNvXsb_NtNtNtCs*_3std* .text.unlikely._RNvXsb_NtNtNtCs*_3std*
       .text._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxNtNtCs*_10raft_proto7eraftpb7MessageNtNtB?_9unbounded9SemaphoreENtNt* .text.unlikely._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxNtNtCs*_10raft_proto7eraftpb7MessageNtNtB?_9unbounded9SemaphoreENtNt*
       .text._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxTNtNtCs*_20chronik_schema_store8me* .text.unlikely._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxTNtNtCs*_20chronik_schema_store8me*
-      .text._RNvXsc_NtCs*_1* .text.unlikely._RNvXsc_NtCs*_1*
+      .text._RNvXsc_NtCs*_13serde_spanned7spannedINtB* .text.unlikely._RNvXsc_NtCs*_13serde_spanned7spannedINtB*
+      .text._RNvXsc_NtCs*_15chronik_command9arguments* .text.unlikely._RNvXsc_NtCs*_15chronik_command9arguments*
       .text._RNvXsc_NtCs*_5alloc3vecINtB?_3VecNtNtNt* .text.unlikely._RNvXsc_NtCs*_5alloc3vecINtB?_3VecNtNtNt*
       .text._RNvXsc_NtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvXsc_NtCs*_7socket26socketNtB?_6Socke*
       .text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserINtB?_20RangedI64ValueParser* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserINtB?_20RangedI64ValueParser*
@@ -2199,19 +2217,17 @@ SECTIONS
       .text._RNvXsd_NtCs*_4core5tupleTReB?_ENtNtB?_3cmp3Ord3cmpCs* .text.unlikely._RNvXsd_NtCs*_4core5tupleTReB?_ENtNtB?_3cmp3Ord3cmpCs*
       .text._RNvXsd_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvXsd_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_12clap_builder6parser7matc*
       .text._RNvXsd_NtCs*_7socket2* .text.unlikely._RNvXsd_NtCs*_7socket2*
-      .text._RNvXsd_NtNtCs*_11chronik_cli* .text.unlikely._RNvXsd_NtNtCs*_11chronik_cli*
       .text._RNvXsd_NtNtCs*_4core* .text.unlikely._RNvXsd_NtNtCs*_4core*
       .text._RNvXsd_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNvXsd_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
-      .text._RNvXsd_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsd_NtNtNtCs*_11chronik_cli7cluster7memb*
       .text._RNvXsd_NtNtNtCs*_4core3fmt3num3impyNtB?_7D* .text.unlikely._RNvXsd_NtNtNtCs*_4core3fmt3num3impyNtB?_7D*
       .text._RNvXsd_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_4ChanNtNtCs*_10raft_proto7eraftpb7Messa* .text.unlikely._RNvXsd_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_4ChanNtNtCs*_10raft_proto7eraftpb7Messa*
       .text._RNvXse_NtCs*_1* .text.unlikely._RNvXse_NtCs*_1*
       .text._RNvXse_NtCs*_7socket26socketNtB?_6SocketINtNtC* .text.unlikely._RNvXse_NtCs*_7socket26socketNtB?_6SocketINtNtC*
-      .text._RNvXse_NtNtCs*_11* .text.unlikely._RNvXse_NtNtCs*_11*
-      .text._RNvXse_NtNtCs*_12clap_builder7builder10res* .text.unlikely._RNvXse_NtNtCs*_12clap_builder7builder10res*
+      .text._RNvXse_NtNtCs*_11toml_parser5lexer5tokenNt* .text.unlikely._RNvXse_NtNtCs*_11toml_parser5lexer5tokenNt*
       .text._RNvXse_NtNtCs*_4core3* .text.unlikely._RNvXse_NtNtCs*_4core3*
       .text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIter* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIter*
       .text._RNvXse_NtNtNtCs*_* .text.unlikely._RNvXse_NtNtNtCs*_*
+      .text._RNvXsf_NtCs*_11chronik_cli12command_line* .text.unlikely._RNvXsf_NtCs*_11chronik_cli12command_line*
       .text._RNvXsf_NtCs*_4core6optionINtB?_6OptionNtNt* .text.unlikely._RNvXsf_NtCs*_4core6optionINtB?_6OptionNtNt*
       .text._RNvXsf_NtCs*_4core6optionINtB?_6OptionReENtNtB?_3cmp9PartialEq2e* .text.unlikely._RNvXsf_NtCs*_4core6optionINtB?_6OptionReENtNtB?_3cmp9PartialEq2e*
       .text._RNvXsf_NtCs*_4core6optionINtB?_6OptionbENtNtB?_3cmp9PartialEq2eqCs*_7reqwest* .text.unlikely._RNvXsf_NtCs*_4core6optionINtB?_6OptionbENtNtB?_3cmp9PartialEq2eqCs*_7reqwest*
@@ -2220,56 +2236,59 @@ SECTIONS
       .text._RNvXsf_NtNtCs*_4core5slice3cmp* .text.unlikely._RNvXsf_NtNtCs*_4core5slice3cmp*
       .text._RNvXsf_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvXsf_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
       .text._RNvXsf_NtNtNtCs*_5tokio4sync4mpsc4chanNtNtB?_9unbounded9SemaphoreNtB?_9Semaphore10add_permit* .text.unlikely._RNvXsf_NtNtNtCs*_5tokio4sync4mpsc4chanNtNtB?_9unbounded9SemaphoreNtB?_9Semaphore10add_permit*
-      .text._RNvXsg_NtCs*_15chronik_command9argument* .text.unlikely._RNvXsg_NtCs*_15chronik_command9argument*
+      .text._RNvXsg_NtCs*_11chronik_cli12command_line* .text.unlikely._RNvXsg_NtCs*_11chronik_cli12command_line*
       .text._RNvXsg_NtCs*_4core3fmtbNtB?_7Display3fmt* .text.unlikely._RNvXsg_NtCs*_4core3fmtbNtB?_7Display3fmt*
       .text._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated1*
       .text._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2* .text.unlikely._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2*
       .text._RNvXsg_NtCs*_7socket2* .text.unlikely._RNvXsg_NtCs*_7socket2*
       .text._RNvXsg_NtCs*_9hashbrown3rawINtB?_8RawTa* .text.unlikely._RNvXsg_NtCs*_9hashbrown3rawINtB?_8RawTa*
-      .text._RNvXsg_NtNtCs*_11chronik_cli* .text.unlikely._RNvXsg_NtNtCs*_11chronik_cli*
       .text._RNvXsg_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXsg_NtNtCs*_12clap_builder7builder*
       .text._RNvXsg_NtNtCs*_4core5slice3cmphNtB?_13SliceContains14slice_containsCs*_5yasna* .text.unlikely._RNvXsg_NtNtCs*_4core5slice3cmphNtB?_13SliceContains14slice_containsCs*_5yasna*
-      .text._RNvXsg_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsg_NtNtNtCs*_11chronik_cli7cluster7memb*
+      .text._RNvXsh_NtCs*_11chronik_cli12command_lineNtB?_12S* .text.unlikely._RNvXsh_NtCs*_11chronik_cli12command_lineNtB?_12S*
       .text._RNvXsh_NtCs*_12tracing_core5fieldReNtB?_5Value6recordCs*_1* .text.unlikely._RNvXsh_NtCs*_12tracing_core5fieldReNtB?_5Value6recordCs*_1*
       .text._RNvXsh_NtCs*_4core3fmteNtB?_5Debug3fmt* .text.unlikely._RNvXsh_NtCs*_4core3fmteNtB?_5Debug3fmt*
       .text._RNvXsh_NtCs*_7socket26socketNtNtNtCs*_3* .text.unlikely._RNvXsh_NtCs*_7socket26socketNtNtNtCs*_3*
-      .text._RNvXsh_NtNtCs*_* .text.unlikely._RNvXsh_NtNtCs*_*
+      .text._RNvXsh_NtNtCs*_12clap_builder7builder10res* .text.unlikely._RNvXsh_NtNtCs*_12clap_builder7builder10res*
+      .text._RNvXsh_NtNtCs*_4core3cmp5implsbNtB?_9PartialEq* .text.unlikely._RNvXsh_NtNtCs*_4core3cmp5implsbNtB?_9PartialEq*
+      .text._RNvXsh_NtNtCs*_5tokio7runtime4taskINtB?_4TaskI* .text.unlikely._RNvXsh_NtNtCs*_5tokio7runtime4taskINtB?_4TaskI*
       .text._RNvXsh_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?* .text.unlikely._RNvXsh_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?*
       .text._RNvXsh_NtNtNtCs*_3std4sync6poison6rwlockIN* .text.unlikely._RNvXsh_NtNtNtCs*_3std4sync6poison6rwlockIN*
+      .text._RNvXsi_NtCs*_11chronik_cli12command_lineNtB?_12S* .text.unlikely._RNvXsi_NtCs*_11chronik_cli12command_lineNtB?_12S*
       .text._RNvXsi_NtCs*_3std4pathNtB?_10Component* .text.unlikely._RNvXsi_NtCs*_3std4pathNtB?_10Component*
       .text._RNvXsi_NtCs*_4core3fmteNtB?_7Display3fmt* .text.unlikely._RNvXsi_NtCs*_4core3fmteNtB?_7Display3fmt*
-      .text._RNvXsi_NtNtCs*_1* .text.unlikely._RNvXsi_NtNtCs*_1*
+      .text._RNvXsi_NtNtCs*_13chronik_state8metadata6re* .text.unlikely._RNvXsi_NtNtCs*_13chronik_state8metadata6re*
       .text._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_7reqwest* .text.unlikely._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_7reqwest*
       .text._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_14Fetc* .text.unlikely._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_14Fetc*
       .text._RNvXsi_NtNtNtCs*_4core3fmt3num3impjNtB?_7Displa* .text.unlikely._RNvXsi_NtNtNtCs*_4core3fmt3num3impjNtB?_7Displa*
       .text._RNvXsj_NtCs*_3std4pathNtB?_10ComponentsNtN* .text.unlikely._RNvXsj_NtCs*_3std4pathNtB?_10ComponentsNtN*
-      .text._RNvXsj_NtNtCs*_1* .text.unlikely._RNvXsj_NtNtCs*_1*
+      .text._RNvXsj_NtNtCs*_12clap_builder7builder1* .text.unlikely._RNvXsj_NtNtCs*_12clap_builder7builder1*
       .text._RNvXsj_NtNtCs*_4core3cmp5implsjNtB?_9PartialEq2eqCs*_2h2* .text.unlikely._RNvXsj_NtNtCs*_4core3cmp5implsjNtB?_9PartialEq2eqCs*_2h2*
       .text._RNvXsj_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXsj_NtNtNtCs*_10kafka_wire9generated12*
-      .text._RNvXsj_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsj_NtNtNtCs*_11chronik_cli7cluster7memb*
       .text._RNvXsj_NtNtNtCs*_4core3fmt3num3impiNtB?_7Displa* .text.unlikely._RNvXsj_NtNtNtCs*_4core3fmt3num3impiNtB?_7Displa*
-      .text._RNvXsk_NtNtCs*_12clap_builder7builder10res* .text.unlikely._RNvXsk_NtNtCs*_12clap_builder7builder10res*
       .text._RNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com* .text.unlikely._RNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com*
       .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterINtNtCs*_13serde_spanned7spann* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterINtNtCs*_13serde_spanned7spann*
       .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtB?_6string6String* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtB?_6string6String*
       .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtCs*_3std4path7PathBufNtNtB?_7* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtCs*_3std4path7PathBufNtNtB?_7*
       .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtNtNtCs*_13chronik_state5group7streams4task4TasklENtNtNtNtCs*_4core4iter6* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterNtNtNtNtCs*_13chronik_state5group7streams4task4TasklENtNtNtNtCs*_4core4iter6*
       .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterRNtNtCs*_14chronik_config8sett* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterRNtNtCs*_14chronik_config8sett*
-      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4Iterl* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4Iterl*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterlINtNtB?_4sync3ArcNtNtNtCs*_13chro* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterlINtNtB?_4sync3ArcNtNtNtCs*_13chro*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterlNtNtB?_7set_val9SetValZSTENtN* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterlNtNtB?_7set_val9SetValZSTENtN*
+      .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterljENtNtNtNtCs*_4core4iter6* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterljENtNtNtNtCs*_4core4iter6*
       .text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterxNtNtNtCs*_13chronik_state9par* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterxNtNtNtCs*_13chronik_state9par*
       .text._RNvXsl_NtCs*_* .text.unlikely._RNvXsl_NtCs*_*
       .text._RNvXsl_NtNtCs*_11toml_parser6parser5eventN* .text.unlikely._RNvXsl_NtNtCs*_11toml_parser6parser5eventN*
       .text._RNvXsl_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXsl_NtNtCs*_12clap_builder7builder12val*
       .text._RNvXsl_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvXsl_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
       .text._RNvXsm_NtCs*_7socket23sysNtNtB?_6socke* .text.unlikely._RNvXsm_NtCs*_7socket23sysNtNtB?_6socke*
-      .text._RNvXsm_NtNtCs*_* .text.unlikely._RNvXsm_NtNtCs*_*
-      .text._RNvXsm_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsm_NtNtNtCs*_11chronik_cli7cluster7memb*
-      .text._RNvXsn_NtCs*_* .text.unlikely._RNvXsn_NtCs*_*
+      .text._RNvXsm_NtNtCs*_18tracing_subscriber3fmt6f* .text.unlikely._RNvXsm_NtNtCs*_18tracing_subscriber3fmt6f*
+      .text._RNvXsm_NtNtCs*_4core3ops5rangeINtB?_14RangeInc* .text.unlikely._RNvXsm_NtNtCs*_4core3ops5rangeINtB?_14RangeInc*
+      .text._RNvXsn_NtCs*_7socket23sysNtNtB?_6socket* .text.unlikely._RNvXsn_NtCs*_7socket23sysNtNtB?_6socket*
       .text._RNvXsn_NtNtCs*_12clap_builder7builder6os_s* .text.unlikely._RNvXsn_NtNtCs*_12clap_builder7builder6os_s*
-      .text._RNvXso_NtCs*_* .text.unlikely._RNvXso_NtCs*_*
+      .text._RNvXso_NtCs*_5alloc3vecINtB?_3Vec* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3Vec*
+      .text._RNvXso_NtCs*_7socket23sysNtNtNtNtNtCs*_* .text.unlikely._RNvXso_NtCs*_7socket23sysNtNtNtNtNtCs*_*
       .text._RNvXso_NtNtCs*_12clap_builder7builder3strNtNtB?_5inner5InnerNt* .text.unlikely._RNvXso_NtNtCs*_12clap_builder7builder3strNtNtB?_5inner5InnerNt*
       .text._RNvXso_NtNtCs*_3std2io5stdioNtB?_6StderrNtB?_5Write9write_all* .text.unlikely._RNvXso_NtNtCs*_3std2io5stdioNtB?_6StderrNtB?_5Write9write_all*
-      .text._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13is_whitespaceENtB?_8Searcher11next_rejectCs*_12protox_parse* .text.unlikely._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13is_whitespaceENtB?_8Searcher11next_rejectCs*_12protox_parse*
+      .text._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13i*
       .text._RNvXsp_NtCs*_1* .text.unlikely._RNvXsp_NtCs*_1*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopics* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopics*
       .text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
@@ -2299,8 +2318,6 @@ SECTIONS
       .text._RNvXsp_NtCs*_5alloc3vecINtB?_3VecNtNt* .text.unlikely._RNvXsp_NtCs*_5alloc3vecINtB?_3VecNtNt*
       .text._RNvXsp_NtCs*_7socket23sysNtNtNtNtNtCs** .text.unlikely._RNvXsp_NtCs*_7socket23sysNtNtNtNtNtCs**
       .text._RNvXsp_NtNtCs*_* .text.unlikely._RNvXsp_NtNtCs*_*
-      .text._RNvXsp_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsp_NtNtNtCs*_11chronik_cli7cluster7memb*
-      .text._RNvXsq_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXsq_NtCs*_14chronik_backup9arguments*
       .text._RNvXsq_NtCs*_4core3numxNtNtNtB?_3str6traits7* .text.unlikely._RNvXsq_NtCs*_4core3numxNtNtNtB?_3str6traits7*
       .text._RNvXsq_NtCs*_5alloc5boxedINtB?_3BoxDNtNtNtCs*_4core6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_ENtNtNtB?_3ops5deref8DerefMut9deref_mutCs*_7reqwest* .text.unlikely._RNvXsq_NtCs*_5alloc5boxedINtB?_3BoxDNtNtNtCs*_4core6future6future6Futurep6OutputuNtNtB?_6marker4SendEL_ENtNtNtB?_3ops5deref8DerefMut9deref_mutCs*_7reqwest*
       .text._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs* .text.unlikely._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs*
@@ -2311,19 +2328,18 @@ SECTIONS
       .text._RNvXsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fet* .text.unlikely._RNvXsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fet*
       .text._RNvXsr_NtNtNtCs*_10kafka_wire9generated13create_topics21create_to* .text.unlikely._RNvXsr_NtNtNtCs*_10kafka_wire9generated13create_topics21create_to*
       .text._RNvXss_NtCs*_15chronik_command9argument* .text.unlikely._RNvXss_NtCs*_15chronik_command9argument*
-      .text._RNvXss_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXss_NtNtCs*_12clap_builder7builder12val*
       .text._RNvXst_Nt* .text.unlikely._RNvXst_Nt*
       .text._RNvXsu_Cs*_4itoayNtB?_8Unsigned3fmt* .text.unlikely._RNvXsu_Cs*_4itoayNtB?_8Unsigned3fmt*
       .text._RNvXsu_NtCs*_12tracing_core5fieldINtB?_* .text.unlikely._RNvXsu_NtCs*_12tracing_core5fieldINtB?_*
       .text._RNvXsu_NtCs*_5alloc4syncINtB?_3ArceENtNtCs*_4core5clone5Clone5cloneCs*_14regex_automata* .text.unlikely._RNvXsu_NtCs*_5alloc4syncINtB?_3ArceENtNtCs*_4core5clone5Clone5cloneCs*_14regex_automata*
-      .text._RNvXsv_NtNtCs*_12clap_builder7builder12value_parser* .text.unlikely._RNvXsv_NtNtCs*_12clap_builder7builder12value_parser*
-      .text._RNvXsw_NtCs*_14chronik_backup9arguments* .text.unlikely._RNvXsw_NtCs*_14chronik_backup9arguments*
       .text._RNvXsw_NtNtCs*_5alloc3ffi5c_strNtNtNtCs** .text.unlikely._RNvXsw_NtNtCs*_5alloc3ffi5c_strNtNtNtCs**
       .text._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6miette* .text.unlikely._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6miette*
       .text._RNvXsx_NtNtCs*_5alloc3ffi5c_strNtB?_7CSt* .text.unlikely._RNvXsx_NtNtCs*_5alloc3ffi5c_strNtB?_7CSt*
       .text._RNvXsy_NtCs*_4core* .text.unlikely._RNvXsy_NtCs*_4core*
       .text._RNvXsy_NtNtNtCs*_* .text.unlikely._RNvXsy_NtNtNtCs*_*
-      .text._RNvXsz_Nt* .text.unlikely._RNvXsz_Nt*
+      .text._RNvXsz_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RNvXsz_NtCs*_21chronik_metadata_raft5c*
+      .text._RNvXsz_NtCs*_5alloc3vecINtB?_3Vec* .text.unlikely._RNvXsz_NtCs*_5alloc3vecINtB?_3Vec*
+      .text._RNvXsz_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?* .text.unlikely._RNvXsz_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?*
       .text._RNvYINtNtCs*_4core6option6OptionReENtNtB?_3cmp9PartialEq2n* .text.unlikely._RNvYINtNtCs*_4core6option6OptionReENtNtB?_3cmp9PartialEq2n*
       .text._RNvYINtNtCs*_5alloc3vec3VecINtNtB?_5boxed3BoxDINtNtC* .text.unlikely._RNvYINtNtCs*_5alloc3vec3VecINtNtB?_5boxed3BoxDINtNtC*
       .text._RNvYINtNtNtCs*_11chronik_cli5start6escape11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write9write_allB?_* .text.unlikely._RNvYINtNtNtCs*_11chronik_cli5start6escape11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write9write_allB?_*

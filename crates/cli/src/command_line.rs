@@ -195,10 +195,32 @@ pub(crate) struct Rest {
     pub(crate) rest: Vec<OsString>,
 }
 
+/// [`Arguments`] with `start` alone. Building the arguments of all commands would take a fifth of the time of a start.
+#[derive(Parser)]
+struct StartLine {
+    #[command(subcommand)]
+    command: StartCommand,
+    #[command(flatten)]
+    before: NodeArguments,
+    #[command(flatten)]
+    old: OldFlags,
+}
+
+#[derive(Subcommand)]
+enum StartCommand {
+    Start(StartArguments),
+}
+
+/// Returns the arguments of a valid `start`. Errors and help are left to the whole command line.
+fn parse_start(words: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Option<Arguments> {
+    let StartLine { command: StartCommand::Start(start), before, old } = StartLine::try_parse_from(words).ok()?;
+    Some(Arguments { command: Command::Start(start), before, old })
+}
+
 /// Reads the process's arguments. Wrong usage and `--help` end the process here, in clap's way (exit 2 and 0).
 pub(crate) fn parse() -> Arguments {
-    let matches = command().get_matches();
-    let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let parse_whole = || Arguments::from_arg_matches(&command().get_matches()).unwrap_or_else(|error| error.exit());
+    let mut arguments = parse_start(std::env::args_os()).unwrap_or_else(parse_whole);
     arguments.command.complete(&mut arguments.before);
     if let Some(flag) = arguments.before.first_set() {
         command()
@@ -235,6 +257,18 @@ mod tests {
             found.push(path.to_owned());
         }
         below.iter().for_each(|command| leaves(command, format!("{path} {}", command.get_name()).trim_start(), found));
+    }
+
+    #[test]
+    fn a_start_is_parsed_as_the_whole_command_line_would() {
+        let words = |line: &'static str| ["chronik-server"].into_iter().chain(line.split(' '));
+        for line in ["start", "start --dev", "start -c a.toml -d data", "-d data start --node-id 3"] {
+            let whole = Arguments::try_parse_from(words(line)).unwrap();
+            assert_eq!(format!("{:?}", parse_start(words(line)).unwrap()), format!("{whole:?}"));
+        }
+        for line in ["start --help", "start --unknown", "--version", "help start", "topic create start"] {
+            assert!(parse_start(words(line)).is_none(), "{line}");
+        }
     }
 
     #[test]
