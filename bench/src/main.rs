@@ -38,7 +38,7 @@ use crate::report::page::Places;
 use crate::report::record::Record;
 use crate::report::text;
 
-const PARTS: [&str; 11] = [
+const PARTS: [&str; 16] = [
     "reader",
     "move",
     "compaction",
@@ -50,6 +50,11 @@ const PARTS: [&str; 11] = [
     "latency",
     "one-record",
     "throughput",
+    "start",
+    "idle",
+    "recovery",
+    "produce",
+    "fetch",
 ];
 
 /// Measures brokers on this machine. Started by `cargo xtask bench`, which builds and fetches what is measured.
@@ -94,8 +99,7 @@ struct Arguments {
     /// A tenth of the sizes and one round: to see that everything works. Its figures mean nothing.
     #[arg(long)]
     small: bool,
-    /// Runs only these parts of a figure on network disks or of `neighbours-local`: `reader`, `move`, `compaction`, `upload`;
-    /// `large`, `medium`, `interval`, `java`, `latency`; `one-record`, `throughput`.
+    /// Runs only these parts of a figure on network disks, of `neighbours-local` or of `baseline`.
     #[arg(long, value_delimiter = ',', value_parser = PARTS, conflicts_with = "page")]
     only: Vec<String>,
     /// The number of rounds, instead of that of each figure.

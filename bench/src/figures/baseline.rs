@@ -32,6 +32,8 @@ const ROUNDS_RECOVERY: usize = 15;
 const ROUNDS_LONG: usize = 3;
 /// Enough for an interval that shows a difference of a few percent; even, so that each program runs first equally often.
 const ROUNDS_PRODUCE: usize = 16;
+/// A round takes 0.2 s, and varies by a third with the cores on which broker and consumer run.
+const ROUNDS_FETCH: usize = 60;
 const SINGLE_RECORDS: usize = 1_000;
 const FETCHED_RECORDS: usize = 500_000;
 const RECORDS_BEFORE_KILL: usize = 290_000;
@@ -42,6 +44,8 @@ const PHASES: usize = 5;
 /// A row and its claim: the suffix of the claim's name, the text, the unit and the better direction.
 type Quantity<'a> = (&'a str, &'a str, &'a str, Better);
 
+type Part = fn(&mut Lab, &mut Outcome) -> Result<()>;
+
 fn run(lab: &mut Lab) -> Result<Outcome> {
     let mut outcome = Outcome::default();
     outcome.remark(remark(lab)?);
@@ -49,7 +53,18 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
         return Ok(outcome);
     }
     lab.stop_all();
-    for part in [starts, idle_memory, recovery, one_record, produced, fetched] {
+    let parts: [(&str, Part); 6] = [
+        ("start", starts),
+        ("idle", idle_memory),
+        ("recovery", recovery),
+        ("one-record", one_record),
+        ("produce", produced),
+        ("fetch", fetched),
+    ];
+    for (name, part) in parts {
+        if !lab.selects(name) {
+            continue;
+        }
         Disk::under(&lab.directory)?.wait_until_idle()?;
         part(lab, &mut outcome)?;
     }
@@ -173,7 +188,7 @@ fn fetched(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
         topic.read(records, 1, fetch::PIECE_DEFAULT).context("filling the page cache")?;
         topics.insert(*peer, topic);
     }
-    let measured = turns(lab, PROGRAMS, ROUNDS_SHORT, |lab, peer, _| {
+    let measured = turns(lab, PROGRAMS, ROUNDS_FETCH, |lab, peer, _| {
         let topic = topics.get_mut(&peer).context("no topic")?;
         let [rate, cpu, _] = fetch::metered(lab.broker(peer)?, topic, records, 1, fetch::PIECE_DEFAULT)?;
         Ok([rate, cpu])
