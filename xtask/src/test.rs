@@ -67,6 +67,8 @@ const CONFORMANCE: &str = "conformance";
 const BREADTH: &str = "breadth";
 /// With this environment variable the seeded Rust tests run all their seeds.
 const ALL_SEEDS: &str = "TEST_ALL_SEEDS";
+/// Without this variable, property tests draw other inputs in each run.
+const PROPERTY_SEED: &str = "PROPTEST_RNG_SEED";
 /// The cases that have more to do when they are asked for the whole of it.
 const CONNECTIONS: &str = "connections::";
 /// Those of them that have clusters.
@@ -182,7 +184,8 @@ fn run_parts(options: &Options, parts: &Parts, mut environment: Environment, sum
     environment.extend(clients?);
     if parts.unit {
         let seeds = options.has_breadth().then_some((ALL_SEEDS, "1"));
-        process::run("unit tests", cargo_test().envs(seeds))?;
+        let property_seed = env::var_os(PROPERTY_SEED).unwrap_or_else(|| "1".into());
+        process::run("unit tests", cargo_test().envs(seeds).env(PROPERTY_SEED, property_seed))?;
         if options.has_breadth() {
             compare_schemas()?;
         }

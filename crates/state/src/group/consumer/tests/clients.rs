@@ -113,6 +113,8 @@ impl Client {
             self.owned.clear();
         }
         let owned = write_assignment(&self.owned, &group.context.image);
+        // A deleted topic has no name by which a classic member could keep it, and no records that it could read.
+        self.owned.retain(|topic, _| group.context.image.topic_by_id(*topic).is_some());
         let metadata = [b"\0\x01\0\0\0\x02\0\x01t\0\x02t2\xff\xff\xff\xff", &owned[2..owned.len() - 4]].concat();
         let request = JoinRequest {
             group_id: GROUP.into(),

@@ -61,6 +61,15 @@ fn check_replay(group: &Coordinator, choice: usize) {
     assert_eq!(stored(&replayed), stored(&group.groups));
 }
 
+#[test]
+fn a_classic_member_gives_up_a_deleted_topic_when_it_joins_again() {
+    let step = |slot| (0, slot, 0);
+    let (second, deletion) = ((89, 0, 1000), (88, 0, 0));
+    let growth = [(74, 2, 862), step(2), (86, 0, 0), step(0), step(1), step(1), second];
+    let newcomer = [(74, 0, 2), step(1), step(1), second, step(1), step(0), step(1)];
+    run(&[&growth[..], &newcomer, &[deletion, step(1), step(0), step(0), step(0)]].concat());
+}
+
 proptest! {
     #[test]
     fn partitions_have_one_owner_and_a_compacted_log_replays_to_the_live_group(
