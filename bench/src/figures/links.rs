@@ -33,6 +33,8 @@ const LAG_ALLOWANCE_MS: f64 = 50.0;
 const TIME: Duration = Duration::from_secs(2);
 /// TCP needs about ten round trips to open its window.
 const FAR_WARM_UP: Duration = Duration::from_millis(1_500);
+/// TCP's BBR remembers the shortest round trip of a connection for 10 s, and sizes its window by it.
+const ROUND_TRIP_MEMORY: Duration = Duration::from_secs(11);
 const TCP_BUFFER_BYTES: usize = 64 << 20;
 const ROUNDS: usize = 3;
 /// A part begins no further round after so long, so that a slow machine gets fewer rounds instead of a longer run.
@@ -48,6 +50,8 @@ struct Parts {
     near: Pair<5>,
     far: Pair<5>,
     many: Pair<5>,
+    /// Both copiers at half of MirrorMaker's throughput.
+    equal_lag: Pair<2>,
     near_lag: Pair<2>,
     far_lag: Pair<2>,
     /// The p99 of the source's producer: beside the copier, and beside a consumer in the link's rounds.
@@ -79,11 +83,18 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
 fn few_partitions(lab: &mut Lab, network: &Network, parts: &mut Parts, outcome: &mut Outcome) -> Result<()> {
     let mut stage = Stage::start(lab, network, FEW_PARTITIONS, outcome)?;
     outcome.note_failure("backlog without delay", stage.catch_up(lab, &mut parts.near));
-    outcome.note_failure("lag without delay", stage.lag(lab, &parts.near, TIME / 4, &mut parts.near_lag));
     outcome.note_failure("producer at the source", stage.producer(lab, &mut parts.producer));
+    let equal_rate = parts.near.rate_of(Kind::MirrorMaker);
+    if !equal_rate.is_nan() {
+        outcome.note_failure("lag at an equal load", stage.lag(lab, |_| equal_rate, TIME / 4, &mut parts.equal_lag));
+    }
+    let near_lag = stage.lag(lab, |kind| parts.near.rate_of(kind), TIME / 4, &mut parts.near_lag);
+    outcome.note_failure("lag without delay", near_lag);
     network.connect(EAST, WEST, Path::with_round_trip_ms(ROUND_TRIP_MS))?;
+    std::thread::sleep(lab.time(ROUND_TRIP_MEMORY));
     outcome.note_failure("backlog over 100 ms", stage.catch_up(lab, &mut parts.far));
-    outcome.note_failure("lag over 100 ms", stage.lag(lab, &parts.far, FAR_WARM_UP, &mut parts.far_lag));
+    let far_lag = stage.lag(lab, |kind| parts.far.rate_of(kind), FAR_WARM_UP, &mut parts.far_lag);
+    outcome.note_failure("lag over 100 ms", far_lag);
     Ok(())
 }
 
@@ -111,10 +122,10 @@ impl Stage {
         self.turns(lab, samples, |copier| runs::catch_up(copier, backlog_bytes(lab)))
     }
 
-    /// Loads each copier with half of its own throughput in `full`.
-    fn lag(&mut self, lab: &Lab, full: &Pair<5>, warm_up: Duration, samples: &mut Pair<2>) -> Result<()> {
+    /// Loads each copier with half of the MB/s that `full` gives for it.
+    fn lag(&mut self, lab: &Lab, full: impl Fn(Kind) -> f64, warm_up: Duration, samples: &mut Pair<2>) -> Result<()> {
         self.turns(lab, samples, |copier| {
-            let rate = full.of(copier.kind, RATE).middle().median;
+            let rate = full(copier.kind);
             ensure!(!rate.is_nan(), "its throughput was not measured");
             runs::lag(copier, rate / 2.0, lab.time(warm_up), lab.time(TIME))
         })
@@ -186,6 +197,8 @@ impl Parts {
             let claim = format!("link: throughput {place}, relative to MirrorMaker");
             outcome.claim(Claim::at_least(&format!("links-throughput-{name}"), &claim, "×", ratios, 1.0, 2.0));
         }
+        outcome.row("half of MirrorMaker's load", "MB/s", self.equal_lag.columns(0));
+        outcome.row("lag at that load, p99", "ms", self.equal_lag.columns(1));
         for (name, place, pair, round_trip_ms) in
             [("near", near, &self.near_lag, 0.0), ("far", far, &self.far_lag, ROUND_TRIP_MS as f64)]
         {
@@ -219,7 +232,8 @@ fn method(outcome: &mut Outcome) {
     );
     outcome.remark(
         "The lag lasts from an end offset at the source until the destination shows it in every partition; both are asked \
-         every few milliseconds. Each copier gets half of its own throughput. The producer at the source sends batches of \
+         every few milliseconds. Each copier gets half of its own throughput, and once both get half \
+         of MirrorMaker's. The producer at the source sends batches of \
          10 KiB without delay between the sites. Its comparison is a consumer inside the benchmark that stores nothing, \
          while the link's destination shares the cores with the source.",
     );
@@ -262,6 +276,11 @@ impl<const QUANTITIES: usize> Pair<QUANTITIES> {
 }
 
 impl Pair<5> {
+    /// Returns the median throughput in MB/s, or NaN.
+    fn rate_of(&self, kind: Kind) -> f64 {
+        self.of(kind, RATE).middle().median
+    }
+
     /// Sets the link's own memory: that of its node above the node that MirrorMaker writes to.
     fn derive_memory_of_link(&mut self) {
         let [link, mirror_maker] = &mut self.0;
