@@ -149,7 +149,7 @@ fn produce(file: &mut Ring, offset: &mut u64, request: &mut [u8], output: &mut V
     let size = u32_at(request, partition + 4) as usize;
     let (head, batch) = request.split_at_mut(partition + 8);
     let Some(batch) = batch.get_mut(..size).filter(|batch| batch.len() >= BATCH_HEADER) else { bail!("no batch") };
-    let good = crc32c::crc32c(&batch[21..]) == u32_at(batch, 17);
+    let good = crc_fast::crc32_iscsi(&batch[21..]) == u32_at(batch, 17);
     let base = *offset;
     batch[..8].copy_from_slice(&base.to_be_bytes());
     let count = u64::from(u32_at(batch, 57));

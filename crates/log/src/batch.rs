@@ -112,7 +112,7 @@ impl<'a> BatchView<'a> {
 
     /// Checks the checksum over everything from the attributes on: the one pass over the data.
     pub fn verify(self) -> Result<ValidBatch<'a>, BatchError> {
-        let computed = crc32c::crc32c(&self.bytes[ATTRIBUTES_AT..]);
+        let computed = checksum(self.bytes);
         if computed != self.crc() {
             return Err(BatchError::Checksum { stored: self.crc(), computed });
         }
@@ -334,15 +334,19 @@ pub(crate) fn stamp_create_time(batch: &mut [u8], max_timestamp: TimestampMs) {
 
 /// Computes and stores the checksum.
 pub(crate) fn seal(batch: &mut [u8]) {
-    let crc = crc32c::crc32c(&batch[ATTRIBUTES_AT..]);
+    let crc = checksum(batch);
     put(batch, CRC_AT, &crc.to_be_bytes());
+}
+
+/// CRC-32C, which the catalogue of CRCs names after iSCSI.
+fn checksum(batch: &[u8]) -> u32 {
+    crc_fast::crc32_iscsi(&batch[ATTRIBUTES_AT..])
 }
 
 /// Changes the number of offsets that a batch covers, and computes its checksum again.
 pub(crate) fn set_last_offset_delta(batch: &mut [u8], delta: i32) {
     batch[LAST_OFFSET_DELTA_AT..LAST_OFFSET_DELTA_AT + 4].copy_from_slice(&delta.to_be_bytes());
-    let crc = crc32c::crc32c(&batch[ATTRIBUTES_AT..]);
-    batch[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
+    seal(batch);
 }
 
 /// The fields of a header, for those who write batches.
@@ -397,4 +401,20 @@ fn i32_at(bytes: &[u8], at: usize) -> i32 {
 
 fn i64_at(bytes: &[u8], at: usize) -> i64 {
     i64::from_be_bytes(array_at(bytes, at))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checksum_is_crc_32c_at_every_length_and_alignment() {
+        let bytes: Vec<u8> = (0..1_u32 << 20).map(|at| (at.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
+        for start in 0..64 {
+            for length in (ATTRIBUTES_AT..2_100).chain([16_384, 102_400, bytes.len() - 64]) {
+                let batch = &bytes[start..start + length];
+                assert_eq!(checksum(batch), crc32c::crc32c(&batch[ATTRIBUTES_AT..]), "{length} bytes at {start}");
+            }
+        }
+    }
 }
