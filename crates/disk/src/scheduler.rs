@@ -108,10 +108,8 @@ impl Scheduler {
     /// Returns whether the next commit is likely to be shorter than a hand-off to another thread is worth.
     pub fn is_commit_short(&self) -> bool {
         let (machines, now_us) = self.lock();
-        let plan = machines.policy.plan(now_us);
-        // A busy disk always has background work, and the measured latency includes it.
-        plan.is_inline
-            && (plan.write_once_bytes.is_some()
+        machines.policy.plan(now_us).is_inline
+            && (machines.policy.is_streaming(now_us)
                 || !machines.queue.is_active_since(now_us.saturating_sub(BACKGROUND_LASTS_US)))
     }
 

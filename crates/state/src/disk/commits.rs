@@ -9,6 +9,10 @@ pub const SMALL_COMMIT_BYTES: u64 = 128 << 10;
 /// of a commit; the two limits keep it from changing with each commit.
 const HAND_OFF_FROM_US: u64 = 750;
 const INLINE_BELOW_US: u64 = 550;
+/// A few late commits are usually the work of a busy host, which delays a hand-off as well. So while most commits are short,
+/// their average may reach this multiple of the limits. A stall counts in full there, up to `STALL_US_MAX`.
+const STALLS_FACTOR: u64 = 3;
+const STALL_US_MAX: u64 = 20_000;
 
 /// Commits that a disk gets at once, if it takes several. More would use up the operations that a network disk allows.
 pub const OVERLAPPING_COMMITS_MAX: usize = 2;
@@ -26,6 +30,12 @@ const MEASURE_PAUSE_US_MAX: u64 = 60_000_000;
 /// The limits of the size from which writing once pays on a busy disk.
 const BREAK_EVEN_BYTES_MIN: u64 = 16 << 10;
 const BREAK_EVEN_BYTES_MAX: u64 = 1 << 20;
+/// A commit that is both shorter and smaller than this is *brief*: it has waited for the disk's latency, and hardly for its
+/// bandwidth. A round of that size waits for the latency several times, and costs more processor time than a second write.
+const BRIEF_US: u64 = 2_000;
+const BRIEF_BYTES: u64 = 512 << 10;
+/// Brief commits that are not small are a stream if one is in flight for this part of the time.
+const STREAMING_PERCENT_MIN: u64 = 10;
 /// A partition's part of a round beside its transfer, until rounds have been measured.
 const GUESSED_SYNC_US: u64 = 300;
 /// The cost of writing bytes again, with their index, checkpoints and journal, in percent of these bytes.
@@ -59,12 +69,19 @@ pub struct CommitPolicy {
     /// The moving average of small commits, and the end of the last one.
     latency_us: Option<u64>,
     last_commit_us: u64,
+    /// The moving share of small commits that exceed the limit for a hand-off, in thousandths.
+    long_permille: Option<u64>,
+    /// Their moving average with its stalls.
+    latency_with_stalls_us: Option<u64>,
     /// Overlapping commits since two last ended so close together that the disk must have worked on both.
     serial_commits: u32,
     serial_until_us: u64,
     is_inline: bool,
     period: Period,
     is_busy: bool,
+    /// Most bytes of the last period came in brief commits or rounds.
+    is_brief: bool,
+    streaming_until_us: u64,
     transferred_bytes: u64,
     bandwidth: Bandwidth,
     break_even_bytes: Option<u64>,
@@ -82,6 +99,8 @@ struct Period {
     busy_until_us: u64,
     small_bytes: u64,
     large_bytes: u64,
+    /// The part of both that came in brief commits.
+    brief_bytes: u64,
 }
 
 /// The sums of the rounds since the last estimate.
@@ -129,7 +148,10 @@ impl CommitPolicy {
             return;
         }
         let latency_us = average(&mut self.latency_us, took_us);
-        self.is_inline = latency_us < if self.is_inline { HAND_OFF_FROM_US } else { INLINE_BELOW_US };
+        let limit_us = if self.is_inline { HAND_OFF_FROM_US } else { INLINE_BELOW_US };
+        let long_permille = plain_average(&mut self.long_permille, if took_us < limit_us { 0 } else { 1_000 });
+        let with_stalls_us = plain_average(&mut self.latency_with_stalls_us, took_us.min(STALL_US_MAX));
+        self.is_inline = latency_us < limit_us || (long_permille < 500 && with_stalls_us < STALLS_FACTOR * limit_us);
         let gap_us = now_us - core::mem::replace(&mut self.last_commit_us, now_us);
         if is_overlapped {
             self.serial_commits = if gap_us < latency_us / 2 { 0 } else { self.serial_commits + 1 };
@@ -190,9 +212,16 @@ impl CommitPolicy {
             depth: if overlaps { OVERLAPPING_COMMITS_MAX } else { 1 },
             write_once_bytes: self.is_busy.then(|| match self.bandwidth.is_measuring(now_us) {
                 true => BREAK_EVEN_BYTES_MAX,
+                false if self.is_brief => self.break_even_bytes(now_us).max(BRIEF_BYTES),
                 false => self.break_even_bytes(now_us),
             }),
         }
+    }
+
+    /// Returns whether producers cause background work all the time, so that its presence says nothing about the next commit:
+    /// the disk is busy, or a stream of commits stays brief beside that work.
+    pub fn is_streaming(&self, now_us: u64) -> bool {
+        now_us < self.streaming_until_us
     }
 
     /// Returns the moving average of the latency of small commits.
@@ -215,10 +244,18 @@ impl CommitPolicy {
         period.busy_us += took_us.min(now_us - period.busy_until_us);
         period.busy_until_us = now_us;
         *(if bytes > SMALL_COMMIT_BYTES { &mut period.large_bytes } else { &mut period.small_bytes }) += bytes;
+        if took_us < BRIEF_US && bytes < BRIEF_BYTES {
+            period.brief_bytes += bytes;
+        }
         let length_us = now_us - period.began_us;
         if length_us >= PERIOD_US {
             let percent_min = if self.is_busy { 50 } else { 70 };
-            self.is_busy = period.busy_us * 100 >= length_us * percent_min && period.large_bytes > period.small_bytes;
+            let is_loaded =
+                |percent| period.large_bytes > period.small_bytes && period.busy_us * 100 >= length_us * percent;
+            self.is_busy = is_loaded(percent_min);
+            self.is_brief = 2 * period.brief_bytes > period.small_bytes + period.large_bytes;
+            let is_streaming = self.is_busy || (self.is_brief && is_loaded(STREAMING_PERCENT_MIN));
+            self.streaming_until_us = if is_streaming { now_us + 2 * PERIOD_US } else { 0 };
             let transferred_bytes = self.transferred_bytes;
             if self.is_busy {
                 self.bandwidth.on_period((transferred_bytes - period.transferred_bytes) * 1_000 / length_us, now_us);
@@ -230,5 +267,9 @@ impl CommitPolicy {
 
 /// Updates a moving average and returns it. One stall of the disk counts as no more than four times the average.
 fn average(average: &mut Option<u64>, sample: u64) -> u64 {
-    *average.insert(average.map_or(sample, |before| (15 * before + sample.min(4 * before + 16)) / 16))
+    plain_average(average, average.map_or(sample, |before| sample.min(4 * before + 16)))
+}
+
+fn plain_average(average: &mut Option<u64>, sample: u64) -> u64 {
+    *average.insert(average.map_or(sample, |before| (15 * before + sample) / 16))
 }
