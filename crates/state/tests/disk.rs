@@ -343,7 +343,7 @@ fn pieces_of_segment_writes_grow_with_the_rate_of_commits() {
         (0..1_000).for_each(|ms| scheduler.count_committed(kib_per_ms * KIB, ms * 1_000));
         scheduler.write_piece_bytes(class, u64::MAX, now_us)
     };
-    assert_eq!(piece_at(512, IoClass::SegmentWrite, SECOND_US), 2_048 * KIB);
+    assert_eq!(piece_at(512, IoClass::SegmentWrite, SECOND_US), 5_120 * KIB);
     assert_eq!(piece_at(10, IoClass::SegmentWrite, SECOND_US), 128 * KIB, "a slow producer keeps short waits");
     assert_eq!(piece_at(512, IoClass::Compaction, SECOND_US), 128 * KIB, "other work need not keep up");
     assert_eq!(piece_at(512, IoClass::SegmentWrite, 2 * SECOND_US), 128 * KIB, "the commits have ended");

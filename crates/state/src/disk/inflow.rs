@@ -2,7 +2,7 @@
 
 const PERIOD_US: u64 = 100_000;
 /// Segment writes need no more requests in a period than this.
-const PIECES_PER_PERIOD: u64 = 25;
+const PIECES_PER_PERIOD: u64 = 10;
 
 /// Counts committed bytes in fixed periods.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ impl Inflow {
         self.bytes += bytes;
     }
 
-    /// Returns the bytes that came in 4 ms of the previous period.
+    /// Returns the bytes that came in 10 ms of the previous period.
     pub(super) fn piece_bytes(&mut self, now_us: u64) -> u64 {
         self.advance(now_us);
         self.previous_bytes / PIECES_PER_PERIOD
