@@ -31,7 +31,7 @@ use super::buffer::{BUFFER_BYTES, BufferPool, Front, ReadBuffer};
 use super::examiner;
 use super::login::Login;
 use super::memory::Share;
-use super::output::Output;
+use super::output::{Output, WriteEnd};
 use super::processor::{AcceptedConnection, Processor};
 use super::server::SocketServer;
 use super::sharing;
@@ -668,6 +668,10 @@ impl<'a> Connection<'a> {
 
     async fn end_turn(&mut self) {
         tokio::task::yield_now().await;
+        self.begin_turn();
+    }
+
+    fn begin_turn(&mut self) {
         self.now = Instant::now();
         self.turn_began = self.now;
     }
@@ -675,7 +679,9 @@ impl<'a> Connection<'a> {
     /// Sends what is in the output, waiting for the peer while it takes any of it.
     async fn flush(&mut self) -> Result<(), Closed> {
         sharing::note_response(self.output.bytes(), self.now);
-        if self.output.write_up_to(sharing::portion_bytes(self.now), &self.stream, self.tls.as_deref_mut())? {
+        let (bytes, tls) = (sharing::portion_bytes(self.now), self.tls.as_deref_mut());
+        let mut end = self.output.write_up_to(bytes, &self.stream, tls)?;
+        if end == WriteEnd::Done {
             return Ok(());
         }
         let began = Instant::now();
@@ -687,13 +693,17 @@ impl<'a> Connection<'a> {
                 self.detach_output()?;
             }
             self.wait_for_reader((!detached).then_some(patience_ends)).await?;
-            self.end_turn().await;
+            match end {
+                // The other connections have run during the wait.
+                WriteEnd::SocketFull => self.begin_turn(),
+                _ => self.end_turn().await,
+            }
             let (bytes, tls) = (sharing::portion_bytes(self.now), self.tls.as_deref_mut());
-            let is_written = match self.now < began + CACHED_FOR {
+            end = match self.now < began + CACHED_FOR {
                 true => self.output.write_up_to(bytes, &self.stream, tls)?,
                 false => Box::pin(self.output.reload_and_write(bytes, &self.stream, tls)).await?,
             };
-            if is_written {
+            if end == WriteEnd::Done {
                 self.output_share.try_resize(0);
                 return Ok(());
             }

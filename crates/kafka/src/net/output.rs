@@ -24,6 +24,17 @@ const SENDFILE_BYTES: usize = 1 << 20;
 /// The same where it has to be copied.
 const COPY_BYTES: usize = 64 << 10;
 
+/// The reason why a write has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum WriteEnd {
+    /// No bytes are left.
+    Done,
+    /// The socket takes no more until the peer reads.
+    SocketFull,
+    /// The write has reached its limit of bytes.
+    Limit,
+}
+
 /// What is to leave, in order.
 #[derive(Default)]
 pub(crate) struct Output {
@@ -39,16 +50,16 @@ impl Output {
 
     /// Writes as much as the peer takes now. True if that was all.
     pub(crate) fn write(&mut self, stream: &TcpStream, tls: Option<&mut TlsSession>) -> io::Result<bool> {
-        self.write_up_to(ALONE_BYTES, stream, tls)
+        Ok(self.write_up_to(ALONE_BYTES, stream, tls)? == WriteEnd::Done)
     }
 
     /// As [`Output::write`], for ranges of files that have waited so long that the page cache may have evicted them.
-    pub(crate) async fn reload_and_write(
+    pub(super) async fn reload_and_write(
         &mut self,
         bytes_max: u64,
         stream: &TcpStream,
         tls: Option<&mut TlsSession>,
-    ) -> io::Result<bool> {
+    ) -> io::Result<WriteEnd> {
         let bytes = SENDFILE_BYTES.min(bytes_max as usize);
         let evicted = self.evicted(bytes);
         if !evicted.is_empty() {
@@ -81,18 +92,22 @@ impl Output {
         bytes_max: u64,
         stream: &TcpStream,
         mut tls: Option<&mut TlsSession>,
-    ) -> io::Result<bool> {
+    ) -> io::Result<WriteEnd> {
         let mut written_bytes = 0;
         while !self.runs.is_empty() && written_bytes < bytes_max {
             match self.write_once(stream, tls.as_deref_mut(), (bytes_max - written_bytes) as usize) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => written_bytes += count,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(WriteEnd::SocketFull),
                 Err(error) => return Err(error),
             }
         }
         let flushed = tls.map_or(Ok(()), |tls| tls.flush(&mut NonBlocking(stream)));
-        Ok(unless_blocked(flushed)?.is_some() && self.runs.is_empty())
+        Ok(match unless_blocked(flushed)? {
+            None => WriteEnd::SocketFull,
+            Some(()) if self.runs.is_empty() => WriteEnd::Done,
+            Some(()) => WriteEnd::Limit,
+        })
     }
 
     /// Returns the bytes that wait to leave.
@@ -183,4 +198,26 @@ fn send_file(stream: &TcpStream, range: &FileRange, bytes_max: usize) -> io::Res
         0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "a segment is shorter than its index says")),
         sent => Ok(sent as u64),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_write_tells_its_limit_from_a_full_socket() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let _silent_peer = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (stream, _) = listener.accept().await.unwrap();
+        stream.writable().await.unwrap();
+        let mut output = Output::default();
+        output.push(Run::Bytes(Bytes::from_static(b"small")));
+        assert_eq!(output.write_up_to(1, &stream, None).unwrap(), WriteEnd::Done);
+        let large = Bytes::from(vec![0; 1 << 20]);
+        (0..1_024).for_each(|_| output.push(Run::Bytes(large.clone())));
+        assert_eq!(output.write_up_to(1, &stream, None).unwrap(), WriteEnd::Limit);
+        assert_eq!(output.write_up_to(u64::MAX, &stream, None).unwrap(), WriteEnd::SocketFull);
+    }
 }
