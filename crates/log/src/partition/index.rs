@@ -90,7 +90,10 @@ impl Index<'_> {
 
     /// The last entry at or before `position` whose batches before it all lie before `end_offset`.
     pub(crate) fn by_position(&self, position: u64, end_offset: Offset) -> Result<Option<IndexEntry>, IndexError> {
-        self.last_where(|entry| entry.position <= position && entry.offset <= end_offset)
+        let holds = |entry: &IndexEntry| entry.position <= position && entry.offset <= end_offset;
+        // Entries lie about evenly in a segment, so one read mostly replaces the search.
+        let guess = self.entries() * position.min(self.segment_length) / self.segment_length.max(1);
+        self.last_near(guess, holds)?.map_or_else(|| self.last_where(holds), |entry| Ok(Some(entry)))
     }
 
     /// The last entry before `position`, and how long the index is up to its end.
@@ -123,6 +126,23 @@ impl Index<'_> {
 
     fn last_where(&self, holds: impl Fn(&IndexEntry) -> bool) -> Result<Option<IndexEntry>, IndexError> {
         Ok(self.last_numbered(holds)?.map(|(_, entry)| entry))
+    }
+
+    /// As [`Index::last_where`], but returns none unless that entry lies close to the one numbered `guess`.
+    fn last_near(&self, guess: u64, holds: impl Fn(&IndexEntry) -> bool) -> Result<Option<IndexEntry>, IndexError> {
+        let first = guess.saturating_sub(COPIED_ENTRIES as u64 / 2);
+        let count = (self.entries() - first).min(COPIED_ENTRIES as u64) as usize;
+        let mut copy = [[0; ENTRY_BYTES]; COPIED_ENTRIES];
+        self.read(first, &mut copy[..count])?;
+        let (mut low, mut high, mut found) = (0, count, None);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            match self.decode(&copy[middle])? {
+                entry if !entry.seal && holds(&entry) => (low, found) = (middle + 1, Some(entry)),
+                _ => high = middle,
+            }
+        }
+        Ok(found.filter(|_| low < count || first + count as u64 == self.entries()))
     }
 
     /// Binary search; `holds` is true up to some entry and false from there on. Seals are passed over.
@@ -201,5 +221,40 @@ impl IndexBuilder {
 
     pub(crate) fn max_timestamp(&self) -> TimestampMs {
         self.max_timestamp
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::IoSlice;
+
+    use super::*;
+    use crate::disk::{Disk, OpenMode, RealDisk};
+
+    #[test]
+    fn a_search_by_position_finds_the_same_entry_as_a_scan() {
+        let directory = tempfile::tempdir().unwrap();
+        // The guess is right for even gaps, too high after a few large batches, and too low before them.
+        let gaps: [fn(u64) -> u64; 3] =
+            [|_| 100, |number| if number < 9 { 9_000 } else { 70 }, |number| if number > 490 { 9_000 } else { 70 }];
+        for (case, (count, gap)) in [0, 1, 128, 129, 500].into_iter().flat_map(|count| gaps.map(|gap| (count, gap))).enumerate() {
+            let entry = |number: u64| {
+                let position = (0..number).map(gap).sum();
+                IndexEntry { offset: number as Offset, position, max_timestamp_before: -1, seal: number == count }
+            };
+            let entries: Vec<_> = (0..=count).map(entry).collect();
+            let bytes: Vec<_> = entries.iter().flat_map(|entry| entry.encode(0)).collect();
+            let file = RealDisk.open(&directory.path().join(case.to_string()), OpenMode::Write).unwrap();
+            file.write_cached(&[IoSlice::new(&bytes)], 0).unwrap();
+            let segment_length = entry(count).position;
+            for length in [bytes.len() as u64, (bytes.len() - ENTRY_BYTES) as u64] {
+                let index = Index { file: file.as_ref(), base: 0, length, segment_length };
+                let positions = entries.iter().flat_map(|entry| [entry.position.saturating_sub(1), entry.position]);
+                for (position, end) in positions.chain([u64::MAX]).flat_map(|at| [(at, 200), (at, Offset::MAX)]) {
+                    let scanned = entries.iter().rfind(|it| !it.seal && it.position <= position && it.offset <= end);
+                    assert_eq!(index.by_position(position, end).unwrap().as_ref(), scanned, "{case}: {position}");
+                }
+            }
+        }
     }
 }
