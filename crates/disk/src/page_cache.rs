@@ -17,6 +17,8 @@ use rustix::mm::{Advice as MapAdvice, MapFlags, ProtFlags, madvise, mmap, munmap
 const ADVICE_BYTES: u64 = 128 << 10;
 /// The largest unit of the page cache, on machines with pages of 4 KiB.
 pub(super) const FOLIO_BYTES_MAX: u64 = 2 << 20;
+/// So many pages may stem from looks at the headers of batches. More are likely to have a reader.
+const STRAY_PAGES_MAX: u64 = 8;
 /// `cachestat` has this number on all architectures, from Linux 6.5 on.
 const SYS_CACHESTAT: libc::c_long = 451;
 
@@ -111,6 +113,10 @@ fn load_folio(file: &File, position: u64) -> bool {
     let (length, page_bytes) = (FOLIO_BYTES_MAX as usize, rustix::param::page_size());
     if position == 0 || page_bytes != 4 << 10 || readahead_bytes(file).is_none_or(|bytes| bytes >= FOLIO_BYTES_MAX) {
         return false;
+    }
+    // One small page in the range would prevent the folio.
+    if cached_pages(file, position, FOLIO_BYTES_MAX).is_some_and(|pages| (1..=STRAY_PAGES_MAX).contains(&pages)) {
+        let _ = fadvise(file, position, NonZeroU64::new(FOLIO_BYTES_MAX), Advice::DontNeed);
     }
     // SAFETY: a new mapping at an address of the system's choice changes no other memory, and it is never read.
     let mapped = unsafe { mmap(std::ptr::null_mut(), length, ProtFlags::READ, MapFlags::SHARED, file, position) };

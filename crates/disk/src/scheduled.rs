@@ -19,6 +19,8 @@ use super::{BLOCK_BYTES, Disk, DiskFile, DiskSpace, FileHandle, OpenMode, are_la
 
 /// A read up to this size is simply tried. A larger one that misses would start all its I/O outside of a turn.
 const SMALL_READ_BYTES: usize = 2 * BLOCK_BYTES;
+/// A full fetch of Kafka's default size is a long read. Its consumer is likely to ask for the following bytes.
+const LONG_READ_BYTES: u64 = 1 << 20;
 
 /// See the module.
 pub struct ScheduledDisk {
@@ -131,16 +133,16 @@ impl ScheduledFile {
         Ok(())
     }
 
-    /// On a disk whose window takes pieces of a large folio, a long read goes by such folios, and on to the end of the last one.
+    /// On a disk whose window holds a large folio, a long read goes by such folios, and on to the end of the last one.
     fn load_in_pieces(&self, class: IoClass, mut position: u64, bytes: u64) -> io::Result<()> {
-        let (file_bytes, is_long) = (self.file.length()?, bytes >= FOLIO_BYTES_MAX);
+        let (file_bytes, is_long) = (self.file.length()?, bytes >= LONG_READ_BYTES);
         let (end, mut in_flight) = ((position + bytes).min(file_bytes), VecDeque::new());
         while position < end || !in_flight.is_empty() {
             if position < end {
                 let folio_end = (position + 1).next_multiple_of(FOLIO_BYTES_MAX);
                 let takes_folio = is_long
                     && folio_end <= file_bytes
-                    && self.scheduler.piece_bytes(FOLIO_BYTES_MAX) == FOLIO_BYTES_MAX;
+                    && 2 * self.scheduler.piece_bytes(FOLIO_BYTES_MAX) >= FOLIO_BYTES_MAX;
                 let bytes = if takes_folio { folio_end - position } else { self.scheduler.piece_bytes(end - position) };
                 if self.file.is_cached(position, bytes) {
                     position += bytes;
