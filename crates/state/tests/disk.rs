@@ -229,6 +229,16 @@ fn large_commits_are_a_stream_on_a_disk_that_is_half_idle_if_they_are_brief() {
 }
 
 #[test]
+fn a_few_long_waits_end_a_stream_of_brief_commits() {
+    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
+    for _ in 0..20 {
+        commit(&mut policy, now_us, 7, 2_500, 400 * KIB, 500);
+        commit(&mut policy, now_us, 1, 16_000, 400 * KIB, 16_000);
+        assert!(!policy.is_streaming(*now_us));
+    }
+}
+
+#[test]
 fn commits_overlap_only_on_a_disk_that_takes_several() {
     // The second commit begins 300 µs after the first, and ends as much later, or a whole commit later.
     for (gap_us, depth) in [(300, 2), (1_200, 1)] {

@@ -101,6 +101,8 @@ struct Period {
     large_bytes: u64,
     /// The part of both that came in brief commits.
     brief_bytes: u64,
+    /// The part of `busy_us` that these commits took.
+    brief_us: u64,
 }
 
 /// The sums of the rounds since the last estimate.
@@ -241,11 +243,13 @@ impl CommitPolicy {
     /// A disk is busy if it nearly always has a commit, and most bytes come in large ones.
     fn note_load(&mut self, bytes: u64, took_us: u64, now_us: u64) {
         let period = &mut self.period;
-        period.busy_us += took_us.min(now_us - period.busy_until_us);
+        let busy_us = took_us.min(now_us - period.busy_until_us);
+        period.busy_us += busy_us;
         period.busy_until_us = now_us;
         *(if bytes > SMALL_COMMIT_BYTES { &mut period.large_bytes } else { &mut period.small_bytes }) += bytes;
         if took_us < BRIEF_US && bytes < BRIEF_BYTES {
             period.brief_bytes += bytes;
+            period.brief_us += busy_us;
         }
         let length_us = now_us - period.began_us;
         if length_us >= PERIOD_US {
@@ -254,7 +258,8 @@ impl CommitPolicy {
                 |percent| period.large_bytes > period.small_bytes && period.busy_us * 100 >= length_us * percent;
             self.is_busy = is_loaded(percent_min);
             self.is_brief = 2 * period.brief_bytes > period.small_bytes + period.large_bytes;
-            let is_streaming = self.is_busy || (self.is_brief && is_loaded(STREAMING_PERCENT_MIN));
+            let stays_brief = self.is_brief && 2 * period.brief_us > period.busy_us;
+            let is_streaming = self.is_busy || (stays_brief && is_loaded(STREAMING_PERCENT_MIN));
             self.streaming_until_us = if is_streaming { now_us + 2 * PERIOD_US } else { 0 };
             let transferred_bytes = self.transferred_bytes;
             if self.is_busy {
