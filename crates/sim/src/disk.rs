@@ -54,6 +54,8 @@ pub struct Faults {
     pub second_capacity: Option<u64>,
     /// Files that the process may have open.
     pub descriptors: Option<usize>,
+    /// The block with this number cannot be read in any segment, until a write covers it.
+    pub bad_block: Option<u64>,
 }
 
 /// How a machine stops.
@@ -388,8 +390,19 @@ impl SimFile {
         let line = || format!("{what} {} {}", self.path.display(), change.describe());
         let cut = platters.begin(line)?;
         platters.reserve(self.number, &change)?;
+        if let (Change::Write { position, bytes }, Some(bad)) = (&change, self.bad_bytes(platters.faults))
+            && *position as u64 <= bad.start
+            && bad.end <= (position + bytes.len()) as u64
+        {
+            platters.faults.bad_block = None;
+        }
         platters.files[self.number].apply(change);
         if cut { Err(platters.power_off()) } else { Ok(()) }
+    }
+
+    fn bad_bytes(&self, faults: Faults) -> Option<std::ops::Range<u64>> {
+        let block = faults.bad_block.filter(|_| self.path.extension().is_some_and(|suffix| suffix == "log"))?;
+        Some(block * BLOCK_BYTES as u64..(block + 1) * BLOCK_BYTES as u64)
     }
 }
 
@@ -397,6 +410,10 @@ impl DiskFile for SimFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut platters = self.disk.lock();
         platters.check_power()?;
+        let end = position + buffer.len() as u64;
+        if self.bad_bytes(platters.faults).is_some_and(|bad| position < bad.end && bad.start < end) {
+            return Err(io::Error::from_raw_os_error(5));
+        }
         let content = platters.files[self.number].current();
         let start = content.len().min(position as usize);
         let count = buffer.len().min(content.len() - start);

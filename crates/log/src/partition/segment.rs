@@ -19,7 +19,7 @@ use super::page_cache::{load, prefetch};
 use super::read::FileRange;
 use crate::batch::{BatchView, HEADER_BYTES, total_bytes};
 use crate::chunk::{ChunkPool, ChunkSlice};
-use crate::disk::{Disk, FileHandle, cannot_be_opened, is_cache_only, is_full};
+use crate::disk::{Disk, FileHandle, cannot_be_opened, is_bad_sector, is_cache_only, is_full};
 use crate::errors::ReadError;
 
 /// Bytes are verified in stretches of this size.
@@ -792,7 +792,11 @@ impl Walker<'_> {
                 self.prefetched_end = (self.position + VERIFY_BYTES).min(self.view.bounds.length);
                 prefetch(data.as_ref(), self.position..self.prefetched_end);
             }
-            self.window_bytes = data.read_at(&mut self.window, self.position).map_err(|error| self.view.io(error))?;
+            let read = match data.read_at(&mut self.window, self.position) {
+                Err(error) if is_bad_sector(&error) => data.read_at(&mut self.window[..HEADER_BYTES], self.position),
+                read => read,
+            };
+            self.window_bytes = read.map_err(|error| self.view.io(error))?;
             self.window_start = self.position;
         }
         let at = (self.position - self.window_start) as usize;
@@ -807,7 +811,7 @@ impl Walker<'_> {
 struct Buffered<'a> {
     segment: &'a Segment,
     length: u64,
-    /// No batch that is wanted begins at or after this position.
+    /// Reading ahead ends with the header at this position.
     stop: u64,
     window: Option<(u64, ChunkSlice)>,
 }
@@ -835,7 +839,15 @@ impl Buffered<'_> {
         let mut range = context.pool.take(size).take(size);
         range.fill_zero();
         let data = self.segment.data(context.disk.as_ref()).map_err(|error| self.segment.io(error))?;
-        let count = data.read_at(range.bytes_mut(), position).map_err(|error| self.segment.io(error))?;
+        let count = match data.read_at(range.bytes_mut(), position) {
+            // The sector may belong to a later batch. From here on, each read takes only the bytes that are needed.
+            Err(error) if is_bad_sector(&error) && size > length => {
+                self.stop = 0;
+                data.read_at(&mut range.bytes_mut()[..length], position)
+            }
+            read => read,
+        };
+        let count = count.map_err(|error| self.segment.io(error))?;
         let window = range.freeze().slice(0..count);
         if count < length {
             return Err(self.segment.corrupt(position, "the file is too short"));
