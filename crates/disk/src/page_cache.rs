@@ -17,8 +17,8 @@ use rustix::mm::{Advice as MapAdvice, MapFlags, ProtFlags, madvise, mmap, munmap
 const ADVICE_BYTES: u64 = 128 << 10;
 /// The largest unit of the page cache, on machines with pages of 4 KiB.
 pub(super) const FOLIO_BYTES_MAX: u64 = 2 << 20;
-/// So many pages may stem from looks at the headers of batches. More are likely to have a reader.
-const STRAY_PAGES_MAX: u64 = 8;
+/// Direct writes leave single pages in the page cache, one at each of their ends. More pages are likely to have a reader.
+const STRAY_PAGES_MAX: u64 = 4;
 /// `cachestat` has this number on all architectures, from Linux 6.5 on.
 const SYS_CACHESTAT: libc::c_long = 451;
 
@@ -60,6 +60,16 @@ pub(super) fn is_cached(file: &File, position: u64, bytes: u64) -> bool {
 }
 
 fn cached_pages(file: &File, position: u64, bytes: u64) -> Option<u64> {
+    page_counts(file, position, bytes).map(|counts| counts.cached)
+}
+
+struct PageCounts {
+    cached: u64,
+    /// The pages that are dirty or being written back.
+    unwritten: u64,
+}
+
+fn page_counts(file: &File, position: u64, bytes: u64) -> Option<PageCounts> {
     static IS_MISSING: AtomicBool = AtomicBool::new(false);
     if IS_MISSING.load(Ordering::Relaxed) {
         return None;
@@ -70,7 +80,7 @@ fn cached_pages(file: &File, position: u64, bytes: u64) -> Option<u64> {
     if result != 0 && io::Error::last_os_error().raw_os_error() == Some(libc::ENOSYS) {
         IS_MISSING.store(true, Ordering::Relaxed);
     }
-    (result == 0).then_some(counts[0])
+    (result == 0).then_some(PageCounts { cached: counts[0], unwritten: counts[1] + counts[2] })
 }
 
 /// The slower test, by `mincore`. It also says true where the system cannot tell, so that a read goes on.
@@ -94,8 +104,8 @@ fn is_mapped_in(file: &File, position: u64, bytes: u64) -> bool {
 }
 
 /// Starts to read the range into the page cache. It waits for a range that is exactly one large folio.
-pub(super) fn start_load(file: &File, position: u64, bytes: u64) {
-    if bytes == FOLIO_BYTES_MAX && position.is_multiple_of(bytes) && load_folio(file, position) {
+pub(super) fn start_load(file: &File, dirty: &DirtyPages, position: u64, bytes: u64) {
+    if bytes == FOLIO_BYTES_MAX && position.is_multiple_of(bytes) && load_folio(file, dirty, position) {
         return;
     }
     for (start, end) in advised_ranges(position, bytes) {
@@ -109,17 +119,21 @@ pub(super) fn start_load(file: &File, position: u64, bytes: u64) {
 ///
 /// The kernel marks such a folio, and would read ahead at its first use. A read of its first byte removes the mark without
 /// that effect, unless the folio begins the file, or the disk's readahead reaches beyond it.
-fn load_folio(file: &File, position: u64) -> bool {
+fn load_folio(file: &File, dirty: &DirtyPages, position: u64) -> bool {
     let (length, page_bytes) = (FOLIO_BYTES_MAX as usize, rustix::param::page_size());
     if position == 0 || page_bytes != 4 << 10 || readahead_bytes(file).is_none_or(|bytes| bytes >= FOLIO_BYTES_MAX) {
         return false;
     }
     // One small page in the range would prevent the folio.
-    if cached_pages(file, position, FOLIO_BYTES_MAX).is_some_and(|pages| (1..=STRAY_PAGES_MAX).contains(&pages)) {
-        let _ = fadvise(file, position, NonZeroU64::new(FOLIO_BYTES_MAX), Advice::DontNeed);
+    match cached_pages(file, position, FOLIO_BYTES_MAX) {
+        None | Some(0) => {}
+        Some(..=STRAY_PAGES_MAX) if may_evict_folio(file, dirty, position) => evict_folio(file, position),
+        Some(_) => return false,
     }
+    // Recent kernels count the faults of each open file, and give only small pages after a hundred.
+    let Ok(fresh) = File::open(format!("/proc/self/fd/{}", file.as_raw_fd())) else { return false };
     // SAFETY: a new mapping at an address of the system's choice changes no other memory, and it is never read.
-    let mapped = unsafe { mmap(std::ptr::null_mut(), length, ProtFlags::READ, MapFlags::SHARED, file, position) };
+    let mapped = unsafe { mmap(std::ptr::null_mut(), length, ProtFlags::READ, MapFlags::SHARED, &fresh, position) };
     let Ok(mapped) = mapped else { return false };
     // Unlike a read of the memory, the last advice reports a failure of the disk by an error and not by a signal.
     let advices =
@@ -128,7 +142,22 @@ fn load_folio(file: &File, position: u64) -> bool {
     let result = advices.into_iter().try_for_each(|(advice, bytes)| unsafe { madvise(mapped, bytes, advice) });
     // SAFETY: nothing refers to the mapping any more.
     let _ = unsafe { munmap(mapped, length) };
+    // An I/O error appears as a fault. The folio has to go, or one bad sector would make all of its bytes unreadable.
+    if result == Err(Errno::FAULT) {
+        evict_folio(file, position);
+    }
     result.is_ok() && file.read_at(&mut [0], position).is_ok() && is_cached(file, position, FOLIO_BYTES_MAX)
+}
+
+/// A page whose writeback has failed may hold the only copy of its bytes. Pages at the edges may belong to a response that
+/// is about to send the neighbouring range.
+fn may_evict_folio(file: &File, dirty: &DirtyPages, position: u64) -> bool {
+    [position, position + FOLIO_BYTES_MAX - 1].iter().all(|edge| cached_pages(file, *edge, 1) == Some(0))
+        && dirty.is_written_back(file, position, FOLIO_BYTES_MAX)
+}
+
+fn evict_folio(file: &File, position: u64) {
+    let _ = fadvise(file, position, NonZeroU64::new(FOLIO_BYTES_MAX), Advice::DontNeed);
 }
 
 /// Returns the readahead of the file's disk. The file may lie on a partition of it.
@@ -191,6 +220,14 @@ impl DirtyPages {
         self.range.lock().bytes
     }
 
+    /// Returns whether the disk has taken all writes to the range. It says false rather than wait for the disk.
+    fn is_written_back(&self, file: &File, position: u64, bytes: u64) -> bool {
+        // In this order: a page that has become clean by a failure has left its error before.
+        let is_clean = page_counts(file, position, bytes).is_some_and(|counts| counts.unwritten == 0);
+        let Some(mut failure) = self.failure.try_lock().filter(|_| is_clean) else { return false };
+        await_range(file, position, bytes, &mut failure) && failure.is_none()
+    }
+
     pub(super) fn start_writeback(&self, file: &File, bytes_max: u64) {
         let mut range = self.range.lock();
         let (start, bytes) = (range.start, range.bytes.min(bytes_max));
@@ -205,11 +242,7 @@ impl DirtyPages {
     }
 
     pub(super) fn await_writeback(&self, file: &File) {
-        let mut failure = self.failure.lock();
-        match sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE) {
-            Ok(()) | Err(Errno::NOSYS | Errno::PERM | Errno::INVAL | Errno::SPIPE | Errno::OPNOTSUPP) => {}
-            Err(errno) => _ = failure.get_or_insert(errno),
-        }
+        await_range(file, 0, 0, &mut self.failure.lock());
     }
 
     pub(super) fn evict_synced(&self, file: &File) {
@@ -236,10 +269,39 @@ impl DirtyPages {
     }
 }
 
+/// Waits for the writeback of a range, and keeps the first failure in the whole file. Returns whether the wait has succeeded.
+fn await_range(file: &File, position: u64, bytes: u64, failure: &mut Option<Errno>) -> bool {
+    let result = sync_file_range(file, position, bytes, libc::SYNC_FILE_RANGE_WAIT_BEFORE);
+    match result {
+        Ok(()) | Err(Errno::NOSYS | Errno::PERM | Errno::INVAL | Errno::SPIPE | Errno::OPNOTSUPP) => {}
+        Err(errno) => _ = failure.get_or_insert(errno),
+    }
+    result.is_ok()
+}
+
 fn sync_file_range(file: &File, position: u64, bytes: u64, flags: libc::c_uint) -> Result<(), Errno> {
     // SAFETY: the call takes numbers only.
     match unsafe { libc::sync_file_range(file.as_raw_fd(), position as i64, bytes as i64, flags) } {
         0 => Ok(()),
         _ => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_range_counts_as_written_back_after_a_failure_or_during_a_sync() {
+        let (file, dirty) = (tempfile::tempfile().unwrap(), DirtyPages::default());
+        file.write_all_at(&[1; 100], 5_000).unwrap();
+        dirty.sync(&file).unwrap();
+        let can_tell = page_counts(&file, 0, 8_192).is_some();
+        assert_eq!(dirty.is_written_back(&file, 0, 8_192), can_tell);
+        let mut failure = dirty.failure.lock();
+        assert!(!dirty.is_written_back(&file, 0, 8_192));
+        *failure = Some(Errno::IO);
+        drop(failure);
+        assert!(!dirty.is_written_back(&file, 0, 8_192));
     }
 }

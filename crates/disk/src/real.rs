@@ -138,7 +138,7 @@ impl DiskFile for BufferedFile {
     }
 
     fn start_load(&self, position: u64, bytes: u64) {
-        page_cache::start_load(&self.file, position, bytes);
+        page_cache::start_load(&self.file, &self.dirty, position, bytes);
     }
 
     fn await_load(&self, position: u64, bytes: u64) -> io::Result<()> {

@@ -157,7 +157,11 @@ impl ScheduledFile {
                 }
             }
             if let Some((_turn, position, bytes)) = in_flight.pop_front() {
-                self.file.await_load(position, bytes)?;
+                match self.file.await_load(position, bytes) {
+                    // The failure may lie beyond the bytes that the caller needs.
+                    Err(_) if position + bytes > end => self.file.await_load(position, end - position)?,
+                    loaded => loaded?,
+                }
             }
         }
         Ok(())
