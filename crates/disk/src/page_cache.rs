@@ -126,9 +126,10 @@ fn load_folio(file: &File, dirty: &DirtyPages, position: u64) -> bool {
     }
     // One small page in the range would prevent the folio.
     match cached_pages(file, position, FOLIO_BYTES_MAX) {
-        None | Some(0) => {}
+        Some(0) => {}
         Some(..=STRAY_PAGES_MAX) if may_evict_folio(file, dirty, position) => evict_folio(file, position),
-        Some(_) => return false,
+        // Without the count, a folio that has failed could not be evicted safely.
+        _ => return false,
     }
     // Recent kernels count the faults of each open file, and give only small pages after a hundred.
     let Ok(fresh) = File::open(format!("/proc/self/fd/{}", file.as_raw_fd())) else { return false };
@@ -143,7 +144,7 @@ fn load_folio(file: &File, dirty: &DirtyPages, position: u64) -> bool {
     // SAFETY: nothing refers to the mapping any more.
     let _ = unsafe { munmap(mapped, length) };
     // An I/O error appears as a fault. The folio has to go, or one bad sector would make all of its bytes unreadable.
-    if result == Err(Errno::FAULT) {
+    if result == Err(Errno::FAULT) && dirty.is_written_back(file, position, FOLIO_BYTES_MAX) {
         evict_folio(file, position);
     }
     result.is_ok() && file.read_at(&mut [0], position).is_ok() && is_cached(file, position, FOLIO_BYTES_MAX)
