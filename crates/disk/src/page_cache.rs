@@ -143,11 +143,21 @@ fn load_folio(file: &File, dirty: &DirtyPages, position: u64) -> bool {
     let result = advices.into_iter().try_for_each(|(advice, bytes)| unsafe { madvise(mapped, bytes, advice) });
     // SAFETY: nothing refers to the mapping any more.
     let _ = unsafe { munmap(mapped, length) };
-    // An I/O error appears as a fault. The folio has to go, or one bad sector would make all of its bytes unreadable.
-    if result == Err(Errno::FAULT) && dirty.is_written_back(file, position, FOLIO_BYTES_MAX) {
-        evict_folio(file, position);
+    // An I/O error appears as a fault.
+    if result == Err(Errno::FAULT) {
+        evict_failed(file, dirty, position);
     }
     result.is_ok() && file.read_at(&mut [0], position).is_ok() && is_cached(file, position, FOLIO_BYTES_MAX)
+}
+
+/// Evicts the large folio around a `position` that could not be read, or one bad sector would make all of its bytes
+/// unreadable. A folio that another thread uses stays, so each failed read tries this again.
+pub(super) fn evict_failed(file: &File, dirty: &DirtyPages, position: u64) {
+    let start = position - position % FOLIO_BYTES_MAX;
+    let is_whole = cached_pages(file, start, FOLIO_BYTES_MAX) == Some(FOLIO_BYTES_MAX / (4 << 10));
+    if is_whole && dirty.is_written_back(file, start, FOLIO_BYTES_MAX) {
+        evict_folio(file, start);
+    }
 }
 
 /// A page whose writeback has failed may hold the only copy of its bytes. Pages at the edges may belong to a response that

@@ -115,6 +115,15 @@ impl BufferedFile {
     }
 }
 
+impl BufferedFile {
+    fn failed_read(&self, position: u64, error: io::Error) -> io::Error {
+        if super::is_bad_sector(&error) {
+            page_cache::evict_failed(&self.file, &self.dirty, position);
+        }
+        error
+    }
+}
+
 impl DiskFile for BufferedFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut filled = 0;
@@ -123,7 +132,7 @@ impl DiskFile for BufferedFile {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
+                Err(error) => return Err(self.failed_read(position + filled as u64, error)),
             }
         }
         Ok(filled)
@@ -142,7 +151,7 @@ impl DiskFile for BufferedFile {
     }
 
     fn await_load(&self, position: u64, bytes: u64) -> io::Result<()> {
-        page_cache::await_load(&self.file, position, bytes)
+        page_cache::await_load(&self.file, position, bytes).map_err(|error| self.failed_read(position, error))
     }
 
     fn dirty_bytes(&self) -> u64 {

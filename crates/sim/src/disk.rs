@@ -54,8 +54,15 @@ pub struct Faults {
     pub second_capacity: Option<u64>,
     /// Files that the process may have open.
     pub descriptors: Option<usize>,
-    /// The block with this number cannot be read in any segment, until a write covers it.
-    pub bad_block: Option<u64>,
+    /// This block cannot be read or written in part, until a write covers it.
+    pub bad_block: Option<BadBlock>,
+}
+
+/// A block of a file, from [`SimDisk::block_of`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BadBlock {
+    file: usize,
+    number: u64,
 }
 
 /// How a machine stops.
@@ -232,6 +239,12 @@ impl SimDisk {
         }
     }
 
+    /// Returns a block of a file, for [`Faults::bad_block`]; none if there is no such file.
+    pub fn block_of(&self, path: &Path, number: u64) -> Option<BadBlock> {
+        let Some(&Node::File(file)) = self.lock().names.get(path) else { return None };
+        Some(BadBlock { file, number })
+    }
+
     fn lock(&self) -> MutexGuard<'_, Platters> {
         self.platters.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -389,19 +402,23 @@ impl SimFile {
         let mut platters = self.disk.lock();
         let line = || format!("{what} {} {}", self.path.display(), change.describe());
         let cut = platters.begin(line)?;
-        platters.reserve(self.number, &change)?;
         if let (Change::Write { position, bytes }, Some(bad)) = (&change, self.bad_bytes(platters.faults))
-            && *position as u64 <= bad.start
-            && bad.end <= (position + bytes.len()) as u64
+            && let (start, end) = (*position as u64, (position + bytes.len()) as u64)
+            && start < bad.end
+            && bad.start < end
         {
+            if start > bad.start || end < bad.end {
+                return Err(io::Error::from_raw_os_error(5));
+            }
             platters.faults.bad_block = None;
         }
+        platters.reserve(self.number, &change)?;
         platters.files[self.number].apply(change);
         if cut { Err(platters.power_off()) } else { Ok(()) }
     }
 
     fn bad_bytes(&self, faults: Faults) -> Option<std::ops::Range<u64>> {
-        let block = faults.bad_block.filter(|_| self.path.extension().is_some_and(|suffix| suffix == "log"))?;
+        let block = faults.bad_block.filter(|block| block.file == self.number)?.number;
         Some(block * BLOCK_BYTES as u64..(block + 1) * BLOCK_BYTES as u64)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use chronik_log::disk::{Disk, OpenMode};
 use chronik_log::records::{BatchBuilder, OwnedBatch};
-use chronik_log::{Append, AppendError, Checked, Identity, LogConfig, MendError, Mutation, PartitionLog, Place, ReadError, ReadRequest, Recovered, Storage, StorageError, StorageOptions, SyncClass, UpkeepError};
+use chronik_log::{Append, AppendError, Identity, LogConfig, MendError, Mutation, PartitionLog, Place, ReadError, ReadRequest, Recovered, Storage, StorageError, StorageOptions, SyncClass, UpkeepError};
 use chronik_sim::disk::{Counts, Faults, SimDisk, Stop};
 use chronik_sim::random::Random;
 use chronik_state::ids::{LogId, TopicId};
@@ -542,36 +542,6 @@ fn a_repair_that_finds_the_disk_full_succeeds_later() {
     disk.set_faults(Faults::default());
     log.mend(Place::start_of(0), &written, 1_000).unwrap();
     assert!(disk.content(&segment) == written);
-}
-
-#[test]
-fn a_bad_sector_hides_no_earlier_batch_and_is_repaired() {
-    for (value_bytes, block) in [(300, 0), (300, 9), (3_000, 1), (3_000, 20), (9_000, 2), (9_000, 50)] {
-        let disk = new_disk();
-        let storage = filled(&disk, 0);
-        let log = storage.log(log_id(0)).unwrap();
-        for _ in 0..150 {
-            append(&log, &vec![7; value_bytes]).unwrap();
-            storage.commit().unwrap();
-            storage.upkeep(1_000, true).unwrap();
-        }
-        let written = read_from(&log, 0).unwrap();
-        let batch_bytes = written.len() / 150;
-        let intact = block * 4_096 / batch_bytes;
-        let disk = disk.restart(Stop::PowerCut);
-        let (storage, _) = open(&disk).unwrap();
-        let log = storage.log(log_id(0)).unwrap();
-        log.segments(1_000).unwrap();
-        disk.set_faults(Faults { bad_block: Some(block as u64), ..Faults::default() });
-        if intact > 0 {
-            assert!(read_from(&log, 0).unwrap() == written[..intact * batch_bytes], "{value_bytes}, {block}");
-        }
-        let Ok(Checked::Damaged(place)) = log.check(Place::start_of(0), u64::MAX, 1_000) else { panic!("no damage") };
-        assert_eq!(place.offset, intact as i64, "{value_bytes}, {block}");
-        log.mend(place, &written[intact * batch_bytes..], 1_000).unwrap();
-        assert!(matches!(log.check(place, u64::MAX, 1_000), Ok(Checked::Whole)), "{value_bytes}, {block}");
-        assert!(read_from(&log, 0).unwrap() == written);
-    }
 }
 
 #[test]

@@ -11,6 +11,7 @@ use super::mend::Extent;
 use super::segment::{Bounds, Segment};
 use super::{CompactError, MendError, PartitionLog, Place, SegmentCopy};
 use crate::batch::{BatchView, batches};
+use crate::disk::is_bad_sector;
 use crate::errors::{ReadError, UpkeepError};
 
 /// The facts about a repair that the log does not know.
@@ -54,6 +55,9 @@ impl PartitionLog {
         if method != RepairMethod::Copy {
             match self.mend(place, records, terms.now_ms) {
                 Err(MendError::Unlike) if method == RepairMethod::OverwriteElseCopy => {}
+                // A write reads a block that it covers only in part, such as the last one of the file.
+                Err(MendError::Read(ReadError::Io { source, .. }))
+                    if method == RepairMethod::OverwriteElseCopy && is_bad_sector(&source) => {}
                 mended => return mended.map(|()| None),
             }
         }

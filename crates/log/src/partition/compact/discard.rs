@@ -9,6 +9,7 @@ use chronik_state::partition::stream::BatchBounds;
 
 use super::scan::Scan;
 use super::{CompactError, SegmentCopy};
+use crate::disk::{BLOCK_BYTES, DiskFile};
 use crate::partition::mend::Extent;
 use crate::partition::segment::{Bounds, SegmentView};
 use crate::partition::{PartitionLog, Place};
@@ -70,7 +71,8 @@ fn next_intact(extent: &Extent, position: u64, offsets: Range<Offset>) -> Option
     let Extent { segment, length, context, .. } = extent;
     let (file, mut window) = (segment.data(context.disk.as_ref()).ok()?, vec![0; WINDOW_BYTES + PREFIX_BYTES]);
     (position..*length).step_by(WINDOW_BYTES).find_map(|start| {
-        let count = file.read_at(&mut window, start).unwrap_or(0);
+        let count =
+            file.read_at(&mut window, start).unwrap_or_else(|_| read_by_blocks(file.as_ref(), &mut window, start));
         window[..count].windows(PREFIX_BYTES).zip(start..).find_map(|(prefix, at)| {
             let offset = i64::from_be_bytes(*prefix.first_chunk()?);
             let is_intact = prefix.last() == Some(&MAGIC)
@@ -79,4 +81,15 @@ fn next_intact(extent: &Extent, position: u64, offsets: Range<Offset>) -> Option
             is_intact.then_some((at, offset))
         })
     })
+}
+
+/// Fills all of `buffer` from `position` on, with zeros for the blocks that cannot be read. Returns its length.
+fn read_by_blocks(file: &dyn DiskFile, buffer: &mut [u8], mut position: u64) -> usize {
+    let (head, rest) = buffer.split_at_mut(BLOCK_BYTES - position as usize % BLOCK_BYTES);
+    for block in std::iter::once(head).chain(rest.chunks_mut(BLOCK_BYTES)) {
+        let count = file.read_at(block, position).unwrap_or(0);
+        block[count..].fill(0);
+        position += block.len() as u64;
+    }
+    buffer.len()
 }

@@ -4,6 +4,7 @@ use chronik_state::ids::Offset;
 
 use super::{CompactError, Throttle};
 use crate::batch::{BatchView, HEADER_BYTES, total_bytes};
+use crate::disk::is_bad_sector;
 use crate::errors::ReadError;
 use crate::partition::segment::{ReadContext, SegmentView};
 
@@ -19,6 +20,8 @@ pub(super) struct Scan<'a> {
     /// The position of `buffer` in the segment.
     buffer_position: u64,
     prefetched_end: u64,
+    /// False after a bad sector: each read then takes only the bytes that are needed.
+    reads_ahead: bool,
     /// Position and offset of the next batch.
     position: u64,
     offset: Offset,
@@ -32,6 +35,7 @@ impl<'a> Scan<'a> {
             buffer: Vec::new(),
             buffer_position: 0,
             prefetched_end: 0,
+            reads_ahead: true,
             position: 0,
             offset: view.segment.base,
         }
@@ -70,15 +74,24 @@ impl<'a> Scan<'a> {
         }
         let kept = self.buffer.len() - start;
         self.buffer.copy_within(start.., 0);
-        self.buffer.resize(length.max(READ_BYTES).max(self.buffer.len()).min(left), 0);
+        let ahead_bytes = if self.reads_ahead { READ_BYTES.max(self.buffer.len()) } else { 0 };
+        self.buffer.resize(length.max(ahead_bytes).min(left), 0);
         self.buffer_position = self.position;
         let end = self.position + self.buffer.len() as u64;
         if end > self.prefetched_end {
             self.prefetched_end = (self.position + PREFETCH_BYTES).max(end).min(self.view.bounds.length);
             segment.prefetch(self.position + kept as u64..self.prefetched_end, self.context.disk.as_ref());
         }
-        let file = segment.data(self.context.disk.as_ref());
-        let read = file.and_then(|file| file.read_at(&mut self.buffer[kept..], self.position + kept as u64));
+        let file = segment.data(self.context.disk.as_ref()).map_err(|error| segment.io(error))?;
+        let read = match file.read_at(&mut self.buffer[kept..], self.position + kept as u64) {
+            // The sector may belong to a later batch.
+            Err(error) if is_bad_sector(&error) && self.buffer.len() > length => {
+                self.reads_ahead = false;
+                self.buffer.truncate(length);
+                file.read_at(&mut self.buffer[kept..], self.position + kept as u64)
+            }
+            read => read,
+        };
         let count = read.map_err(|error| segment.io(error))?;
         if kept + count < self.buffer.len() {
             return Err(self.too_short().into());
