@@ -5,6 +5,7 @@
 //! end, its newest timestamp.
 
 use std::io;
+use std::ops::Range;
 
 use chronik_state::ids::{Offset, TimestampMs};
 
@@ -134,43 +135,27 @@ impl Index<'_> {
         let count = (self.entries() - first).min(COPIED_ENTRIES as u64) as usize;
         let mut copy = [[0; ENTRY_BYTES]; COPIED_ENTRIES];
         self.read(first, &mut copy[..count])?;
-        let (mut low, mut high, mut found) = (0, count, None);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            match self.decode(&copy[middle])? {
-                entry if !entry.seal && holds(&entry) => (low, found) = (middle + 1, Some(entry)),
-                _ => high = middle,
-            }
-        }
-        Ok(found.filter(|_| low < count || first + count as u64 == self.entries()))
+        let found = search(0..count as u64, holds, |number, _| self.decode(&copy[number as usize]))?;
+        let is_last = |number| number + 1 < count as u64 || first + count as u64 == self.entries();
+        Ok(found.filter(|(number, _)| is_last(*number)).map(|(_, entry)| entry))
     }
 
-    /// Binary search; `holds` is true up to some entry and false from there on. Seals are passed over.
+    /// As [`search`], in all entries.
     fn last_numbered(&self, holds: impl Fn(&IndexEntry) -> bool) -> Result<Option<(u64, IndexEntry)>, IndexError> {
-        let (mut low, mut high) = (0, self.entries());
-        let (mut found, mut is_prefetched) = (None, false);
-        let (mut copy, mut copied_from) = ([[0; ENTRY_BYTES]; COPIED_ENTRIES], None);
-        while low < high {
+        let (mut copy, mut copied_from, mut is_prefetched) = ([[0; ENTRY_BYTES]; COPIED_ENTRIES], None, false);
+        search(0..self.entries(), holds, |number, Range { start: low, end: high }| {
             if high - low <= PREFETCH_ENTRIES && !std::mem::replace(&mut is_prefetched, true) {
                 prefetch(self.file, low * ENTRY_BYTES as u64..high * ENTRY_BYTES as u64);
             }
-            let middle = low + (high - low) / 2;
             if copied_from.is_none() && high - low <= COPIED_ENTRIES as u64 {
                 self.read(low, &mut copy[..(high - low) as usize])?;
                 copied_from = Some(low);
             }
-            let entry = match copied_from {
-                Some(first) => self.decode(&copy[(middle - first) as usize])?,
-                None => self.entry(middle)?,
-            };
-            if !entry.seal && holds(&entry) {
-                found = Some((middle, entry));
-                low = middle + 1;
-            } else {
-                high = middle;
+            match copied_from {
+                Some(first) => self.decode(&copy[(number - first) as usize]),
+                None => self.entry(number),
             }
-        }
-        Ok(found)
+        })
     }
 
     fn entry(&self, number: u64) -> Result<IndexEntry, IndexError> {
@@ -190,6 +175,24 @@ impl Index<'_> {
         let entry = IndexEntry::decode(bytes, self.base).ok_or(IndexError::Damaged)?;
         if entry.seal || entry.position < self.segment_length { Ok(entry) } else { Err(IndexError::Damaged) }
     }
+}
+
+/// Binary search; `holds` is true up to some entry and false from there on. Seals are passed over. `entry` gets the number of
+/// the wanted entry, and the numbers that are still in question.
+fn search(
+    mut numbers: Range<u64>,
+    holds: impl Fn(&IndexEntry) -> bool,
+    mut entry: impl FnMut(u64, Range<u64>) -> Result<IndexEntry, IndexError>,
+) -> Result<Option<(u64, IndexEntry)>, IndexError> {
+    let mut found = None;
+    while !numbers.is_empty() {
+        let middle = numbers.start.midpoint(numbers.end);
+        match entry(middle, numbers.clone())? {
+            entry if !entry.seal && holds(&entry) => (numbers.start, found) = (middle + 1, Some((middle, entry))),
+            _ => numbers.end = middle,
+        }
+    }
+    Ok(found)
 }
 
 /// Decides which batches get an entry while a segment is written or scanned.
