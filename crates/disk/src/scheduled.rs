@@ -140,9 +140,7 @@ impl ScheduledFile {
         while position < end || !in_flight.is_empty() {
             if position < end {
                 let folio_end = (position + 1).next_multiple_of(FOLIO_BYTES_MAX);
-                let takes_folio = is_long
-                    && folio_end <= file_bytes
-                    && 2 * self.scheduler.piece_bytes(FOLIO_BYTES_MAX) >= FOLIO_BYTES_MAX;
+                let takes_folio = is_long && folio_end <= file_bytes && self.scheduler.takes_whole(FOLIO_BYTES_MAX);
                 let bytes = if takes_folio { folio_end - position } else { self.scheduler.piece_bytes(end - position) };
                 if self.file.is_cached(position, bytes) {
                     position += bytes;

@@ -120,6 +120,13 @@ impl Scheduler {
         machines.wake_next();
     }
 
+    /// Ends the pauses of background work, because segment writes fall behind the commits.
+    pub fn end_pauses(&self) {
+        let mut machines = self.machines.lock();
+        machines.queue.end_pauses();
+        machines.wake_next();
+    }
+
     /// Returns the number of commits that may be in flight.
     pub fn commit_depth(&self) -> usize {
         self.depth.load(Ordering::Relaxed)
@@ -196,6 +203,11 @@ impl Scheduler {
     /// Returns how many of `bytes` the next request may move.
     pub(super) fn piece_bytes(&self, bytes: u64) -> u64 {
         self.machines.lock().queue.piece_bytes(bytes)
+    }
+
+    /// Returns whether the window has room for `bytes` in one request.
+    pub(super) fn takes_whole(&self, bytes: u64) -> bool {
+        self.machines.lock().queue.takes_whole(bytes)
     }
 
     /// Returns how many of `bytes` the next write of `class` may move.

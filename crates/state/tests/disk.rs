@@ -158,6 +158,32 @@ fn hurried_work_gets_a_window_whatever_the_commits_take() {
 }
 
 #[test]
+fn pauses_end_for_segment_writes_that_fall_behind_and_the_window_stays_small() {
+    let mut scheduler = DiskScheduler::default();
+    let transfer = |scheduler: &mut DiskScheduler<()>, now_us| {
+        let ticket = scheduler.enqueue(IoClass::SegmentWrite, KIB, ());
+        let turn = scheduler.begin(ticket, now_us).unwrap();
+        scheduler.finish(turn, true, now_us + 2_000);
+        scheduler.has_room(KIB, now_us + 2_000)
+    };
+    scheduler.on_commit(1_000, 1_000);
+    assert!(transfer(&mut scheduler, 1_000));
+    scheduler.on_commit(50_000, 53_000);
+    assert!(!transfer(&mut scheduler, 53_000), "a pause follows");
+    scheduler.end_pauses();
+    assert!(transfer(&mut scheduler, 55_000));
+    assert_eq!(scheduler.window_bytes(), 256 * KIB);
+}
+
+#[test]
+fn a_request_goes_whole_only_if_the_window_holds_it() {
+    let mut scheduler = DiskScheduler::<()>::default();
+    assert!(!scheduler.takes_whole(1024 * KIB));
+    scheduler.hurry(0);
+    assert!(scheduler.takes_whole(1024 * KIB) && !scheduler.takes_whole(2048 * KIB));
+}
+
+#[test]
 fn a_write_to_the_page_cache_that_waits_shrinks_the_window_without_pauses() {
     let mut scheduler = DiskScheduler::default();
     scheduler.hurry(0);

@@ -104,6 +104,8 @@ impl GroupCommit {
             }
             let writer = if self.storage.needs_flush_for(bytes) { &self.flusher } else { &self.segment_writer };
             if self.storage.needs_upkeep_for(bytes) || !writer.ask(false) {
+                // The thread may be at work already, and wait for its turns at the disk.
+                self.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());
                 self.maintenance.ask_for_room();
             }
             room.await;

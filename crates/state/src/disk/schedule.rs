@@ -163,6 +163,11 @@ impl<W> DiskScheduler<W> {
         bytes.min(piece_bytes)
     }
 
+    /// Returns whether a transfer of `bytes` that loses by being cut may go as one request. It may fill the whole window.
+    pub fn takes_whole(&mut self, bytes: u64) -> bool {
+        2 * self.piece_bytes(bytes) >= bytes
+    }
+
     /// As [`DiskScheduler::piece_bytes`], for a write. Segment writes have to keep up with the commits. If those bring
     /// many bytes, small pieces cost processor time and leave the disk no less busy, so the pieces grow with that rate.
     pub fn write_piece_bytes(&mut self, class: IoClass, bytes: u64, now_us: u64) -> u64 {
@@ -250,6 +255,13 @@ impl<W> DiskScheduler<W> {
     /// Notes that producers will soon wait for background work, which then matters more than the latency of commits.
     pub fn hurry(&mut self, now_us: u64) {
         self.window.hurry(now_us);
+        self.paused_until_us = 0;
+    }
+
+    /// Notes that segment writes fall behind the commits. Pauses end, since they would lead to a [hurry](Self::hurry),
+    /// whose window delays commits more than the smallest one does.
+    pub fn end_pauses(&mut self) {
+        self.window.end_pauses();
         self.paused_until_us = 0;
     }
 
