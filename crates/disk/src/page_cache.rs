@@ -22,6 +22,15 @@ const STRAY_PAGES_MAX: u64 = 4;
 /// `cachestat` has this number on all architectures, from Linux 6.5 on.
 const SYS_CACHESTAT: libc::c_long = 451;
 
+/// Reads once, and waits for the disk if it has to.
+pub(super) fn read(file: &File, dirty: &DirtyPages, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+    let read = file.read_at(buffer, position);
+    if read.as_ref().is_err_and(super::is_bad_sector) {
+        evict_failed(file, dirty, position);
+    }
+    read
+}
+
 /// Reads without waiting for the disk. Returns none if some of the bytes are not in the page cache.
 pub(super) fn read_cached(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
     let mut filled = 0;
@@ -152,7 +161,7 @@ fn load_folio(file: &File, dirty: &DirtyPages, position: u64) -> bool {
 
 /// Evicts the large folio around a `position` that could not be read, or one bad sector would make all of its bytes
 /// unreadable. A folio that another thread uses stays, so each failed read tries this again.
-pub(super) fn evict_failed(file: &File, dirty: &DirtyPages, position: u64) {
+fn evict_failed(file: &File, dirty: &DirtyPages, position: u64) {
     let start = position - position % FOLIO_BYTES_MAX;
     let is_whole = cached_pages(file, start, FOLIO_BYTES_MAX) == Some(FOLIO_BYTES_MAX / (4 << 10));
     if is_whole && dirty.is_written_back(file, start, FOLIO_BYTES_MAX) {
@@ -180,15 +189,15 @@ fn readahead_bytes(file: &File) -> Option<u64> {
 }
 
 /// Waits for the reads that [`start_load`] has started.
-pub(super) fn await_load(file: &File, position: u64, bytes: u64) -> io::Result<()> {
-    advised_ranges(position, bytes).try_for_each(|(_, end)| file.read_at(&mut [0], end - 1).map(drop))?;
+pub(super) fn await_load(file: &File, dirty: &DirtyPages, position: u64, bytes: u64) -> io::Result<()> {
+    advised_ranges(position, bytes).try_for_each(|(_, end)| read(file, dirty, &mut [0], end - 1).map(drop))?;
     if is_cached(file, position, bytes) {
         return Ok(());
     }
     // The system has ignored the advice, or a part of it.
     let mut buffer = vec![0; ADVICE_BYTES as usize];
     advised_ranges(position, bytes)
-        .try_for_each(|(start, end)| file.read_at(&mut buffer[..(end - start) as usize], start).map(drop))
+        .try_for_each(|(start, end)| read(file, dirty, &mut buffer[..(end - start) as usize], start).map(drop))
 }
 
 fn advised_ranges(position: u64, bytes: u64) -> impl Iterator<Item = (u64, u64)> {

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -115,24 +115,15 @@ impl BufferedFile {
     }
 }
 
-impl BufferedFile {
-    fn failed_read(&self, position: u64, error: io::Error) -> io::Error {
-        if super::is_bad_sector(&error) {
-            page_cache::evict_failed(&self.file, &self.dirty, position);
-        }
-        error
-    }
-}
-
 impl DiskFile for BufferedFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut filled = 0;
         while filled < buffer.len() {
-            match self.file.read_at(&mut buffer[filled..], position + filled as u64) {
+            match page_cache::read(&self.file, &self.dirty, &mut buffer[filled..], position + filled as u64) {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(self.failed_read(position + filled as u64, error)),
+                Err(error) => return Err(error),
             }
         }
         Ok(filled)
@@ -151,7 +142,7 @@ impl DiskFile for BufferedFile {
     }
 
     fn await_load(&self, position: u64, bytes: u64) -> io::Result<()> {
-        page_cache::await_load(&self.file, position, bytes).map_err(|error| self.failed_read(position, error))
+        page_cache::await_load(&self.file, &self.dirty, position, bytes)
     }
 
     fn dirty_bytes(&self) -> u64 {

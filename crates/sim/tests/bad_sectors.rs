@@ -79,9 +79,11 @@ fn damaged(value_bytes: usize, block: usize) -> Damaged {
 }
 
 impl Damaged {
-    /// Takes one step of a repair from a replica that answers with `count` batches at a time.
+    /// Takes one step of a repair from a replica that answers with `count` batches at a time. It lacks the batches
+    /// that are intact here.
     fn repair(&self, count: usize) {
         let fetch = |offset: i64| {
+            assert!(offset <= self.place.offset + 1, "offset {offset} is not on the bad sector");
             let rest = &self.written[offset as usize * self.batch_bytes..];
             &rest[..rest.len().min(count * self.batch_bytes)]
         };

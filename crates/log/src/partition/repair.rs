@@ -52,16 +52,21 @@ impl PartitionLog {
         if self.split(place, Some(&first).filter(|_| method != RepairMethod::Copy), terms.now_ms)? {
             return Ok(None);
         }
+        let mut is_unwritable = false;
         if method != RepairMethod::Copy {
             match self.mend(place, records, terms.now_ms) {
                 Err(MendError::Unlike) if method == RepairMethod::OverwriteElseCopy => {}
                 // A write reads a block that it covers only in part, such as the last one of the file.
                 Err(MendError::Read(ReadError::Io { source, .. }))
-                    if method == RepairMethod::OverwriteElseCopy && is_bad_sector(&source) => {}
+                    if method == RepairMethod::OverwriteElseCopy && is_bad_sector(&source) =>
+                {
+                    is_unwritable = true
+                }
                 mended => return mended.map(|()| None),
             }
         }
         let mut copy = self.copy_segment(place, terms.now_ms)?;
+        copy.keeps_intact = is_unwritable;
         copy.end_before(terms.shared_end_offset);
         if copy.next_offset().is_some() {
             copy.extend(records)?;

@@ -43,7 +43,8 @@ impl Storage {
         if is_behind && let Some(scheduler) = shared.disk.scheduler() {
             scheduler.end_pauses();
         }
-        let is_prepared = !shared.wants_spare(drain) || !is_behind && shared.wal.prepare_some(zeros)?;
+        // Zeros that wait are no reason for another step: a checkpoint would never find the steps at an end.
+        let has_more_zeros = !is_behind && shared.wants_spare(drain) && !shared.wal.prepare_some(zeros)?;
         let mut ease = shared.ease.lock();
         if !drain {
             ease.drain_passes = 0;
@@ -54,7 +55,7 @@ impl Storage {
         let has_removed = self.sweep_deleted()? && !drain;
         self.limit_memory(now_ms);
         let has_released = as_class(IoClass::Release, || shared.release_some()) && !drain;
-        Ok(more || !is_prepared || has_removed || has_released)
+        Ok(more || has_more_zeros || has_removed || has_released)
     }
 
     fn ease_tails(&self, ease: &mut Ease, now_ms: TimestampMs, drain: bool) -> Result<bool, UpkeepError> {
@@ -162,12 +163,13 @@ mod tests {
             let (storage, _) = Storage::open(Arc::new(RealDisk), options, 0).unwrap();
             let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
             let mut builder = BatchBuilder::new();
-            builder.record(1, None, Some(&[7; 20_000]), &[]);
+            builder.record(1, None, Some(&[7; 40_000]), &[]);
             let batch = builder.build();
             for _ in 0..2 {
                 log.append(batch.as_valid(), Append { leader_epoch: 1, now_ms: 0, sync: SyncClass::Commit, privileged: false }).unwrap();
                 storage.commit().unwrap();
             }
+            assert!(!storage.flush_step(0, true).unwrap(), "the tails came too fast for steps, so the checkpoint follows");
             let keep_house = || if in_steps { storage.flush_step(1_000, false).map(drop) } else { storage.upkeep(1_000, false) }.unwrap();
             keep_house();
             assert_eq!((storage.shared.tail_memory(), storage.shared.wal.needs_spare(), storage.pressure().due), (0, true, true));

@@ -34,6 +34,8 @@ pub struct SegmentCopy<'a> {
     bytes_max: u64,
     damaged_offset: Offset,
     has_transactions: bool,
+    /// The replicas have the same bytes, so the intact batches after the damage are taken from this segment.
+    pub(crate) keeps_intact: bool,
     _rebuilder: MutexGuard<'a, ()>,
 }
 
@@ -65,6 +67,7 @@ impl PartitionLog {
             extent,
             damaged_offset: place.offset,
             has_transactions: false,
+            keeps_intact: false,
             _rebuilder,
         })
     }
@@ -108,6 +111,9 @@ impl SegmentCopy<'_> {
             }
             self.has_transactions |= batch.is_transactional();
         }
+        if self.keeps_intact && self.output.bytes() < self.extent.length {
+            self.keep_from(self.output.bytes())?;
+        }
         if self.output.end_offset > before { Ok(()) } else { Err(CompactError::Unlike) }
     }
 
@@ -138,6 +144,20 @@ impl SegmentCopy<'_> {
             log.shared.damages.note(log.id, offsets.start);
         }
         Ok(())
+    }
+
+    /// Keeps the batches from `position` up to the next damage, and returns its position.
+    pub(super) fn keep_from(&mut self, mut position: u64) -> Result<u64, CompactError> {
+        let bounds = Bounds { length: self.extent.length, index_length: 0, end: self.extent.end, max_timestamp: -1 };
+        let view = SegmentView { segment: Arc::clone(&self.extent.segment), bounds };
+        let mut scan = Scan::from(&view, &self.extent.context, position, self.output.end_offset);
+        while let Ok(Some(batch)) = scan.next(&mut |_| true)
+            && batch.last_offset() < self.end_offset
+        {
+            self.output.keep(&batch, &mut |_| true)?;
+            position += batch.bytes().len() as u64;
+        }
+        Ok(position)
     }
 
     /// Leads the copy to the batch that contains the log start offset. The records before that offset are deleted on all replicas.

@@ -1,17 +1,14 @@
 //! Gives up damaged records that no replica has: fillers take their offsets, as if compaction had removed them.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::compaction::SPAN_MAX;
 use chronik_state::partition::stream::BatchBounds;
 
-use super::scan::Scan;
 use super::{CompactError, SegmentCopy};
 use crate::disk::{BLOCK_BYTES, DiskFile};
 use crate::partition::mend::Extent;
-use crate::partition::segment::{Bounds, SegmentView};
 use crate::partition::{PartitionLog, Place};
 
 /// The search for an intact batch reads this much at a time.
@@ -49,20 +46,6 @@ impl SegmentCopy<'_> {
             let epoch = epochs.epoch_at(base_offset).or(next.map(|next| next.epoch)).unwrap_or(0);
             self.output.remove(BatchBounds { base_offset, last_offset: end - 1, epoch });
         }
-    }
-
-    /// Keeps the batches from `position` up to the next damage, and returns its position.
-    fn keep_from(&mut self, mut position: u64) -> Result<u64, CompactError> {
-        let bounds = Bounds { length: self.extent.length, index_length: 0, end: self.extent.end, max_timestamp: -1 };
-        let view = SegmentView { segment: Arc::clone(&self.extent.segment), bounds };
-        let mut scan = Scan::from(&view, &self.extent.context, position, self.output.end_offset);
-        while let Ok(Some(batch)) = scan.next(&mut |_| true)
-            && batch.last_offset() < self.end_offset
-        {
-            self.output.keep(&batch, &mut |_| true)?;
-            position += batch.bytes().len() as u64;
-        }
-        Ok(position)
     }
 }
 
