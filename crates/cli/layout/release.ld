@@ -531,6 +531,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftECs*_18chron* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftECs*_18chron*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft7AppliedECs*_18chronik_controller* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft7AppliedECs*_18chronik_controller*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft5codec* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft5codec*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_23chronik_schema_registry7options7OptionsECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_23chronik_schema_registry7options7OptionsECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5alloc6string6StringECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5alloc6string6StringECs*_*
@@ -1229,6 +1230,7 @@ SECTIONS
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5a*
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa*
       .text._RNvMs0_NtNtNtNtCs*_3std* .text.unlikely._RNvMs0_NtNtNtNtCs*_3std*
+      .text._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE16bulk_steal_rightB??_* .text.unlikely._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE16bulk_steal_rightB??_*
       .text._RNvMs16_NtCs*_3std4pathNtB?_4Path* .text.unlikely._RNvMs16_NtCs*_3std4pathNtB?_4Path*
       .text._RNvMs1Q_NtCs*_10raft_proto7eraf* .text.unlikely._RNvMs1Q_NtCs*_10raft_proto7eraf*
       .text._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg* .text.unlikely._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg*
@@ -1608,11 +1610,7 @@ SECTIONS
       .text._RNvNtCs*_11chronik_cli13configuration* .text.unlikely._RNvNtCs*_11chronik_cli13configuration*
       .text._RNvNtCs*_11chronik_cli5start3run* .text.unlikely._RNvNtCs*_11chronik_cli5start3run*
       .text._RNvNtCs*_11chronik_cli7version7program* .text.unlikely._RNvNtCs*_11chronik_cli7version7program*
-      .text._RNvNtCs*_11chronik_log10checkpoint12encode_group* .text.unlikely._RNvNtCs*_11chronik_log10checkpoint12encode_group*
-      .text._RNvNtCs*_11chronik_log13wal_directory10configured* .text.unlikely._RNvNtCs*_11chronik_log13wal_directory10configured*
-      .text._RNvNtCs*_11chronik_log4vote4read* .text.unlikely._RNvNtCs*_11chronik_log4vote4read*
-      .text._RNvNtCs*_11chronik_log6gather14write_gathered* .text.unlikely._RNvNtCs*_11chronik_log6gather14write_gathered*
-      .text._RNvNtCs*_11chronik_log8snapshot11read_latest* .text.unlikely._RNvNtCs*_11chronik_log8snapshot11read_latest*
+      .text._RNvNtCs*_11chronik_log* .text.unlikely._RNvNtCs*_11chronik_log*
       .text._RNvNtCs*_11rand_chacha4guts11* .text.unlikely._RNvNtCs*_11rand_chacha4guts11*
       .text._RNvNtCs*_11toml_parser5lexer* .text.unlikely._RNvNtCs*_11toml_parser5lexer*
       .text._RNvNtCs*_12chronik_disk* .text.unlikely._RNvNtCs*_12chronik_disk*
@@ -1651,6 +1649,7 @@ SECTIONS
       .text._RNvNtCs*_5bytes* .text.unlikely._RNvNtCs*_5bytes*
       .text._RNvNtCs*_6crc32c9hw_x86_64* .text.unlikely._RNvNtCs*_6crc32c9hw_x86_64*
       .text._RNvNtCs*_7tracing15___macro_support12___is_enabled* .text.unlikely._RNvNtCs*_7tracing15___macro_support12___is_enabled*
+      .text._RNvNtCs*_8crc_fast17feature_detection12get_* .text.unlikely._RNvNtCs*_8crc_fast17feature_detection12get_*
       .text._RNvNtCs*_9getrandom3imp15getrandom_* .text.unlikely._RNvNtCs*_9getrandom3imp15getrandom_*
       .text._RNvNtCs*_9once_cell3imp18initialize* .text.unlikely._RNvNtCs*_9once_cell3imp18initialize*
       .text._RNvNtNtCs*_10std_detect6detect5cache21d* .text.unlikely._RNvNtNtCs*_10std_detect6detect5cache21d*
@@ -1722,11 +1721,13 @@ SECTIONS
       .text._RNvNtNtNtCs*_4toml2de6parser5value* .text.unlikely._RNvNtNtNtCs*_4toml2de6parser5value*
       .text._RNvNtNtNtCs*_4toml2de6parser8document* .text.unlikely._RNvNtNtNtCs*_4toml2de6parser8document*
       .text._RNvNtNtNtCs*_5tokio7runtime* .text.unlikely._RNvNtNtNtCs*_5tokio7runtime*
+      .text._RNvNtNtNtCs*_8crc_fast5crc326fusion3x86* .text.unlikely._RNvNtNtNtCs*_8crc_fast5crc326fusion3x86*
       .text._RNvNtNtNtNtCs*_3std2os4unix3net4addr11sockad* .text.unlikely._RNvNtNtNtNtCs*_3std2os4unix3net4addr11sockad*
       .text._RNvNtNtNtNtCs*_3std3sys12thread_local* .text.unlikely._RNvNtNtNtNtCs*_3std3sys12thread_local*
       .text._RNvNtNtNtNtCs*_3std3sys2io5error4unix17decode_err* .text.unlikely._RNvNtNtNtNtCs*_3std3sys2io5error4unix17decode_err*
       .text._RNvNtNtNtNtCs*_4rand4rngs7adapter9reseeding4fork16get_fork_counter* .text.unlikely._RNvNtNtNtNtCs*_4rand4rngs7adapter9reseeding4fork16get_fork_counter*
-      .text._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14* .text.unlikely._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14*
+      .text._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_* .text.unlikely._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_*
+      .text._RNvNtNtNtNtNtCs*_8crc_fast5crc326fusion3x865iscsi13sse_pclmulqdq22crc32_isc* .text.unlikely._RNvNtNtNtNtNtCs*_8crc_fast5crc326fusion3x865iscsi13sse_pclmulqdq22crc32_isc*
       .text._RNvNvMNtNtCs*_* .text.unlikely._RNvNvMNtNtCs*_*
       .text._RNvNvMs* .text.unlikely._RNvNvMs*
       .text._RNvNvNtCs*_11rand_chacha4guts11init_chacha8impl_avx* .text.unlikely._RNvNvNtCs*_11rand_chacha4guts11init_chacha8impl_avx*
@@ -1791,7 +1792,9 @@ SECTIONS
       .text._RNvXNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_7DropperINtNtB?_3vec3VechEEB??_4dropCs*_* .text.unlikely._RNvXNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_7DropperINtNtB?_3vec3VechEEB??_4dropCs*_*
       .text._RNvXNvXse_NtNtCs*_5alloc3vec9into* .text.unlikely._RNvXNvXse_NtNtCs*_5alloc3vec9into*
       .text._RNvXs0_NtCs*_11toml_parser7decoderReNtB?* .text.unlikely._RNvXs0_NtCs*_11toml_parser7decoderReNtB?*
-      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedF* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedF*
+      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile15start_writeback* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile15start_writeback*
+      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile4sync* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile4sync*
+      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8write_at* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8write_at*
       .text._RNvXs0_NtCs*_15* .text.unlikely._RNvXs0_NtCs*_15*
       .text._RNvXs0_NtCs*_3std3envNtB?_6VarsOsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4next* .text.unlikely._RNvXs0_NtCs*_3std3envNtB?_6VarsOsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4next*
       .text._RNvXs0_NtCs*_4* .text.unlikely._RNvXs0_NtCs*_4*
