@@ -25,7 +25,7 @@ const SYS_CACHESTAT: libc::c_long = 451;
 /// Reads once, and waits for the disk if it has to.
 pub(super) fn read(file: &File, dirty: &DirtyPages, buffer: &mut [u8], position: u64) -> io::Result<usize> {
     let read = file.read_at(buffer, position);
-    if read.as_ref().is_err_and(super::is_bad_sector) {
+    if read.as_ref().is_err_and(|error| Errno::from_io_error(error) == Some(Errno::IO)) {
         evict_failed(file, dirty, position);
     }
     read
