@@ -77,7 +77,7 @@ fn it_is_noticed_when_a_checkpoint_does_not_wait_for_segments() {
     assert_noticed(&Plan { mutation: Some(Mutation::CheckpointBeforeSegments), ..Plan::default() });
 }
 
-/// `PruneBeforeMark` needs a rare order of events, and has its test in `references.rs`.
+/// `PruneBeforeMark` and `CutBeforeSegments` need rare orders of events, and have their tests in `references.rs`.
 #[test]
 fn it_is_noticed_when_any_rule_of_references_is_left_out() {
     for mutation in [
@@ -90,7 +90,6 @@ fn it_is_noticed_when_any_rule_of_references_is_left_out() {
         Mutation::SmallBeforeLarge,
         Mutation::ReferenceToNewSegment,
         Mutation::RollBeforeReference,
-        Mutation::CutBeforeSegments,
     ] {
         assert_noticed(&Plan { mutation: Some(mutation), two_disks: Some(false), ..Plan::default() });
     }

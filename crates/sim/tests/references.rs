@@ -355,6 +355,40 @@ fn a_segment_is_removed_only_when_recovery_does_not_look_for_its_batches() {
     assert_eq!(without(Rule::LostFilesKeepTheLogEnd, ends), [3, 1]);
 }
 
+/// Recovery would take the reference for torn, and discard the later entries of its log, the cut among them.
+#[test]
+fn a_cut_that_has_removed_segments_is_not_forgotten_with_an_unwritten_reference() {
+    let is_always_whole = |mutation, seed| {
+        for operation in 1.. {
+            let node = Node::open_without(SimDisk::new(Random::new(seed)), mutation);
+            let log = node.log(0);
+            (0..4).for_each(|_| _ = node.append(0, LARGE));
+            log.update_config(LogConfig { segment_bytes: 1, ..LogConfig::default() });
+            node.storage.upkeep(1, true).unwrap();
+            assert_eq!(log.segments(1).unwrap(), [0, 1, 2, 3]);
+            node.append(0, LARGE);
+            node.round();
+            assert!(node.append(0, LARGE).needs_segments);
+            let written = node.bytes();
+            node.disk.set_faults(Faults { cut_at: Some(node.disk.operations() + operation), ..Faults::default() });
+            if log.truncate_to(1, 1).is_ok() && node.disk.is_powered() {
+                break;
+            }
+            let node = node.restart(Stop::PowerCut);
+            let (log, batch_bytes) = (node.log(0), written.len() / 6);
+            let is_whole = |base| log.check(Place::start_of(base), u64::MAX, 1).unwrap() == Checked::Whole;
+            if !log.segments(1).unwrap().into_iter().all(is_whole) {
+                return false;
+            }
+            assert!([1, 5, 6].contains(&log.log_end_offset()), "operation {operation}");
+            assert!(node.bytes() == written[..log.log_end_offset() as usize * batch_bytes], "operation {operation}");
+        }
+        true
+    };
+    assert!((0..8).all(|seed| is_always_whole(None, seed)));
+    assert!(!(0..8).all(|seed| is_always_whole(Some(Mutation::CutBeforeSegments), seed)));
+}
+
 #[test]
 fn unsynced_records_are_flushed_before_they_pile_up() {
     for bytes in [LARGE, 500] {
