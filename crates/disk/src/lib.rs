@@ -28,6 +28,7 @@ mod workers;
 
 pub use calls::DiskCalls;
 pub use chronik_state::disk::schedule::IoClass;
+pub use page_cache::is_bad_sector;
 pub use real::RealDisk;
 pub use scheduled::ScheduledDisk;
 pub use scheduler::{ClassUsage, DiskUsage, Scheduler};
@@ -238,11 +239,6 @@ pub fn cannot_be_opened(error: &io::Error) -> bool {
     // ext4 and XFS report a corrupt inode or directory as EUCLEAN or EBADMSG.
     matches!(error.kind(), NotFound | PermissionDenied | IsADirectory | NotADirectory)
         || matches!(Errno::from_io_error(error), Some(Errno::LOOP | Errno::UCLEAN | Errno::BADMSG))
-}
-
-/// True if the device cannot read a sector.
-pub fn is_bad_sector(error: &io::Error) -> bool {
-    rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO)
 }
 
 /// Syncs the directory of a log, unless it was removed from outside: the log then finds its files missing.

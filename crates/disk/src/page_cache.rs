@@ -22,10 +22,15 @@ const STRAY_PAGES_MAX: u64 = 4;
 /// `cachestat` has this number on all architectures, from Linux 6.5 on.
 const SYS_CACHESTAT: libc::c_long = 451;
 
+/// True if the device cannot read a sector.
+pub fn is_bad_sector(error: &io::Error) -> bool {
+    Errno::from_io_error(error) == Some(Errno::IO)
+}
+
 /// Reads once, and waits for the disk if it has to.
 pub(super) fn read(file: &File, dirty: &DirtyPages, buffer: &mut [u8], position: u64) -> io::Result<usize> {
     let read = file.read_at(buffer, position);
-    if read.as_ref().is_err_and(|error| Errno::from_io_error(error) == Some(Errno::IO)) {
+    if read.as_ref().is_err_and(is_bad_sector) {
         evict_failed(file, dirty, position);
     }
     read

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::compaction::SPAN_MAX;
-use chronik_state::partition::damage::{Repair, RepairMethod};
+use chronik_state::partition::damage::{CopySource, OverwriteFailure, Repair, RepairMethod};
 
 use super::index::{ENTRY_BYTES, IndexBuilder};
 use super::mend::Extent;
@@ -25,6 +25,14 @@ pub struct RepairTerms {
     pub shared_end_offset: Offset,
     /// The node's time.
     pub now_ms: TimestampMs,
+}
+
+fn overwrite_failure(error: &MendError) -> Option<OverwriteFailure> {
+    match error {
+        MendError::Unlike => Some(OverwriteFailure::Unlike),
+        MendError::Read(ReadError::Io { source, .. }) if is_bad_sector(source) => Some(OverwriteFailure::BadSector),
+        _ => None,
+    }
 }
 
 impl PartitionLog {
@@ -52,21 +60,14 @@ impl PartitionLog {
         if self.split(place, Some(&first).filter(|_| method != RepairMethod::Copy), terms.now_ms)? {
             return Ok(None);
         }
-        let mut is_unwritable = false;
-        if method != RepairMethod::Copy {
-            match self.mend(place, records, terms.now_ms) {
-                Err(MendError::Unlike) if method == RepairMethod::OverwriteElseCopy => {}
-                // A write reads a block that it covers only in part, such as the last one of the file.
-                Err(MendError::Read(ReadError::Io { source, .. }))
-                    if method == RepairMethod::OverwriteElseCopy && is_bad_sector(&source) =>
-                {
-                    is_unwritable = true
-                }
-                mended => return mended.map(|()| None),
-            }
-        }
+        let source = if method == RepairMethod::Copy {
+            CopySource::OtherReplica
+        } else {
+            let Err(error) = self.mend(place, records, terms.now_ms) else { return Ok(None) };
+            overwrite_failure(&error).and_then(|failure| method.copy_after(failure)).ok_or(error)?
+        };
         let mut copy = self.copy_segment(place, terms.now_ms)?;
-        copy.keeps_intact = is_unwritable;
+        copy.keeps_intact = source == CopySource::OwnWhereIntact;
         copy.end_before(terms.shared_end_offset);
         if copy.next_offset().is_some() {
             copy.extend(records)?;

@@ -58,6 +58,34 @@ pub enum RepairMethod {
     Copy,
 }
 
+/// The reason why damaged batches were not overwritten.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OverwriteFailure {
+    /// The other replica's batches do not fit.
+    Unlike,
+    /// A write reads a block that it covers only in part, such as the last one of the file, and that read failed.
+    BadSector,
+}
+
+/// The source of the batches that follow the damage in the copy of a segment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CopySource {
+    /// The replicas may differ there.
+    OtherReplica,
+    /// The replicas have the same bytes, so the segment keeps its intact batches.
+    OwnWhereIntact,
+}
+
+impl RepairMethod {
+    /// Returns the copy that replaces a failed overwrite, if this method allows one.
+    pub fn copy_after(self, failure: OverwriteFailure) -> Option<CopySource> {
+        (self == RepairMethod::OverwriteElseCopy).then_some(match failure {
+            OverwriteFailure::Unlike => CopySource::OtherReplica,
+            OverwriteFailure::BadSector => CopySource::OwnWhereIntact,
+        })
+    }
+}
+
 /// The facts about a damaged batch and its replacement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Repair {
