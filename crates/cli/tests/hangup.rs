@@ -2,6 +2,7 @@
 
 mod common;
 
+use std::net::TcpListener;
 use std::process::Command;
 
 use common::Workplace;
@@ -9,13 +10,17 @@ use common::server::Server;
 
 /// The server as `before` starts it: `setsid` for a process without a terminal, whatever these tests were started from.
 fn start(workplace: &Workplace, before: &[&str], arguments: &[&str]) -> Server {
+    Server::spawn(command(workplace, before, arguments))
+}
+
+fn command(workplace: &Workplace, before: &[&str], arguments: &[&str]) -> Command {
     let mut command = Command::new(before[0]);
     command
         .args(&before[1..])
         .args([env!("CARGO_BIN_EXE_chronik-server"), "start", "--bind", "127.0.0.1:0"])
         .args(arguments);
     command.current_dir(workplace.path()).env_clear().env("CHRONIK_HTTP__ENABLED", "false");
-    Server::spawn(command)
+    command
 }
 
 fn write(workplace: &Workplace, text: &str) {
@@ -83,4 +88,24 @@ fn a_service_takes_over_what_can_change_and_names_what_cannot() {
     let (said, exit) = server.wait();
     assert_eq!(exit, Some(0), "{said}");
     assert!(!said.contains("stopping"), "the log has the new level\n{said}");
+}
+
+#[test]
+fn the_log_names_a_change_only_when_it_holds() {
+    // The receiver needs a fixed port. This listener keeps other tests from getting the same one.
+    let reserved = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = format!("127.0.0.2:{}", reserved.local_addr().expect("it is bound").port());
+    let follows = format!("[replication]\nreceiver = \"{address}\"\n");
+    let workplace = Workplace::with_file(&follows);
+    // A follower cannot finish its start before its leader connects.
+    let mut follower = Server::launch(command(&workplace, &["setsid"], &["-c", "chronik.toml"]));
+    follower.until_said("waiting for the leader to connect");
+    write(&workplace, &format!("{follows}[limits]\nmax_connections = 100\n"));
+    follower.signal("HUP");
+    let said = follower.until_said("SIGHUP");
+    assert!(said.contains("SIGHUP: the node is still starting"), "{said}");
+    let elsewhere = Workplace::new();
+    let _leader = Server::start(&elsewhere, &[], &[("CHRONIK_REPLICATION__FOLLOWERS", &address)]);
+    let said = follower.until_said("SIGHUP");
+    assert!(said.contains("`limits.max_connections` changed to 100, it was 20000"), "{said}");
 }

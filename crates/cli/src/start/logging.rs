@@ -6,6 +6,7 @@ use std::path::Path;
 use chronik_config::schema::{LOG_FORMAT, LOG_LEVEL, audit};
 use chronik_config::{Code, Problem, Settings, Value, renamed_log_targets};
 use chronik_node::AUDIT_TARGET;
+use tracing::Level;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
@@ -71,6 +72,20 @@ impl LogLevel {
         // It fails only where the log is gone.
         let _ = self.0.reload(filter(settings));
     }
+
+    /// Like [`LogLevel::change`], but the module `target` keeps its level until the next change, if that is more verbose.
+    pub(crate) fn change_except(&self, settings: &Settings, target: &str) {
+        let _ = self.0.modify(|current| *current = keeping_level(filter(settings), current, target));
+    }
+}
+
+/// Returns `new`, with the more verbose level of the two filters for `target`.
+fn keeping_level(new: Targets, old: &Targets, target: &str) -> Targets {
+    let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
+    match levels.into_iter().find(|level| old.would_enable(target, level) || new.would_enable(target, level)) {
+        Some(level) => new.with_target(target, level),
+        None => new,
+    }
 }
 
 fn filter(settings: &Settings) -> Targets {
@@ -102,9 +117,17 @@ pub(crate) fn is_json(settings: &Settings) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tracing::Level;
-
     use super::*;
+
+    #[test]
+    fn only_the_excepted_module_keeps_the_more_verbose_level() {
+        let (debug, warn): (Targets, Targets) = ("debug".parse().unwrap(), "warn".parse().unwrap());
+        let quieter = keeping_level(warn.clone(), &debug, "reload");
+        assert!(quieter.would_enable("reload", &Level::DEBUG) && !quieter.would_enable("reload", &Level::TRACE));
+        assert!(quieter.would_enable("node", &Level::WARN) && !quieter.would_enable("node", &Level::INFO));
+        let louder = keeping_level(debug, &warn, "reload");
+        assert!(louder.would_enable("reload", &Level::DEBUG) && louder.would_enable("node", &Level::DEBUG));
+    }
 
     #[test]
     fn a_filter_with_old_module_names_still_selects_their_lines() {

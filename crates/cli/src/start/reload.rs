@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fs, io, thread};
 
-use chronik_config::schema::{KEYS, Key, LOG_LEVEL};
-use chronik_config::{LoadedConfig, Place, Problem, Settings, Severity};
+use chronik_config::schema::{KEYS, Key};
+use chronik_config::{
+    LoadedConfig, Place, Problem, Settings, Severity, links_as_toml, listeners_as_toml, peers_as_toml,
+};
 use chronik_node::Observer;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
@@ -91,74 +93,75 @@ impl Reload {
                 return;
             }
         };
-        let needs_restart = self.take_over(&loaded).await;
-        if let Some(file) = self.file.as_ref().filter(|_| !needs_restart) {
+        let changes = Changes::between(&self.running, &loaded.settings);
+        // The report is written at the more verbose of the two levels.
+        self.log_level.change_except(&loaded.settings, module_path!());
+        self.apply(&loaded, &changes).await;
+        if let Some(file) = self.file.as_ref().filter(|_| changes.after_restart.is_empty()) {
             file.take(text);
         }
+        // Last, so that a change holds when the log names it.
+        changes.report();
+        self.log_level.change(&loaded.settings);
     }
 
-    /// True if something changed that the node reads only at its start.
-    async fn take_over(&mut self, loaded: &LoadedConfig) -> bool {
-        let is_changed = |key: &&&Key| self.running.entry(key).value != loaded.settings.entry(key).value;
-        let changed: Vec<&'static Key> = KEYS.iter().filter(is_changed).copied().collect();
-        let (live, fixed): (Vec<&Key>, Vec<&Key>) = changed.into_iter().partition(|key| key.is_reloadable());
-        // The line about the level itself is written while the log has the lower of the two.
-        let says_more = verbosity(&loaded.settings) > verbosity(&self.running);
-        if says_more {
-            self.log_level.change(&loaded.settings);
-        }
-        let peers = |settings: &Settings| settings.peers.as_deref().map(chronik_config::peers_as_toml);
-        let has_other_peers = peers(&self.running) != peers(&loaded.settings);
-        let has_other_listeners = chronik_config::listeners_as_toml(&self.running.listeners) != chronik_config::listeners_as_toml(&loaded.settings.listeners);
-        let has_other_links = chronik_config::links_as_toml(&self.running.links) != chronik_config::links_as_toml(&loaded.settings.links);
-        let needs_restart = !fixed.is_empty() || has_other_peers || has_other_listeners || has_other_links;
-        if live.is_empty() && !needs_restart {
-            info!("SIGHUP: configuration reloaded, no changes");
-        }
-        for key in &live {
-            info!(
-                "SIGHUP: `{}` changed to {}, it was {}",
-                key.toml_path(),
-                text(&loaded.settings, key),
-                text(&self.running, key)
-            );
-        }
-        for key in &fixed {
-            let (now, new) = (text(&self.running, key), text(&loaded.settings, key));
-            warn!(
-                "SIGHUP: `{}` stays {now} until the node restarts; the new value is {new}",
-                key.toml_path()
-            );
-        }
-        if has_other_peers {
-            warn!("SIGHUP: [[peers]] differ in the configuration; the change takes effect when the node restarts");
-        }
-        if has_other_listeners {
-            warn!("SIGHUP: [[listeners]] differ in the configuration; the change takes effect when the node restarts");
-        }
-        if has_other_links {
-            warn!("SIGHUP: [cluster.datacenters.links] differ in the configuration; the change takes effect when the node restarts");
-        }
-        if !says_more {
-            self.log_level.change(&loaded.settings);
-        }
-        live.iter().for_each(|key| self.running.copy_key(key, &loaded.settings));
+    /// Returns when the node runs with the changed reloadable keys.
+    async fn apply(&mut self, loaded: &LoadedConfig, changes: &Changes) {
+        changes.reloadable.iter().for_each(|(key, _)| self.running.copy_key(key, &loaded.settings));
         let mut config = loaded.node.clone();
         // `sasl.admin_user` stays a super user until the restart that replaces it.
         config.acl = chronik_config::acl_settings(&self.running, &mut Vec::new());
         config.security.reserved_user = chronik_config::reserved_user(&self.running);
         config.connections_max = descriptors::raise_limit(&loaded.settings).connections;
+        if self.observer.reconfigure(&config).await {
+            return;
+        }
+        info!("SIGHUP: the node is still starting; `log_level` applies now, and the other keys when it has started");
         while !self.observer.reconfigure(&config).await {
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        needs_restart
     }
 }
 
-/// The rank of the log level; the highest for a filter of `RUST_LOG`.
-fn verbosity(settings: &Settings) -> usize {
-    let level = settings.text(&LOG_LEVEL);
-    ["error", "warn", "info", "debug", "trace"].iter().position(|known| *known == level).unwrap_or(usize::MAX)
+/// The differences between the running settings and those of the file, as log lines.
+struct Changes {
+    reloadable: Vec<(&'static Key, String)>,
+    /// Changes of settings that the node reads only at its start.
+    after_restart: Vec<String>,
+}
+
+impl Changes {
+    fn between(running: &Settings, new: &Settings) -> Changes {
+        let mut changes = Changes { reloadable: Vec::new(), after_restart: Vec::new() };
+        for &key in KEYS.iter().filter(|key| running.entry(key).value != new.entry(key).value) {
+            let (name, before, after) = (key.toml_path(), text(running, key), text(new, key));
+            if key.is_reloadable() {
+                changes.reloadable.push((key, format!("`{name}` changed to {after}, it was {before}")));
+            } else {
+                let line = format!("`{name}` stays {before} until the node restarts; the new value is {after}");
+                changes.after_restart.push(line);
+            }
+        }
+        let peers = |settings: &Settings| settings.peers.as_deref().map(peers_as_toml);
+        let tables = [
+            ("[[peers]]", peers(running) != peers(new)),
+            ("[[listeners]]", listeners_as_toml(&running.listeners) != listeners_as_toml(&new.listeners)),
+            ("[cluster.datacenters.links]", links_as_toml(&running.links) != links_as_toml(&new.links)),
+        ];
+        for (table, _) in tables.into_iter().filter(|(_, differs)| *differs) {
+            let line = format!("{table} differ in the configuration; the change takes effect when the node restarts");
+            changes.after_restart.push(line);
+        }
+        changes
+    }
+
+    fn report(&self) {
+        if self.reloadable.is_empty() && self.after_restart.is_empty() {
+            info!("SIGHUP: configuration reloaded, no changes");
+        }
+        self.reloadable.iter().for_each(|(_, line)| info!("SIGHUP: {line}"));
+        self.after_restart.iter().for_each(|line| warn!("SIGHUP: {line}"));
+    }
 }
 
 fn text(settings: &Settings, key: &Key) -> String {

@@ -30,13 +30,19 @@ impl Server {
         Server::spawn(command)
     }
 
-    pub(crate) fn spawn(mut command: Command) -> Server {
+    /// Starts a node and does not wait until it is ready, so its card is empty and its port 0.
+    pub(crate) fn launch(mut command: Command) -> Server {
         let mut process = command.stderr(Stdio::piped()).stdout(Stdio::null()).spawn().expect("the binary runs");
-        let mut stderr = BufReader::new(process.stderr.take().expect("it is piped"));
-        let mut card = String::new();
-        let port = loop {
+        let stderr = BufReader::new(process.stderr.take().expect("it is piped"));
+        Server { process, stderr, card: String::new(), port: 0 }
+    }
+
+    pub(crate) fn spawn(command: Command) -> Server {
+        let mut server = Server::launch(command);
+        let Server { stderr, card, .. } = &mut server;
+        server.port = loop {
             let start = card.len();
-            let read = stderr.read_line(&mut card).expect("standard error is text");
+            let read = stderr.read_line(card).expect("standard error is text");
             assert!(read > 0, "it ended before it was ready:\n{card}");
             if let Some(port) = port_in(&card[start..]) {
                 break port;
@@ -44,9 +50,9 @@ impl Server {
         };
         // The rest of the card comes in the same write.
         for _ in 0..if card.starts_with('{') { 0 } else { 6 } {
-            stderr.read_line(&mut card).expect("standard error is text");
+            stderr.read_line(card).expect("standard error is text");
         }
-        Server { process, stderr, card, port }
+        server
     }
 
     pub(crate) fn signal(&self, name: &str) {
