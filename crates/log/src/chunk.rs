@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 
 use crate::disk::BLOCK_BYTES;
+use crate::large_copy;
 
 /// The size of a large page where they have one size only (x86-64; on arm64 with pages of 4 KiB).
 const LARGE_PAGE_BYTES: usize = 2 << 20;
@@ -379,7 +380,7 @@ impl ChunkRange {
         assert_eq!(source.len(), self.length, "a range is filled whole");
         // SAFETY: the range lies within the allocation (`take_counted`), no one else can reach it, and
         // `source` cannot overlap it for the same reason.
-        unsafe { copy(source.as_ptr(), self.pointer(), self.length) }
+        unsafe { large_copy::copy(source.as_ptr(), self.pointer(), self.length) }
     }
 
     /// Fills the range with zeros.
@@ -418,47 +419,6 @@ impl ChunkRange {
         // SAFETY: `start` is within the allocation.
         unsafe { self.chunk.memory.start.as_ptr().add(self.start) }
     }
-}
-
-/// Copies from this size on go past the processor's caches, where it has a way. This memory is used in turns, and more of it than a
-/// cache holds: each line that is written would be read first, only to be overwritten.
-const STREAMED_BYTES: usize = 32 << 10;
-
-/// As [`std::ptr::copy_nonoverlapping`].
-///
-/// # Safety
-/// As there.
-unsafe fn copy(source: *const u8, target: *mut u8, length: usize) {
-    #[cfg(target_arch = "x86_64")]
-    if length >= STREAMED_BYTES {
-        use std::arch::x86_64::{__m128i, _mm_loadu_si128, _mm_sfence, _mm_stream_si128};
-        const LINE: usize = 64;
-        // What comes first is written and read again at once.
-        let head = target.align_offset(LINE) + 2 * LINE;
-        let lines = (length - head) / LINE;
-        let end = head + lines * LINE;
-        // SAFETY: all of it lies within both ranges; `target` is aligned from `head` on.
-        unsafe {
-            std::ptr::copy_nonoverlapping(source, target, head);
-            for at in (head..end).step_by(LINE) {
-                let (from, to) = (source.add(at).cast::<__m128i>(), target.add(at).cast::<__m128i>());
-                let line = [
-                    _mm_loadu_si128(from),
-                    _mm_loadu_si128(from.add(1)),
-                    _mm_loadu_si128(from.add(2)),
-                    _mm_loadu_si128(from.add(3)),
-                ];
-                for (part, bytes) in line.into_iter().enumerate() {
-                    _mm_stream_si128(to.add(part), bytes);
-                }
-            }
-            std::ptr::copy_nonoverlapping(source.add(end), target.add(end), length - end);
-            _mm_sfence();
-        }
-        return;
-    }
-    // SAFETY: as the caller says.
-    unsafe { std::ptr::copy_nonoverlapping(source, target, length) }
 }
 
 /// Bytes of a chunk that never change again, shared by reference count: how the tail of a log is read.
@@ -511,14 +471,15 @@ impl From<ChunkSlice> for bytes::Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::large_copy::LARGE_BYTES;
 
     #[test]
     fn a_range_holds_what_it_was_filled_with_wherever_it_begins() {
         let pool = ChunkPool::new(1 << 20, 2);
-        let source: Vec<u8> = (0..STREAMED_BYTES + 500).map(|at| ((at * 31) >> 3) as u8).collect();
+        let source: Vec<u8> = (0..LARGE_BYTES + 500).map(|at| ((at * 31) >> 3) as u8).collect();
         for shift in 0..70 {
             let mut writer = pool.take(1 << 20);
-            for length in [STREAMED_BYTES - 1, STREAMED_BYTES, STREAMED_BYTES + shift, source.len()] {
+            for length in [LARGE_BYTES - 1, LARGE_BYTES, LARGE_BYTES + shift, source.len()] {
                 let _ = writer.take(shift);
                 let mut range = writer.take(length);
                 let mut next = writer.take(1);

@@ -7,7 +7,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `batch`, `disk`, `mutation`
-//! - `chunk`, `committed`, `damage`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `vote`
+//! - `chunk`, `committed`, `damage`, `errors`, `identity`, `large_copy`, `mark`, `records`, `run_files`, `snapshot`, `vote`
 //! - `gather`, `wal`
 //! - `checkpoint`, `options`
 //! - `partition`, `wal_directory`
@@ -22,6 +22,7 @@ pub mod disk;
 mod errors;
 mod gather;
 mod identity;
+mod large_copy;
 pub mod mark;
 mod mutation;
 mod options;
