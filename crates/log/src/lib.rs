@@ -6,8 +6,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `batch`, `disk`, `mutation`
-//! - `chunk`, `committed`, `damage`, `errors`, `identity`, `large_copy`, `mark`, `records`, `run_files`, `snapshot`, `vote`
+//! - `batch`, `disk`, `large_copy`, `mutation`
+//! - `chunk`, `committed`, `damage`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `vote`
 //! - `gather`, `wal`
 //! - `checkpoint`, `options`
 //! - `partition`, `wal_directory`
