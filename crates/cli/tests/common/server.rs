@@ -40,7 +40,7 @@ impl Server {
     pub(crate) fn spawn(command: Command) -> Server {
         let mut server = Server::launch(command);
         let Server { stderr, card, .. } = &mut server;
-        server.port = loop {
+        let port = loop {
             let start = card.len();
             let read = stderr.read_line(card).expect("standard error is text");
             assert!(read > 0, "it ended before it was ready:\n{card}");
@@ -52,6 +52,7 @@ impl Server {
         for _ in 0..if card.starts_with('{') { 0 } else { 6 } {
             stderr.read_line(card).expect("standard error is text");
         }
+        server.port = port;
         server
     }
 
