@@ -183,6 +183,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 config: Arc::clone(config),
                 settings: Arc::clone(&base.settings),
                 live: Arc::clone(live),
+                shutdown: Arc::clone(&base.shutdown),
                 metadata: Arc::clone(metadata),
                 cluster_client: Arc::clone(&base.cluster_client),
                 internal_topics: Arc::clone(&base.internal_topics),

@@ -90,7 +90,8 @@ class Cluster:
 
     def wait_for_nodes(self):
         def complete():
-            return all(len(wire.metadata(node.port).brokers) == len(self.nodes) for node in self.running())
+            views = (wire.metadata(node.port) for node in self.running())
+            return all(view.controller >= 0 and len(view.brokers) == len(self.nodes) for view in views)
 
         eventually(tolerant(complete), "each node knows of all", timeout_s=60)
 

@@ -28,6 +28,8 @@ class Metadata:
 
     brokers: list
     topics: dict
+    # -1 while no broker is active; `brokers` then has the fenced ones.
+    controller: int
 
 
 @dataclass
@@ -46,7 +48,7 @@ def metadata(port, topics=(), timeout_s=5):
     answer.int32()
     brokers = answer.array(lambda: (answer.int32(), answer.string(), answer.int32(), answer.string())[0])
     answer.string()
-    answer.int32()
+    controller = answer.int32()
 
     def partition():
         error, index = answer.int16(), answer.int32()
@@ -57,7 +59,7 @@ def metadata(port, topics=(), timeout_s=5):
         answer.int8()
         return name, (error, dict(answer.array(partition)))
 
-    return Metadata(brokers, dict(answer.array(topic)))
+    return Metadata(brokers, dict(answer.array(topic)), controller)
 
 
 def create_topic(port, name, partitions, replication_factor, timeout_s=30):

@@ -156,6 +156,7 @@ fn families(
             config: Arc::clone(&runtime.config),
             settings: Arc::clone(&runtime.settings),
             live: Arc::clone(&runtime.live),
+            shutdown: Arc::clone(&runtime.shutdown),
             metadata: Arc::clone(&controller.metadata),
             cluster_client: Arc::clone(&controller.cluster_client),
             internal_topics: Arc::clone(&coordinator.internal_topics),

@@ -9,6 +9,7 @@
 //! KIP-4 (creation), KIP-430 (operations, v8; those of the cluster until v10), KIP-516 (ids), KIP-700 (DescribeCluster instead).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use chronik_coordinator::internal_topic::InternalTopic;
 use chronik_runtime::ids::random_id;
@@ -33,12 +34,17 @@ use crate::request::{Request, serves};
 serves!(Metadata, TopicApis, InHandler);
 
 const NO_CONTROLLER: BrokerId = -1;
+/// The longest wait for the first active broker. Unfencing takes a heartbeat and a commit of the metadata.
+const UNFENCING_WAIT: Duration = Duration::from_secs(2);
 
 async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     let body: MetadataRequest = request.decode()?;
     let Some(wanted) = Wanted::of(&body, request.version()) else {
         return request.reply(&refusal(&body));
     };
+    if is_cluster_starting(request.apis) {
+        Box::pin(wait_for_active_broker(request.apis)).await;
+    }
     let refused = create_missing(&request, &wanted, body.allow_auto_topic_creation).await;
     let image = request.apis.metadata.image();
     let topics = wanted.topics(request.access(), &image, &refused).await;
@@ -70,6 +76,24 @@ async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     }
     let partitions = response.topics.iter().map(|topic| topic.partitions.len()).sum();
     request.reply_large(response, partitions).await
+}
+
+/// Returns whether this node waits to be unfenced while no broker is active.
+fn is_cluster_starting(apis: &TopicApis) -> bool {
+    let image = apis.metadata.image();
+    apis.config.one_leader.is_none()
+        && image.broker(apis.config.node_id).is_some_and(|own| own.fenced && !own.shutting_down)
+        && image.active_brokers().next().is_none()
+}
+
+/// A response before that names no controller, and librdkafka's admin client would wait for one until its timeout.
+async fn wait_for_active_broker(apis: &TopicApis) {
+    let (mut published, mut stopping) = (apis.metadata.subscribe(), apis.shutdown.stopping());
+    tokio::select! {
+        _ = published.wait_for(|()| !is_cluster_starting(apis)) => {}
+        _ = stopping.wait_for(|stopping| *stopping) => {}
+        () = tokio::time::sleep(UNFENCING_WAIT) => {}
+    }
 }
 
 /// Returns the active brokers and all leaders of `topics`, and a listed broker as the controller. If no broker is active, as when
@@ -288,6 +312,9 @@ fn refusal(body: &MetadataRequest) -> MetadataResponse {
 
 #[cfg(test)]
 mod tests {
+    use std::future::poll_fn;
+    use std::pin::pin;
+    use std::task::Poll;
 
     use bytes::BytesMut;
     use chronik_state::metadata::Decision;
@@ -317,6 +344,23 @@ mod tests {
                 set(2, false, false).await;
                 assert_eq!(brokers_and_controller(fixture).await, (vec![2], 2));
             }
+        });
+    }
+
+    #[test]
+    fn a_starting_cluster_answers_when_it_has_a_controller() {
+        on_fixture(&tempfile::tempdir().unwrap(), async |fixture| {
+            let metadata = &fixture.metadata;
+            let own = BrokerRecord::clone(metadata.image().broker(1).unwrap());
+            let set_fenced = async |fenced| {
+                let records = vec![Record::Broker(BrokerRecord { fenced, ..own.clone() })];
+                metadata.submit(&fixture.thread, |_| Decision { records: records.clone(), reply: () }).await.unwrap();
+            };
+            set_fenced(true).await;
+            let mut response = pin!(brokers_and_controller(fixture));
+            assert_eq!(poll_fn(|context| Poll::Ready(response.as_mut().poll(context))).await, Poll::Pending);
+            set_fenced(false).await;
+            assert_eq!(response.await, (vec![1], 1));
         });
     }
 

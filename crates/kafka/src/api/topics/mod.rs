@@ -14,6 +14,7 @@ use chronik_coordinator::internal_topic::InternalTopicManager;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
 
 use crate::listeners::ClientListeners;
 
@@ -25,6 +26,8 @@ pub struct TopicApis {
     pub settings: Arc<Settings>,
     /// The settings that a reload of the configuration changes.
     pub live: Arc<LiveConfig>,
+    /// Ends the waits of requests when the node stops.
+    pub shutdown: Arc<Shutdown>,
     /// The metadata of the cluster.
     pub metadata: Arc<Metadata>,
     /// Sends requests to the metadata leader and to other nodes.
