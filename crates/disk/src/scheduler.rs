@@ -113,6 +113,12 @@ impl Scheduler {
                 || !machines.queue.is_active_since(now_us.saturating_sub(BACKGROUND_LASTS_US)))
     }
 
+    /// Returns whether producers keep the disk at work with commits that wait for its latency more than for its bandwidth.
+    pub fn is_streaming_briefly(&self) -> bool {
+        let (machines, now_us) = self.lock();
+        machines.policy.is_streaming_briefly(now_us)
+    }
+
     /// Gives background work more of the disk for a moment, because producers would soon wait for it.
     pub fn hurry(&self) {
         let (mut machines, now_us) = self.lock();
@@ -213,6 +219,9 @@ impl Scheduler {
     /// Returns how many of `bytes` the next write of `class` may move.
     pub(super) fn write_piece_bytes(&self, class: IoClass, bytes: u64) -> u64 {
         let (mut machines, now_us) = self.lock();
+        if matches!(class, IoClass::SegmentWrite | IoClass::Checkpoint) && machines.policy.is_stream_alone(now_us) {
+            return bytes;
+        }
         machines.queue.write_piece_bytes(class, bytes, now_us)
     }
 

@@ -255,6 +255,46 @@ fn large_commits_are_a_stream_on_a_disk_that_is_half_idle_if_they_are_brief() {
 }
 
 #[test]
+fn a_busy_disk_streams_briefly_only_if_its_latency_is_the_limit() {
+    let streams_briefly = |bytes, took_us, stall_us| {
+        let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
+        for _ in 0..100 {
+            commit(&mut policy, now_us, 3, took_us, bytes, took_us);
+            commit(&mut policy, now_us, 1, stall_us, bytes, stall_us);
+        }
+        assert!(!policy.is_streaming_briefly(*now_us + SECOND_US), "the commits have ended");
+        policy.is_streaming_briefly(*now_us)
+    };
+    assert!(streams_briefly(400 * KIB, 900, 900));
+    assert!(streams_briefly(400 * KIB, 900, 4_000), "some flushes wait behind segment writes");
+    assert!(!streams_briefly(132_000, 2_060, 2_060), "the smallest large commits of a network disk");
+    assert!(!streams_briefly(800 * KIB, 1_500, 1_500), "the bandwidth is the limit");
+    assert!(!streams_briefly(16 * KIB, 1_200, 1_200), "small commits");
+}
+
+#[test]
+fn a_small_producer_ends_the_time_that_a_stream_is_alone() {
+    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
+    let mut is_alone_after = |count, bytes| {
+        commit(&mut policy, now_us, count, 1_000, bytes, 900);
+        policy.is_stream_alone(*now_us)
+    };
+    assert!(is_alone_after(500, 400 * KIB));
+    assert!(is_alone_after(1, 100 * KIB), "a straggler of the stream");
+    assert!(!is_alone_after(1, 4 * KIB) && !is_alone_after(100, 400 * KIB));
+    assert!(is_alone_after(200, 400 * KIB));
+}
+
+#[test]
+fn a_slow_moment_begins_no_rounds_in_a_stream_of_brief_commits() {
+    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
+    commit(&mut policy, now_us, 1_000, 1_000, 400_000, 1_000);
+    assert_eq!(commit(&mut policy, now_us, 100, 4_000, 400_000, 4_000).write_once_bytes, Some(512 * KIB));
+    let stays_slow = commit(&mut policy, now_us, 500, 4_000, 400_000, 4_000);
+    assert_eq!(stays_slow.write_once_bytes, Some(120_000));
+}
+
+#[test]
 fn a_few_long_waits_end_a_stream_of_brief_commits() {
     let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
     for _ in 0..20 {

@@ -33,9 +33,14 @@ const BREAK_EVEN_BYTES_MAX: u64 = 1 << 20;
 /// A commit that is both shorter and smaller than this is *brief*: it has waited for the disk's latency, and hardly for its
 /// bandwidth. A round of that size waits for the latency several times, and costs more processor time than a second write.
 const BRIEF_US: u64 = 2_000;
-const BRIEF_BYTES: u64 = 512 << 10;
+pub(super) const BRIEF_BYTES: u64 = 512 << 10;
+/// Fewer bytes come from a producer that does not stream, and cares for latency.
+pub const STREAMING_BYTES_MIN: u64 = 32 << 10;
 /// Brief commits that are not small are a stream if one is in flight for this part of the time.
 const STREAMING_PERCENT_MIN: u64 = 10;
+/// A stream still counts as brief for so long after its last brief period. Otherwise a slow moment would begin rounds, which
+/// are not brief and so would go on.
+const BRIEF_LASTS_US: u64 = 2_000_000;
 /// A partition's part of a round beside its transfer, until rounds have been measured.
 const GUESSED_SYNC_US: u64 = 300;
 /// The cost of writing bytes again, with their index, checkpoints and journal, in percent of these bytes.
@@ -79,9 +84,12 @@ pub struct CommitPolicy {
     is_inline: bool,
     period: Period,
     is_busy: bool,
-    /// Most bytes of the last period came in brief commits or rounds.
+    /// Most bytes of the last period came in brief commits or rounds, or until `brief_until_us` in ones of that size.
     is_brief: bool,
+    brief_until_us: u64,
     streaming_until_us: u64,
+    /// Commits below `STREAMING_BYTES_MIN` are expected until this time.
+    bystanders_until_us: u64,
     transferred_bytes: u64,
     bandwidth: Bandwidth,
     break_even_bytes: Option<u64>,
@@ -99,7 +107,8 @@ struct Period {
     busy_until_us: u64,
     small_bytes: u64,
     large_bytes: u64,
-    /// The part of both that came in brief commits.
+    /// The part of both that came in commits of less than `BRIEF_BYTES`, and in brief ones.
+    modest_bytes: u64,
     brief_bytes: u64,
     /// The part of `busy_us` that these commits took.
     brief_us: u64,
@@ -148,6 +157,9 @@ impl CommitPolicy {
         self.note_load(bytes, took_us, now_us);
         if bytes > SMALL_COMMIT_BYTES {
             return;
+        }
+        if bytes < STREAMING_BYTES_MIN {
+            self.bystanders_until_us = now_us + 2 * PERIOD_US;
         }
         let latency_us = average(&mut self.latency_us, took_us);
         let limit_us = if self.is_inline { HAND_OFF_FROM_US } else { INLINE_BELOW_US };
@@ -226,6 +238,16 @@ impl CommitPolicy {
         now_us < self.streaming_until_us
     }
 
+    /// Returns whether the stream consists of brief commits. Their number, more than their bytes, then sets the processor time.
+    pub fn is_streaming_briefly(&self, now_us: u64) -> bool {
+        self.is_brief && self.is_streaming(now_us)
+    }
+
+    /// Returns whether such a stream has the commits to itself. It waits for all its segment writes, however they are cut.
+    pub fn is_stream_alone(&self, now_us: u64) -> bool {
+        self.is_streaming_briefly(now_us) && now_us >= self.bystanders_until_us
+    }
+
     /// Returns the moving average of the latency of small commits.
     pub fn latency_us(&self) -> Option<u64> {
         self.latency_us
@@ -247,6 +269,7 @@ impl CommitPolicy {
         period.busy_us += busy_us;
         period.busy_until_us = now_us;
         *(if bytes > SMALL_COMMIT_BYTES { &mut period.large_bytes } else { &mut period.small_bytes }) += bytes;
+        period.modest_bytes += if bytes < BRIEF_BYTES { bytes } else { 0 };
         if took_us < BRIEF_US && bytes < BRIEF_BYTES {
             period.brief_bytes += bytes;
             period.brief_us += busy_us;
@@ -257,9 +280,14 @@ impl CommitPolicy {
             let is_loaded =
                 |percent| period.large_bytes > period.small_bytes && period.busy_us * 100 >= length_us * percent;
             self.is_busy = is_loaded(percent_min);
-            self.is_brief = 2 * period.brief_bytes > period.small_bytes + period.large_bytes;
-            let stays_brief = self.is_brief && 2 * period.brief_us > period.busy_us;
+            let is_most = |bytes| 2 * bytes > period.small_bytes + period.large_bytes;
+            let is_brief = is_most(period.brief_bytes);
+            let stays_brief = is_brief && 2 * period.brief_us > period.busy_us;
             let is_streaming = self.is_busy || (stays_brief && is_loaded(STREAMING_PERCENT_MIN));
+            if is_brief && is_streaming {
+                self.brief_until_us = now_us + BRIEF_LASTS_US;
+            }
+            self.is_brief = is_brief || (now_us < self.brief_until_us && is_most(period.modest_bytes));
             self.streaming_until_us = if is_streaming { now_us + 2 * PERIOD_US } else { 0 };
             let transferred_bytes = self.transferred_bytes;
             if self.is_busy {
