@@ -12,6 +12,7 @@
 //!   level 7            quorum commit, and sites
 //!   level 8            search across nodes, its index, and the schema registry
 //!   level 9            links between clusters, and read-only topics
+//!   level 10           reports of doubtful logs, and the state of links apart from topic configs
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -41,7 +42,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 9 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 10 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -78,6 +79,11 @@ impl Image {
     /// Returns whether all nodes know the records and requests of level 8.
     pub fn is_level_8(&self) -> bool {
         self.chronik_version() >= 8
+    }
+
+    /// Returns whether all nodes know the records and requests of level 10.
+    pub fn is_level_10(&self) -> bool {
+        self.chronik_version() >= 10
     }
 
     /// May logs be compacted?
