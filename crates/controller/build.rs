@@ -26,6 +26,7 @@ fn main() {
         .method(method("allocate_producer_ids", "AllocateProducerIds").build())
         .method(method("alter_tier", "AlterTier").build())
         .method(method("forward", "Forward").build())
+        .method(method("drain", "Drain").build())
         .method(method("group_lags", "GroupLags").build())
         .method(method("share_state", "ShareState").build())
         .method(method("search", "Search").build())

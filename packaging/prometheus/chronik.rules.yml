@@ -116,6 +116,14 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in topic {{ $labels.topic }}"
           description: The consumers have stopped, or are slower than the producers. chronik_group_members shows the number of members.
 
+      - alert: ChronikGroupLagUnknown
+        expr: max by (cluster, group) (chronik_group_lag_unknown_partitions) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The lag of group {{ $labels.group }} is unknown in {{ $value }} partitions"
+          description: Their leaders do not answer, so ChronikGroupLag may miss a group that is behind. Run chronik-server cluster status.
+
       - alert: ChronikManyElections
         expr: max by (cluster) (increase(chronik_raft_elections_total[10m])) > 5
         labels: { severity: warning }

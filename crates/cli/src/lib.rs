@@ -3,9 +3,9 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `members_note`, `refuse`, `registry`, `start_failure`, `version`
+//! - `evidence`, `members_note`, `refuse`, `registry`, `start_failure`, `version`
 //! - `configuration`
-//! - `acl`, `certs`, `compact`, `consume`, `produce`, `schema`, `setting`, `user`
+//! - `acl`, `certs`, `compact`, `config_check`, `consume`, `produce`, `schema`, `setting`, `user`
 //! - `bench`, `partitions`, `repair`, `search`, `topic`
 //! - `cluster`, `group`, `link`, `transaction`
 //! - `complete`, `quota`, `start`
@@ -18,8 +18,10 @@ mod cluster;
 mod command_line;
 mod compact;
 mod complete;
+mod config_check;
 mod configuration;
 mod consume;
+mod evidence;
 mod group;
 mod link;
 mod members_note;
@@ -46,7 +48,7 @@ use chronik_command::{
     outcome, patterns, position, print, private, store, text,
 };
 
-use arguments::{NodeArguments, OldFlags};
+use arguments::OldFlags;
 use cluster::arguments::{ClusterArguments, ClusterCommand};
 use cluster::level::Direction;
 use command_line::{Arguments, Command, ConfigCommand};
@@ -127,25 +129,11 @@ pub fn main() -> ExitCode {
 
 fn config_command(command: ConfigCommand, old: &OldFlags) -> Exit {
     match command {
-        ConfigCommand::Check { online, node } => check(&node, online, old),
+        ConfigCommand::Check { online, node } => config_check::run(&node, online, old),
         ConfigCommand::Show { origin, output, node } => match load(&node, old) {
             Ok(loaded) => print::settings(&loaded.settings, origin, output.output),
             Err(exit) => exit,
         },
         ConfigCommand::Env { output } => print::variables(output.output),
-    }
-}
-
-fn check(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
-    match load(node, old).and_then(|loaded| configuration::link_sources(&loaded).map(|_| loaded)) {
-        Ok(loaded) => {
-            let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note::members_note(&loaded)];
-            print::problems(private::exposed(&loaded.node.data_dir).as_slice());
-            print::problems(loaded.node.wal_dir.as_deref().and_then(private::exposed).as_slice());
-            notes.iter().flatten().for_each(|note| print::remark(note));
-            print::out(&format!("configuration valid: {}\n", print::source(&loaded)));
-            if online { store::check_online(loaded.node.tier.store.as_ref()) } else { Exit::Done }
-        }
-        Err(exit) => exit,
     }
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use chronik_state::ids::{LeaderEpoch, LogId, Offset};
+use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
 use chronik_state::metadata::survey::LogReport;
@@ -61,7 +61,10 @@ pub trait LocalReplicas {
     fn size(&self, log: LogId) -> Option<ReplicaSize>;
 
     /// Returns the lag of a group that has committed `offset`. It is unknown unless this node leads the partition.
-    fn lag(&self, log: LogId, offset: Offset) -> OffsetLag;
+    fn lag(&self, log: LogId, offset: Offset) -> LocalBoxFuture<'_, OffsetLag>;
+
+    /// Begins or continues to drain a leadership, and returns whether it may end. False until this node knows of it.
+    fn drain(&self, log: LogId, leader_epoch: LeaderEpoch, next_in_sync: Option<&[BrokerId]>) -> bool;
 
     /// Returns the log of a replica whose partition has no leader, for an election.
     fn report_log(&self, log: LogId) -> Option<LogReport>;

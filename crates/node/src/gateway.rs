@@ -69,6 +69,11 @@ impl Gateway {
         report::report(&self.node.reporter)
     }
 
+    /// Returns the nodes that are down or out of reach, if this member of a cluster knows no metadata leader.
+    pub fn lost_nodes(&self) -> Option<Vec<BrokerId>> {
+        report::lost_nodes(&self.node.reporter)
+    }
+
     /// Returns a receiver whose value becomes true when the node stops.
     pub fn stopping(&self) -> watch::Receiver<bool> {
         self.node.shutdown.stopping()

@@ -8,6 +8,7 @@
 //! - `control_socket`, `directory`, `metrics`
 //! - `observe`, `offline`, `prepare`
 //! - `gateway`, `node`
+//! - `leave`
 //! - `harness`, `run`
 
 mod broker_configs;
@@ -20,6 +21,7 @@ mod gateway;
 pub mod harness;
 #[cfg(test)]
 mod instructions;
+mod leave;
 mod metrics;
 mod node;
 mod observe;

@@ -1,5 +1,6 @@
 //! Liveness, readiness, metrics and cluster state of a node, from before its start until its end.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use chronik_runtime::shutdown::Shutdown;
 use chronik_schema_store::SchemaStore;
 use chronik_search::Search;
 use chronik_security::nodes::Transport;
+use chronik_state::metadata::readiness::CatchUp;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -38,6 +40,10 @@ pub struct Observer {
 #[derive(Default)]
 struct Shared {
     phase: Mutex<Phase>,
+    /// The node hands over its leaderships, and still serves.
+    is_leaving: AtomicBool,
+    /// A probe has found all replicas of this process in sync.
+    was_in_sync: AtomicBool,
     node: OnceLock<Weak<Observed>>,
     config_changed: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     process_usage: OnceLock<fn() -> Option<ProcessUsage>>,
@@ -98,6 +104,10 @@ impl Observer {
         *self.shared.phase.lock() = phase;
     }
 
+    pub(crate) fn begin_leaving(&self) {
+        self.shared.is_leaving.store(true, Ordering::Relaxed);
+    }
+
     pub(crate) fn watch(&self, node: &Arc<Observed>) {
         // One node for each observer.
         let _ = self.shared.node.set(Arc::downgrade(node));
@@ -129,7 +139,7 @@ impl Observer {
     pub fn unready(&self) -> Vec<Reason> {
         let phase = *self.shared.phase.lock();
         match (self.node(), phase) {
-            (Some(node), Phase::Joining | Phase::Serving) => unready(&node, phase),
+            (Some(node), Phase::Joining | Phase::Serving) => unready(&node, phase, &self.shared),
             (None, Phase::Serving) => vec![reason("STOPPED", "the node has stopped")],
             (_, phase) => vec![phase.reason()],
         }
@@ -140,10 +150,13 @@ impl Observer {
         self.node().is_some_and(|node| node.config.follows())
     }
 
-    /// Returns problems that leave the node ready: a read-only follower can be read while its leader is away.
+    /// Returns problems that leave the node ready, because clients still need it.
     pub fn warnings(&self) -> Vec<Reason> {
-        let follower = self.node().filter(|node| node.config.follows());
-        let silence = follower.and_then(|node| node.replication.leader_silence());
+        let Some(node) = self.node() else { return Vec::new() };
+        let silence = node.config.follows().then(|| node.replication.leader_silence()).flatten();
+        let behind = node.config.cluster.as_ref().and_then(|_| node.metadata.image().catch_up(node.config.node_id));
+        let shortage = chronik_runtime::commit::disk_shortage(&node.reporter.storage, node.config.disk_reserve_bytes);
+        let full = shortage.map(|_| reason("DISK_FULL", "the disk is too full for records: reads and deletions work"));
         let warning = |silence: Duration| Reason {
             code: "LEADER_UNREACHABLE",
             detail: format!(
@@ -151,7 +164,7 @@ impl Observer {
                 silence.as_secs()
             ),
         };
-        silence.map(warning).into_iter().collect()
+        silence.map(warning).into_iter().chain(behind.map(catching_up)).chain(full).collect()
     }
 
     /// Probes every serving thread, and returns the names of those that do not answer within `patience`. Empty if no
@@ -229,9 +242,9 @@ impl Observer {
     }
 }
 
-fn unready(node: &Observed, phase: Phase) -> Vec<Reason> {
+fn unready(node: &Observed, phase: Phase, shared: &Shared) -> Vec<Reason> {
     let mut reasons = Vec::new();
-    if node.shutdown.is_stopping() {
+    if node.shutdown.is_stopping() || shared.is_leaving.load(Ordering::Relaxed) {
         reasons.push(reason("STOPPING", "the node is stopping"));
     }
     if phase == Phase::Joining {
@@ -249,8 +262,29 @@ fn unready(node: &Observed, phase: Phase) -> Vec<Reason> {
             "FENCED",
             "the node is fenced: the metadata leader has not unfenced it yet, or did not receive its heartbeats",
         ));
+    } else if let Some(cluster) = node.reporter.cluster.as_ref().filter(|_| reasons.is_empty()) {
+        if cluster.is_isolated.load(Ordering::Relaxed) {
+            let detail = "no metadata leader answers this node: it cannot tell whether it is fenced or in sync";
+            reasons.push(reason("NO_METADATA_LEADER", detail));
+        }
+        match node.metadata.image().catch_up(node.config.node_id) {
+            None => shared.was_in_sync.store(true, Ordering::Relaxed),
+            Some(behind) if behind.prevents_readiness(shared.was_in_sync.load(Ordering::Relaxed)) => {
+                reasons.push(catching_up(behind));
+            }
+            Some(_) => {}
+        }
+    }
+    if node.reporter.disk.silent_ms().is_some() {
+        reasons.push(reason("DISK_HANGS", "a disk of the node does not answer"));
     }
     reasons
+}
+
+/// Names no topic: the probes need no login.
+fn catching_up(behind: CatchUp) -> Reason {
+    let detail = format!("replicas of this node that are not in sync: {}. Stop no other node now", behind.replicas);
+    Reason { code: "CATCHING_UP", detail }
 }
 
 const AWAITS_LEADER: &str = "waiting for a leader that lists this node among its followers";

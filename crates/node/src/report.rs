@@ -134,6 +134,13 @@ pub(crate) fn leaderless_ms(reporter: &ClusterReporter) -> Option<u64> {
     leaderless.map(whole_ms)
 }
 
+/// See [`Gateway::lost_nodes`](crate::Gateway::lost_nodes).
+pub(crate) fn lost_nodes(reporter: &ClusterReporter) -> Option<Vec<BrokerId>> {
+    reporter.cluster.as_ref().filter(|_| metadata_leader(reporter).is_none())?;
+    let is_lost = |node: &NodeFacts| matches!(node.state, NodeState::Down | NodeState::Unreachable);
+    Some(nodes(reporter, &reporter.metadata.image()).into_iter().filter(is_lost).map(|node| node.id).collect())
+}
+
 /// The verdict upon what the node knows.
 pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     let mut examination = Examination::new(metadata_leader(reporter), nodes(reporter, image)).leaderless_for(leaderless_ms(reporter));

@@ -108,13 +108,12 @@ fn run_node(
             _ = interrupt.recv() => info!("interrupted: stopping"),
             _ = stopping.wait_for(|stopping| *stopping) => {}
         }
-        if let Some(cluster) = &node.controller.cluster {
-            tokio::select! {
-                () = cluster.leave() => {}
-                _ = terminate.recv() => {}
-                _ = interrupt.recv() => {}
-                _ = stopping.wait_for(|stopping| *stopping) => {}
-            }
+        observer.begin_leaving();
+        tokio::select! {
+            () = crate::leave::leave(&node) => {}
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+            _ = stopping.wait_for(|stopping| *stopping) => {}
         }
         node.runtime.shutdown.stop();
         for task in accepting {

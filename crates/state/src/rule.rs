@@ -435,6 +435,10 @@ pub enum Rule {
     EveryReplicaCutsItsTail,
     /// That truncation spares the records that were copied after the reversal.
     CutSparesNewRecords,
+    /// A planned handover waits until the next leader has the records that were acknowledged with acks=1. Else the old leader truncates them.
+    HandoversWaitForAcknowledged,
+    /// Meanwhile acks=1 waits for the followers. Else the records between the check and the election are lost.
+    DrainingLeadersWaitForFollowers,
 }
 
 impl Rule {
@@ -597,6 +601,9 @@ impl Rule {
         Rule::EchoesEndWithTheirSession,
         Rule::OverdueEchoIsLag,
     ];
+
+    /// The rules of planned handovers, which are not in [`Rule::ALL`].
+    pub const HANDOVERS: [Rule; 2] = [Rule::HandoversWaitForAcknowledged, Rule::DrainingLeadersWaitForFollowers];
 
     /// The rules of consumer groups, which are not in [`Rule::ALL`].
     pub const CONSUMER_GROUPS: [Rule; 6] = [

@@ -117,6 +117,7 @@ def a_node_with_a_login_serves_no_anonymous_caller_of_another(cx):
     assert "node 2 cannot be asked: it requires a login" in warning and "gave up" not in warning, warning
     status = browser.get("/api/v1/cluster/status").json
     equal([node["state"] for node in status["nodes"]], ["up"] * 3, status)
+    equal((status["verdict"], status["problems"][0]["code"]), ("DEGRADED", "NOT_EXAMINED"), status)
     equal(["requires a login" in silent["why"] for silent in status["not_reached"]], [True], status)
 
 

@@ -294,7 +294,7 @@ def an_empty_directory_prints_the_command_that_replaces_the_node(cx):
     wipe(cluster[2])
     says(cluster.when_dead("replace-node", 2, code=REFUSED).stderr, "needs --yes")
     cluster[2].launch()
-    logs(cluster[2], "chronik-server cluster replace-node 2")
+    logs(cluster[2], "chronik-server cluster replace-node 2 -b ")
     cluster[2].kill()
     for answer, code in (("n", REFUSED), ("y", 0)):
         equal(listed(cluster, "stage")[2], "member", "the stage without consent")

@@ -14,7 +14,7 @@ use chronik_state::metadata::Image;
 use serde_json::json;
 
 use super::lists::{Listing, choice};
-use super::topics::is_under_replicated;
+use super::topics::{is_under_replicated, liveness};
 use super::values::Long;
 use super::{Answer, Problem, Request, Route, response, route};
 
@@ -52,7 +52,8 @@ async fn list_partitions(request: Request) -> Result<Answer, Problem> {
     let (listing, wanted) =
         (Listing::of(&request, &["condition", "topic"])?, choice(&request, "condition", &CONDITIONS)?);
     let (node, shows_internal) = (request.query_as::<i32>("node")?, request.query_as("internal")? == Some(true));
-    let metadata = request.kafka().await?.metadata(Topics::All).await?;
+    let mut metadata = request.kafka().await?.metadata(Topics::All).await?;
+    let outdated = liveness::correct(&request, metadata.topics.values_mut());
     let (topics, image) = (metadata.topics.values(), request.gateway().image());
     let topics = topics.filter(|topic| (shows_internal || !topic.is_internal) && listing.matches(&topic.name));
     let rows = topics.flat_map(|topic| topic.partitions.iter().map(|partition| (&topic.name, partition)));
@@ -64,7 +65,9 @@ async fn list_partitions(request: Request) -> Result<Answer, Problem> {
         "topic" => listing.direct(&mut rows),
         _ => listing.sort(&mut rows, |(topic, partition)| Some(condition(&image, topic, partition))),
     }
-    Ok(response::json(&listing.page(rows).map(|(topic, partition)| {
+    let mut page = listing.page(rows);
+    page.warnings.extend(outdated);
+    Ok(response::json(&page.map(|(topic, partition)| {
         json!({
             "topic": topic,
             "partition": partition.index,

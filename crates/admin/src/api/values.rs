@@ -34,9 +34,9 @@ impl<'de> Deserialize<'de> for Long {
     }
 }
 
-/// Returns the sum of the known numbers; none if none is known.
+/// Returns the sum of the numbers; none if one of them is unknown, or there are none.
 pub(super) fn sum(numbers: impl IntoIterator<Item = Option<i64>>) -> Option<i64> {
-    numbers.into_iter().flatten().reduce(i64::saturating_add)
+    numbers.into_iter().reduce(|sum, number| Some(sum?.saturating_add(number?)))?
 }
 
 impl From<Failure> for Problem {

@@ -65,6 +65,14 @@ pub(crate) fn run(arguments: &ElectArguments, old: &OldFlags) -> Exit {
 
 async fn elect(arguments: &ElectArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let mut before = arguments.selection.find(cluster).await?;
+    // An election shows that the metadata is current. Without one, only the replicas can.
+    let evidence = match before.values().any(|partition| arguments.is_needed(partition)) {
+        true => Exit::Done,
+        false => crate::evidence::confirm_replicas(cluster, before.values()).await,
+    };
+    if evidence != Exit::Done {
+        return Ok(evidence);
+    }
     before.retain(|_, partition| arguments.is_needed(partition));
     let (mut refused, mut after) = (BTreeMap::new(), Partitions::new());
     if before.is_empty() {

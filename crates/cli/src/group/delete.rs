@@ -21,8 +21,12 @@ pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Resul
         let outcomes = refused.into_iter().map(|(name, failure)| Outcome::new(name, Err(failure)));
         return Ok(outcome::finish("GROUP", outcomes.collect(), arguments.output.output));
     }
+    // A pattern may also match groups that were not listed.
+    let has_pattern = arguments.groups.iter().any(|name| crate::patterns::is_pattern(name));
+    let completeness = if has_pattern { super::completeness(&catalogue) } else { Exit::Done };
+    let finish = |exit| if exit == Exit::Done { completeness } else { exit };
     if !arguments.topic.is_empty() {
-        return super::delete_offsets::run(arguments, cluster, &selected.groups).await;
+        return super::delete_offsets::run(arguments, cluster, &selected.groups).await.map(finish);
     }
     let mut outcomes: Vec<Outcome> =
         absent.into_iter().map(|(name, _)| Outcome::new(name, Ok("does not exist"))).collect();
@@ -33,7 +37,7 @@ pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Resul
         confirm(cluster, &format!("delete {}", listed("group", &names)), arguments.yes).await?;
         outcomes.extend(delete(cluster, &selected.groups).await?);
     }
-    Ok(outcome::finish("GROUP", outcomes, arguments.output.output))
+    Ok(finish(outcome::finish("GROUP", outcomes, arguments.output.output)))
 }
 
 async fn delete(cluster: &Cluster, groups: &[Listed]) -> Result<Vec<Outcome>, Failure> {

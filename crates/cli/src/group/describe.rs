@@ -16,7 +16,11 @@ use crate::text::{counted, escaped};
 pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let catalogue = Catalogue::load(cluster).await?;
     let selected = catalogue.find(cluster, &arguments.groups).await?;
-    let groups = gather(cluster, selected.groups).await?;
+    let mut groups = gather(cluster, selected.groups).await?;
+    if groups.iter().flat_map(|group| &group.partitions).any(|partition| partition.lag() > Some(0)) {
+        // Only the leaders know whether records lie at these offsets.
+        chronik_operations::groups::lag::measure(cluster, &mut groups).await?;
+    }
     match arguments.output.output.document() {
         Some(output) => print::document(&groups.iter().map(json_of).collect(), output),
         None => {
@@ -26,17 +30,25 @@ pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Res
         }
     }
     let completeness = super::completeness(&catalogue);
+    let unknown = groups.iter().flat_map(without_lag).map(|partition| (partition.topic.clone(), partition.index));
+    let of_lags = crate::evidence::unanswered("the lag is", unknown);
     let exits: Vec<Exit> = selected.missing.into_iter().map(|(_, failure)| failure.print()).collect();
     Ok(match exits.first() {
+        None if completeness == Exit::Done => of_lags,
         None => completeness,
         Some(exit) if groups.is_empty() => *exit,
         Some(_) => Exit::Partly,
     })
 }
 
+fn without_lag(group: &Group) -> impl Iterator<Item = &Partition> {
+    group.partitions.iter().filter(|partition| partition.committed.is_some() && partition.lag().is_none())
+}
+
 fn text(group: &Group, is_wide: bool) -> String {
     let members = &group.membership.members;
-    let lag = group.lag().map(|lag| format!(", lag {lag}")).unwrap_or_default();
+    let unknown = without_lag(group).next().map(|_| ", lag unknown".to_owned());
+    let lag = group.lag().map(|lag| format!(", lag {lag}")).or(unknown).unwrap_or_default();
     let mut text = format!(
         "{}  {}, {}{lag}, coordinator {}\n",
         escaped(&group.listed.name),

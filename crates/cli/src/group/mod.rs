@@ -44,5 +44,8 @@ fn completeness(catalogue: &catalogue::Catalogue) -> Exit {
     for (id, error) in &catalogue.silent {
         print::remark(&print::harmless(&format!("the groups that broker {id} coordinates are missing: {error}")));
     }
-    if catalogue.silent.is_empty() { Exit::Done } else { Exit::Incomplete }
+    if catalogue.lacks_coordinator {
+        print::remark(catalogue::NO_COORDINATOR);
+    }
+    if catalogue.is_complete() { Exit::Done } else { Exit::Incomplete }
 }

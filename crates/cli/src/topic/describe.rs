@@ -11,6 +11,7 @@ use super::arguments::DescribeArguments;
 use super::configs::{self, Config, Source};
 use crate::arguments::StatusOutput;
 use crate::connection::Failure;
+use crate::evidence;
 use crate::exit::Exit;
 use crate::named_topics::select;
 use crate::print::{self, Column};
@@ -38,9 +39,14 @@ pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Res
             print::out(&texts.join("\n"));
         }
     }
+    let unknown = topics.iter().flat_map(|Described { topic, offsets, .. }| {
+        let partitions = topic.partitions.iter().zip(offsets).filter(|(_, (first, end))| first.and(*end).is_none());
+        partitions.map(|(partition, _)| (topic.name.clone(), partition.index))
+    });
+    let completeness = evidence::unanswered("the offsets are", unknown);
     let exits: Vec<Exit> = selected.missing.into_iter().map(|(_, failure)| failure.print()).collect();
     Ok(match exits.first() {
-        None => Exit::Done,
+        None => completeness,
         Some(exit) if topics.is_empty() => *exit,
         Some(_) => Exit::Partly,
     })

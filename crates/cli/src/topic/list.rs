@@ -1,6 +1,6 @@
-//! `topic list`: one request, whatever the number of topics.
+//! `topic list`: the number of requests does not depend on the number of topics.
 
-use chronik_client::{Cluster, Topic, Topics};
+use chronik_client::{Cluster, Metadata, Topic, Topics};
 use serde_json::{Value as Json, json};
 
 use super::arguments::ListArguments;
@@ -12,7 +12,7 @@ use crate::print::{self, Column};
 use crate::text::escaped;
 
 pub(super) async fn run(arguments: &ListArguments, cluster: &Cluster) -> Result<Exit, Failure> {
-    let mut found = cluster.metadata(Topics::All).await?.topics;
+    let Metadata { topics: mut found, brokers, .. } = cluster.metadata(Topics::All).await?;
     let is_hidden = |name: &str| !arguments.internal && found.get(name).is_some_and(|topic| topic.is_internal);
     let chosen = Patterns::new(&arguments.topics).choose(found.keys().cloned(), is_hidden);
     let topics: Vec<Topic> = chosen.names.iter().filter_map(|name| found.remove(name)).collect();
@@ -20,7 +20,11 @@ pub(super) async fn run(arguments: &ListArguments, cluster: &Cluster) -> Result<
         Some(output) => print::document(&topics.iter().map(json_of).collect(), output),
         None => print::out(&table(&topics, arguments.output.output == StatusOutput::Wide)),
     }
-    Ok(Exit::Done)
+    let shows_health = arguments.output.output.document().is_some() || arguments.output.output == StatusOutput::Wide;
+    if !shows_health || brokers.len() < 2 {
+        return Ok(Exit::Done);
+    }
+    Ok(crate::evidence::confirm_replicas(cluster, topics.iter().flat_map(|topic| &topic.partitions)).await)
 }
 
 fn table(topics: &[Topic], is_wide: bool) -> String {

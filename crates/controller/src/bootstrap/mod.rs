@@ -574,6 +574,10 @@ impl Peer for Greeter {
         Err(too_early())
     }
 
+    async fn drain(&self, _: Request<DrainRequest>) -> Result<Response<DrainResponse>, Status> {
+        Err(too_early())
+    }
+
     async fn group_lags(&self, _: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {
         Err(too_early())
     }

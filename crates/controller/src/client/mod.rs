@@ -127,7 +127,9 @@ impl ClusterClient {
     ) -> Result<Vec<Result<(), MetadataError>>, SubmitError> {
         match self.cluster.as_ref().filter(|_| election == ElectionType::Unclean) {
             Some(cluster) => log_reports::elect_unclean(cluster, &self.metadata, reactor, partitions, deadline).await,
-            None => self.metadata.submit(reactor, |controller| controller.elect_leaders(election, partitions)).await,
+            None => {
+                self.metadata.submit_planned(reactor, |controller| controller.elect_leaders(election, partitions)).await
+            }
         }
     }
 }

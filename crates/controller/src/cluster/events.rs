@@ -4,6 +4,7 @@ use bytes::Bytes;
 use chronik_metadata_raft::codec::TierChange;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::ProducerIdBlock;
+use chronik_state::metadata::handover::Handover;
 use chronik_wire::members::{MemberCommand, MemberReport};
 use tokio::sync::{mpsc, oneshot};
 
@@ -26,6 +27,10 @@ pub(crate) enum Event {
     AllocateProducerIds(Call<AllocateProducerIdsRequest, AllocateProducerIdsResponse>),
     /// A client's request that came from another node.
     Forwarded(Call<ForwardRequest, ForwardResponse>),
+    /// The metadata leader is about to end leaderships of this node.
+    Drain(Call<DrainRequest, DrainResponse>),
+    /// This node is about to end these leaderships, which are sorted.
+    AwaitDrains(Call<Vec<Handover>, ()>),
     /// Another node coordinates groups that read partitions of this node.
     GroupLags(Call<GroupLagsRequest, GroupLagsResponse>),
     /// Another node has a query for the share coordinator on this node.

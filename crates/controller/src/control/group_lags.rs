@@ -20,7 +20,7 @@ pub(super) async fn answer(replicas: &dyn LocalReplicas, request: GroupLagsReque
         let topic = asked.topic_id.as_slice().try_into().ok().map(TopicId);
         for (partition, offset) in asked.partitions.iter().zip(&asked.offsets) {
             let log = topic.map(|topic| LogId { topic, partition: *partition });
-            lags.push(log.map_or_else(OffsetLag::default, |log| replicas.lag(log, *offset)));
+            lags.push(if let Some(log) = log { replicas.lag(log, *offset).await } else { OffsetLag::default() });
             turns.step().await;
         }
     }

@@ -29,7 +29,7 @@ pub(super) async fn balance(control: Rc<Control>) {
         }
         let unheard = control.cluster.sessions.lock().unheard(&image);
         let elect = if sheds { Controller::shed_leaders } else { Controller::rebalance_leaders };
-        match control.metadata.submit(&control.reactor, |controller| elect(controller, &unheard)).await {
+        match control.metadata.submit_planned(&control.reactor, |controller| elect(controller, &unheard)).await {
             Ok(0) => {}
             Ok(partitions) if sheds => {
                 info!(nodes = ?overloaded, partitions, "nodes led more than twice the average: leaderships have moved");

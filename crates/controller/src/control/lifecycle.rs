@@ -325,10 +325,17 @@ pub(super) async fn propose_in_sync(control: Rc<Control>) {
         Altered::AskAgain => None,
     };
     let control = &*control;
+    let gate = super::drain::ProposalGate::default();
     let alter = move |proposals: &[(LogId, Proposal)]| {
-        let proposals = proposals.iter().map(|(id, proposal)| message(*id, proposal)).collect();
+        let may_send = gate.check(control, proposals);
+        let sent = proposals.iter().zip(&may_send).filter(|(_, may_send)| **may_send);
+        let sent: Vec<_> = sent.map(|((id, proposal), _)| message(*id, proposal)).collect();
         FutureExt::boxed_local(async move {
-            ask_for_in_sync(control, proposals).await.unwrap_or_default().into_iter().map(heard).collect()
+            let answers = if sent.is_empty() { None } else { ask_for_in_sync(control, sent).await };
+            let mut answers = answers.into_iter().flatten();
+            // A leader that still drains proposes again at the next confirmation of a follower.
+            let outcome = |is_sent| if is_sent { answers.next().and_then(heard) } else { Some(Outcome::Refused) };
+            may_send.into_iter().map(outcome).collect()
         })
     };
     control.replicas.settle_proposals(&alter).await;

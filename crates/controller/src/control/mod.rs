@@ -7,6 +7,7 @@
 //!                           └── control thread ◀── service ◀────────┘
 //! ```
 
+mod drain;
 mod finalize;
 mod group_lags;
 mod isolation;
@@ -387,6 +388,8 @@ impl Control {
                     answer(call, |request| metadata_leader::allocate_producer_ids(&control, request)).await;
                 }
                 Event::Forwarded(call) => answer(call, |request| metadata_leader::forwarded(&control, request)).await,
+                Event::Drain(call) => answer(call, |request| drain::answer(&control, request)).await,
+                Event::AwaitDrains(call) => answer(call, |handovers| drain::wait(&control, handovers)).await,
                 Event::GroupLags(call) => answer(call, |request| group_lags::answer(&*control.replicas, request)).await,
                 Event::ShareState(call) => answer(call, |request| control.share_state.serve(request)).await,
                 Event::AskShareState { to, request, tell } => _ = tell.send(control.ask_share_state(to, request).await),

@@ -46,7 +46,7 @@ pub(super) async fn keep_leaders(control: Rc<Control>) {
         if settled.0.as_ptr() == Arc::as_ptr(&image) && settled.1 == unheard {
             continue;
         }
-        match control.metadata.submit(&control.reactor, |controller| controller.lead_in_sites(&unheard)).await {
+        match control.metadata.submit_planned(&control.reactor, |controller| controller.lead_in_sites(&unheard)).await {
             Ok(0) => settled = (Arc::downgrade(&image), unheard),
             Ok(partitions) => info!(partitions, "leaders move to the sites that their topics name"),
             Err(error) => debug!("leaders could not be moved to their sites: {error}"),

@@ -126,8 +126,12 @@ impl LocalReplicas for Absent {
         None
     }
 
-    fn lag(&self, _: LogId, _: Offset) -> OffsetLag {
-        OffsetLag::default()
+    fn lag(&self, _: LogId, _: Offset) -> LocalBoxFuture<'_, OffsetLag> {
+        Box::pin(async { OffsetLag::default() })
+    }
+
+    fn drain(&self, _: LogId, _: i32, _: Option<&[i32]>) -> bool {
+        true
     }
 
     fn report_log(&self, _: LogId) -> Option<LogReport> {

@@ -6,6 +6,7 @@
 //! - A value that is added to an enumeration needs a level: who does not know it takes it for 0, which means that all is well.
 //! - The number of what is spoken, in every message, stays as it is: the released version does not listen to any other.
 
+mod drain;
 mod log_report;
 mod origin;
 mod search;
@@ -18,6 +19,7 @@ use chronik_consensus::Message as RaftMessage;
 use chronik_state::metadata::LevelRange;
 use prost::Message;
 
+pub(crate) use self::drain::{DrainRequest, DrainResponse, Leadership};
 pub(crate) use self::log_report::ReportedLog;
 pub use self::origin::{Origin, RelayError};
 pub use self::search::{SearchRequest, SearchResponse};

@@ -5,6 +5,7 @@
 
 mod changes;
 mod load;
+mod planned;
 mod producer_ids;
 mod publish;
 mod snapshot;
@@ -231,21 +232,6 @@ impl Metadata {
         decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
     ) -> Result<R, SubmitError> {
         if self.follows { Err(SubmitError::ReadOnly) } else { self.decide(reactor, decide).await }
-    }
-
-    /// As [`Metadata::submit`], for a step of the reconciler. It gets the voters unless they are about to change.
-    pub(crate) async fn submit_step<R>(
-        &self,
-        reactor: &Reactor,
-        decide: impl FnOnce(&Controller, Option<&[u64]>) -> Decision<R>,
-    ) -> Result<R, SubmitError> {
-        let raft = self.raft.lock().await;
-        let voters = raft.quorum().map(|quorum| quorum.voters);
-        let decision = decide(raft.decider().ok_or(SubmitError::NotController)?, voters.as_deref());
-        if !decision.records.is_empty() {
-            self.commit(raft, reactor, &decision.records).await?;
-        }
-        Ok(decision.reply)
     }
 
     /// Decides and commits a change of a tiered log, on the metadata leader.

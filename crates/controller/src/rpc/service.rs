@@ -172,6 +172,12 @@ impl Peer for Service {
         self.ask(request, |call| Event::Tier(TierEvent::Decide(call))).await
     }
 
+    async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainResponse>, Status> {
+        Self::check_version(request.get_ref().version)?;
+        self.check_cluster(&request.get_ref().cluster_id)?;
+        self.ask(request, Event::Drain).await
+    }
+
     async fn group_lags(&self, request: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {
         Self::check_version(request.get_ref().version)?;
         self.ask(request, Event::GroupLags).await
@@ -238,6 +244,10 @@ impl Peer for Box<dyn Peer> {
 
     async fn alter_tier(&self, request: Request<AlterTierRequest>) -> Result<Response<AlterTierResponse>, Status> {
         (**self).alter_tier(request).await
+    }
+
+    async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainResponse>, Status> {
+        (**self).drain(request).await
     }
 
     async fn group_lags(&self, request: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {

@@ -21,7 +21,7 @@ impl SharePartitionManager {
         for (&id, entry) in entries {
             let offset = entry.progress.start_offset();
             if let Ok(partition) = self.find_led(id) {
-                lags.push((id, partition.group_lag_as_leader(offset)));
+                lags.push((id, partition.group_lag_as_leader(offset).await));
             } else if let Some(agreed) = image.partition(id.topic, id.partition).filter(|agreed| agreed.leader >= 0) {
                 let (ids, offsets) = remote.entry(agreed.leader).or_default();
                 ids.push(id);

@@ -311,7 +311,7 @@ pub(crate) const GROUP_LAG: Metric = Metric {
     labels: &["group", "topic", "partition"],
     unit: RECORDS,
     detail: Detail::Partition,
-    help: "Records between the committed offset of the group and the high watermark. Omitted while the leader of the partition is unavailable and the group coordinator has no in-sync replica.",
+    help: "Offsets from the first record that the group has not committed to the high watermark; 0 if only transaction markers and aborted records follow. Omitted while the leader of the partition is unavailable and the group coordinator has no in-sync replica.",
     ..gauge("chronik_group_lag_records")
 };
 pub(crate) const GROUP_LAG_SECONDS: Metric = Metric {
@@ -320,6 +320,12 @@ pub(crate) const GROUP_LAG_SECONDS: Metric = Metric {
     detail: Detail::Partition,
     help: "Age of the oldest record that the group has not committed, 0 if there is none. Estimated if the record is no longer in memory.",
     ..gauge("chronik_group_lag_seconds")
+};
+pub(crate) const GROUP_LAG_UNKNOWN: Metric = Metric {
+    labels: &["group"],
+    detail: Detail::Partition,
+    help: "Partitions of the group whose leader has not confirmed the lag. Their lag is omitted, or may be too low.",
+    ..gauge("chronik_group_lag_unknown_partitions")
 };
 pub(crate) const GROUP_LAG_BYTES: Metric = Metric {
     labels: &["group", "topic", "partition"],
@@ -909,6 +915,7 @@ pub static METRICS: &[&Metric] = &[
     &GROUP_LAG,
     &GROUP_LAG_SECONDS,
     &GROUP_LAG_BYTES,
+    &GROUP_LAG_UNKNOWN,
     &TIER_LAG_BYTES,
     &TIER_LAG_SECONDS,
     &TIER_FAILING,

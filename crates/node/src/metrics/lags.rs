@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use chronik_controller::messages::{CommittedOffsets, OffsetLag};
@@ -48,9 +49,15 @@ pub(super) async fn groups(text: &mut Text, exporter: &Exporter, image: &Image) 
     if !text.tells(Detail::Partition) {
         return;
     }
-    let mut behind: Vec<Behind> = groups.iter().flat_map(|group| behind(exporter, image, group)).collect();
+    let mut behind: Vec<Behind> = groups.iter().flat_map(|group| behind(image, group)).collect();
     behind.extend(of_share_groups(exporter, image));
+    for behind in &mut behind {
+        let log = LogId { topic: behind.topic.id, partition: behind.index };
+        behind.lag = exporter.partitions.group_lag_as_leader(log, behind.committed).await;
+    }
     ask_leaders(exporter, &mut behind, text.series_max()).await;
+    unknown(text, exporter, &behind);
+    use_own_replicas(exporter, &mut behind).await;
     let values: [Told; 3] = [(&GROUP_LAG, records), (&GROUP_LAG_SECONDS, seconds), (&GROUP_LAG_BYTES, |behind| behind.lag.bytes as f64)];
     lines(text, &values, &behind);
     if exporter.live.load().metrics.exporter_names {
@@ -58,14 +65,13 @@ pub(super) async fn groups(text: &mut Text, exporter: &Exporter, image: &Image) 
     }
 }
 
-/// All that a group has committed, with the lag where this node leads the partition.
-fn behind(exporter: &Exporter, image: &Image, group: &GroupStats) -> Vec<Behind> {
+/// All that a group has committed.
+fn behind(image: &Image, group: &GroupStats) -> Vec<Behind> {
     let name: Arc<str> = group.group_id.as_str().into();
     let mut all = Vec::new();
     for (topic, committed) in &group.committed {
         let Some(topic) = image.topic(topic) else { continue };
         all.extend(committed.iter().map(|committed| {
-            let held = exporter.partitions.partition(LogId { topic: topic.id, partition: committed.partition });
             Behind {
                 group: Arc::clone(&name),
                 topic: Arc::clone(topic),
@@ -73,7 +79,7 @@ fn behind(exporter: &Exporter, image: &Image, group: &GroupStats) -> Vec<Behind>
                 partition: committed.partition.to_string(),
                 committed: committed.offset,
                 complete: 0,
-                lag: held.map_or_else(OffsetLag::default, |held| held.group_lag_as_leader(committed.offset)),
+                lag: OffsetLag::default(),
             }
         }));
     }
@@ -83,7 +89,7 @@ fn behind(exporter: &Exporter, image: &Image, group: &GroupStats) -> Vec<Behind>
 /// The same for the start offsets of the share groups whose share coordinator is this node.
 fn of_share_groups(exporter: &Exporter, image: &Image) -> Vec<Behind> {
     let behind = |(group, id, entry): (&str, LogId, &Entry)| {
-        let (committed, held) = (entry.progress.start_offset(), exporter.partitions.partition(id));
+        let committed = entry.progress.start_offset();
         Some(Behind {
             group: group.into(),
             topic: Arc::clone(image.topic_by_id(id.topic)?),
@@ -91,14 +97,13 @@ fn of_share_groups(exporter: &Exporter, image: &Image) -> Vec<Behind> {
             partition: id.partition.to_string(),
             committed,
             complete: entry.progress.complete_count().unsigned_abs().into(),
-            lag: held.map_or_else(OffsetLag::default, |held| held.group_lag_as_leader(committed)),
+            lag: OffsetLag::default(),
         })
     };
     exporter.share_coordinator.filter_map_entries(behind)
 }
 
-/// Completes what is unknown: by the leaders, or where one does not answer by an in-sync replica of this node. `offsets_max`: more lines than
-/// that are not shown.
+/// Asks the other leaders for the unknown lags. `offsets_max`: more lines than that are not shown.
 async fn ask_leaders(exporter: &Exporter, behind: &mut [Behind], offsets_max: usize) {
     let Some(cluster) = &exporter.cluster else { return };
     let own = exporter.config.node_id;
@@ -117,11 +122,27 @@ async fn ask_leaders(exporter: &Exporter, behind: &mut [Behind], offsets_max: us
             places.into_iter().zip(answer.lags).for_each(|(place, lag)| behind[place].lag = lag);
         }
     }
+}
+
+/// Counts the lags that no leader has confirmed. An isolated node may have lost its groups and partitions to other nodes.
+fn unknown(text: &mut Text, exporter: &Exporter, behind: &[Behind]) {
+    let is_isolated = exporter.cluster.as_ref().is_some_and(|cluster| cluster.is_isolated.load(Ordering::Relaxed));
+    let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
+    for behind in behind {
+        *counts.entry(&behind.group).or_default() += u32::from(is_isolated || !behind.lag.is_known);
+    }
+    let mut family = text.family(&GROUP_LAG_UNKNOWN);
+    counts.into_iter().for_each(|(group, count)| family.sample(&[group], f64::from(count)));
+}
+
+/// Takes a lower bound from an in-sync follower on this node where the leader has not answered.
+async fn use_own_replicas(exporter: &Exporter, behind: &mut [Behind]) {
+    let own = exporter.config.node_id;
     for behind in behind.iter_mut().filter(|behind| !behind.lag.is_known) {
         let is_in_sync = behind.topic.partitions.get(&behind.index).is_some_and(|partition| partition.in_sync.contains(&own));
         let held = exporter.partitions.partition(LogId { topic: behind.topic.id, partition: behind.index });
         if let Some(held) = held.filter(|held| is_in_sync && held.epoch_as_leader().is_none()) {
-            behind.lag = held.group_lag(behind.committed);
+            behind.lag = held.group_lag(behind.committed).await;
         }
     }
 }

@@ -13,10 +13,11 @@ use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::replication::Replication;
 use chronik_replica::tier::{self, TierManager};
 use chronik_search::Search;
-use chronik_state::ids::{LogId, Offset};
+use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
 use chronik_state::metadata::survey::LogReport;
+use chronik_state::partition::leader::Drained;
 use chronik_wire::members::UnreachableNode;
 use futures_util::future::LocalBoxFuture;
 
@@ -38,8 +39,13 @@ impl LocalReplicas for Replicas {
         Some(ReplicaSize { bytes, last_epoch: partition.log.epoch_at(end_offset - 1).unwrap_or(-1), end_offset })
     }
 
-    fn lag(&self, log: LogId, offset: Offset) -> OffsetLag {
-        self.partitions.partition(log).map_or_else(OffsetLag::default, |held| held.group_lag_as_leader(offset))
+    fn lag(&self, log: LogId, offset: Offset) -> LocalBoxFuture<'_, OffsetLag> {
+        Box::pin(self.partitions.group_lag_as_leader(log, offset))
+    }
+
+    fn drain(&self, log: LogId, leader_epoch: LeaderEpoch, next_in_sync: Option<&[BrokerId]>) -> bool {
+        let held = self.partitions.partition(log).filter(|held| held.leader_epoch() >= leader_epoch);
+        held.is_some_and(|held| held.drain(next_in_sync) == Drained::Done)
     }
 
     fn report_log(&self, log: LogId) -> Option<LogReport> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use chronik_client::messages::{DescribeGroupsRequest, ListGroupsRequest};
-use chronik_client::{Cluster, ClusterError, ErrorCode, To, Topics, Versions, message};
+use chronik_client::{Cluster, ClusterError, ErrorCode, Metadata, To, Topics, Versions, message};
 use chronik_config::{Code, Problem};
 use chronik_lines::suggest::closest;
 use tokio::task::JoinSet;
@@ -12,6 +12,11 @@ use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::patterns::{Patterns, SUGGESTIONS_MAX, is_pattern};
 use crate::text::escaped;
+
+/// The leaders of its partitions are the coordinators.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The warning for [`Catalogue::lacks_coordinator`].
+pub const NO_COORDINATOR: &str = "groups may be missing: a partition of __consumer_offsets has no leader";
 
 /// States came with version 4, types with version 5.
 const LIST: Versions = Versions::new(0, 5);
@@ -34,6 +39,8 @@ pub struct Catalogue {
     pub groups: BTreeMap<String, Listed>,
     /// Brokers that did not answer: their groups are missing.
     pub silent: Vec<(i32, ClusterError)>,
+    /// Some groups have no coordinator that could list them.
+    pub lacks_coordinator: bool,
 }
 
 /// The groups that arguments name, and an error for each argument that names none.
@@ -45,9 +52,21 @@ pub struct Selected {
 impl Catalogue {
     /// One request to each broker, all at the same time.
     pub async fn load(cluster: &Cluster) -> Result<Catalogue, Failure> {
-        let brokers = cluster.metadata(Topics::None).await?.brokers;
+        Catalogue::of_brokers(cluster, &cluster.metadata(Topics::Named(&[OFFSETS_TOPIC])).await?).await
+    }
+
+    /// Returns whether every coordinator has listed its groups.
+    pub fn is_complete(&self) -> bool {
+        self.silent.is_empty() && !self.lacks_coordinator
+    }
+
+    /// As [`Catalogue::load`], with the brokers and coordinators of `metadata`.
+    pub async fn of_brokers(cluster: &Cluster, metadata: &Metadata) -> Result<Catalogue, Failure> {
+        let offsets = metadata.topics.get(OFFSETS_TOPIC);
+        let lacks_coordinator =
+            offsets.is_some_and(|topic| topic.partitions.iter().any(|found| found.leader.is_none()));
         let mut questions = JoinSet::new();
-        for id in brokers.into_keys() {
+        for id in metadata.brokers.keys().copied() {
             // A broker that hangs leaves time for the groups of the others.
             let cluster = cluster.with_total_timeout(cluster.time_left() * 3 / 4);
             questions.spawn(async move {
@@ -55,7 +74,7 @@ impl Catalogue {
                 (id, cluster.ask(To::Broker(id), &request, LIST, |response| response.error_code).await)
             });
         }
-        let mut catalogue = Catalogue { groups: BTreeMap::new(), silent: Vec::new() };
+        let mut catalogue = Catalogue { groups: BTreeMap::new(), silent: Vec::new(), lacks_coordinator };
         for (coordinator, answer) in questions.join_all().await {
             let response = match answer {
                 Ok(response) if response.error_code == 0 => response,
@@ -105,6 +124,12 @@ impl Catalogue {
     }
 
     fn unknown(&self, name: &str, suggests: bool) -> Failure {
+        if !self.is_complete() {
+            let problem = Problem::error(Code::Unreachable, format!("group `{}` was not found", escaped(name)))
+                .why("not all coordinators have listed their groups, so it may exist")
+                .fix("look at the cluster: chronik-server cluster status");
+            return Failure::new(problem, Exit::Incomplete);
+        }
         let what = match is_pattern(name) {
             true => format!("no group matches `{}`", escaped(name)),
             false => format!("group `{}` does not exist", escaped(name)),

@@ -33,8 +33,8 @@ pub struct Partition {
     pub end: Option<i64>,
     /// Position in the group's members of the one that reads it.
     pub member: Option<usize>,
-    /// The lag of a share group, which only the broker knows.
-    pub share_lag: Option<i64>,
+    /// The lag as a broker counts it: without the records that a share group has finished, and without markers at its start.
+    pub reported_lag: Option<i64>,
     /// The age of the oldest record that the group has not passed. Only [`measure`](super::lag::measure) sets it.
     pub lag_ms: Option<i64>,
 }
@@ -42,7 +42,7 @@ pub struct Partition {
 impl Partition {
     /// Records between the committed offset and the end. A committed offset may lie behind the end of a log that was cut.
     pub fn lag(&self) -> Option<i64> {
-        self.share_lag.or_else(|| Some((self.end? - self.committed?).max(0)))
+        self.reported_lag.or_else(|| Some((self.end? - self.committed?).max(0)))
     }
 }
 
@@ -53,11 +53,16 @@ impl Group {
         self.partitions.iter().filter_map(entry).collect()
     }
 
-    /// The lag of all partitions whose lag is known; none where there is no such partition.
+    /// Returns the [`total_lag`] of its partitions.
     pub fn lag(&self) -> Option<i64> {
-        let known: Vec<i64> = self.partitions.iter().filter_map(Partition::lag).collect();
-        (!known.is_empty()).then(|| known.iter().sum())
+        total_lag(&self.partitions)
     }
+}
+
+/// Returns the lag of the partitions that have a committed offset; none if there is none, or the lag of one is unknown.
+pub fn total_lag<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Option<i64> {
+    let lags = partitions.into_iter().filter(|partition| partition.committed.is_some()).map(Partition::lag);
+    lags.reduce(|sum, lag| Some(sum?.saturating_add(lag?)))?
 }
 
 /// Describes these groups, with the ends of their partitions.
@@ -160,7 +165,7 @@ fn partitions(membership: &Membership, committed: &Offsets, share_lags: Option<&
         committed: committed.get(key).copied(),
         end: None,
         member: assigned.get(key).copied(),
-        share_lag: share_lags.and_then(|lags| lags.get(key).copied()),
+        reported_lag: share_lags.and_then(|lags| lags.get(key).copied()),
         lag_ms: None,
     };
     all.into_iter().map(partition).collect()
@@ -202,17 +207,19 @@ mod tests {
     }
 
     #[test]
-    fn lag_is_never_negative() {
+    fn lag_is_never_negative_and_never_a_partial_sum() {
         let partition = Partition {
             topic: "t".to_owned(),
             index: 0,
             committed: Some(9),
             end: Some(4),
             member: None,
-            share_lag: None,
+            reported_lag: None,
             lag_ms: None,
         };
         assert_eq!(partition.lag(), Some(0));
+        assert_eq!(total_lag([&partition, &Partition { committed: None, ..partition.clone() }]), Some(0));
+        assert_eq!(total_lag([&partition, &Partition { end: None, ..partition.clone() }]), None, "a leader is silent");
         assert_eq!(Partition { committed: None, ..partition }.lag(), None);
     }
 }

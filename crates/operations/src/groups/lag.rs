@@ -11,27 +11,20 @@ use crate::connection::Failure;
 /// From this number of topics on the metadata of all topics is asked for.
 const NAMED_MAX: usize = 1000;
 
-/// The units in which a lag is wanted.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Units {
-    Records,
-    RecordsAndTime,
-}
-
-/// Sets the end of each partition of these groups, and its lag in time if that is wanted, as far as its leader answers.
-pub async fn measure(cluster: &Cluster, groups: &mut [Group], units: Units) -> Result<(), Failure> {
+/// Sets the end of each partition of these groups, and its lag in records and in time, as far as its leader answers.
+pub async fn measure(cluster: &Cluster, groups: &mut [Group]) -> Result<(), Failure> {
     let topics = groups.iter().flat_map(|group| &group.partitions).map(|partition| partition.topic.as_str());
     let names = Vec::from_iter(topics.collect::<BTreeSet<&str>>());
     if names.is_empty() {
         return Ok(());
     }
     let metadata = cluster.metadata(if names.len() < NAMED_MAX { Topics::Named(&names) } else { Topics::All }).await?;
-    measure_in(cluster, &metadata, groups, units).await;
+    measure_in(cluster, &metadata, groups).await;
     Ok(())
 }
 
 /// The same for the partitions of the topics in `metadata`.
-pub async fn measure_in(cluster: &Cluster, metadata: &Metadata, groups: &mut [Group], units: Units) {
+pub async fn measure_in(cluster: &Cluster, metadata: &Metadata, groups: &mut [Group]) {
     let (mut probes, mut readers) = (Vec::new(), Vec::new());
     // The position of each partition's probe.
     let mut probed: BTreeMap<&str, BTreeMap<i32, usize>> = BTreeMap::new();
@@ -43,7 +36,7 @@ pub async fn measure_in(cluster: &Cluster, metadata: &Metadata, groups: &mut [Gr
                 let index = partition.index;
                 let position = *probed.entry(index).or_insert_with(|| {
                     let leader = topic.partition(index).and_then(|found| found.leader);
-                    let query = (units == Units::RecordsAndTime).then(ActivityQuery::default);
+                    let query = Some(ActivityQuery::default());
                     probes.push(Probe { topic: &topic.name, index, leader, query });
                     probes.len() - 1
                 });
@@ -59,6 +52,14 @@ pub async fn measure_in(cluster: &Cluster, metadata: &Metadata, groups: &mut [Gr
     for (partition, position, age_position) in readers {
         let Some(report) = &reports[position] else { continue };
         partition.end = Some(report.end_offset);
-        partition.lag_ms = age_position.and_then(|at| report.activity.as_ref()?.ages_ms.get(at).copied());
+        let Some((at, activity)) = age_position.zip(report.activity.as_ref()) else { continue };
+        match activity.lags.get(at) {
+            // The leader could not read its log. The end would stand for a lag.
+            Some(None) => partition.end = None,
+            lag => {
+                partition.reported_lag = partition.reported_lag.or(lag.copied().flatten());
+                partition.lag_ms = activity.ages_ms.get(at).copied();
+            }
+        }
     }
 }

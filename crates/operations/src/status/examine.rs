@@ -52,6 +52,16 @@ pub fn examine(found: &Found) -> Health {
         }
         add_observations(&mut examination, id, &own.report);
     }
+    for (id, own) in &found.own {
+        match own {
+            Ok(own) if !own.unexamined.is_empty() => {
+                examination.unexamined(*id, &Vec::from_iter(own.unexamined.iter().copied()).join(", "));
+            }
+            Err(Silence::Declined(declined)) => examination.unexamined(*id, declined.reason),
+            // A silent node is a problem of its own.
+            _ => {}
+        }
+    }
     for (address, cluster_id) in &found.other_clusters {
         examination.other_cluster_answers(cluster_id, address);
     }
@@ -145,7 +155,7 @@ fn shortage(own: &Own) -> Option<Shortage> {
     (shortage.free_bytes < shortage.reserve_bytes).then_some(shortage)
 }
 
-/// Records that each node's replicas lack, where both it and the leaders told.
+/// Records that each node's replicas lack, for the nodes that have told all their ends, as have their leaders.
 pub fn lags(found: &Found) -> BTreeMap<i32, u64> {
     let mut lags: BTreeMap<i32, u64> = BTreeMap::new();
     for id in found.own.iter().filter(|(_, own)| own.is_ok()).map(|(id, _)| *id) {
@@ -156,10 +166,12 @@ pub fn lags(found: &Found) -> BTreeMap<i32, u64> {
         for partition in &topic.partitions {
             let key = (name.to_string(), partition.partition_index);
             let end = |id: i32| found.own.get(&id)?.as_ref().ok()?.ends.get(&key).copied();
-            let Some(leader_end) = end(partition.leader_id) else { continue };
+            let leader_end = end(partition.leader_id);
             for id in partition.replica_nodes.iter().filter(|id| **id != partition.leader_id) {
-                if let (Some(end), Some(lag)) = (end(*id), lags.get_mut(id)) {
+                if let (Some(leader_end), Some(end), Some(lag)) = (leader_end, end(*id), lags.get_mut(id)) {
                     *lag = lag.saturating_add(u64::try_from(leader_end.saturating_sub(end)).unwrap_or(0));
+                } else {
+                    lags.remove(id);
                 }
             }
         }

@@ -130,6 +130,8 @@ pub struct Own {
     pub report: MemberReport,
     /// None for a version without links.
     pub links: Option<LinkReport>,
+    /// The parts of its state for which a request has failed.
+    pub unexamined: BTreeSet<&'static str>,
 }
 
 /// Asks the targets; if none answers, why.
@@ -519,6 +521,8 @@ async fn ask_own(
             return Err(Silence::OtherCluster(answer.cluster_id.to_string()));
         }
         own.report = MemberReport::from_fields(&answer.unknown_tagged_fields).unwrap_or_default();
+    } else {
+        own.unexamined.insert("connections to other nodes");
     }
     let request = message!(DescribeLogDirsRequest { topics: None });
     if let Ok(response) = speaker.ask(4, &request).await {
@@ -529,33 +533,32 @@ async fn ask_own(
         let partitions = response.results.iter().flat_map(|result| &result.topics).flat_map(|topic| &topic.partitions);
         own.log_bytes = partitions.filter_map(|partition| known(partition.partition_size)).fold(0, u64::saturating_add);
     }
-    own.disk_reserve_bytes = config_bytes(&mut speaker, id, DISK_RESERVE).await;
-    own.wal_disk_free_bytes = config_bytes(&mut speaker, id, WAL_DISK_FREE).await;
+    own.unexamined.extend(own.disk_free_bytes.is_none().then_some("disk space"));
+    let names = [DISK_RESERVE, WAL_DISK_FREE, chronik_state::tier::FAILURE_CONFIG, SCHEMA_FAILURE];
+    match super::broker_config::ask(&mut speaker, id, names).await {
+        Some([reserve, wal_free, tier_failure, schema_failure]) => {
+            [own.disk_reserve_bytes, own.wal_disk_free_bytes] = [reserve, wal_free].map(|bytes| bytes?.parse().ok());
+            (own.tier_failure, own.schema_failure) = (tier_failure, schema_failure);
+        }
+        None => own.unexamined.extend(["disk space", "object store", "schema registry"]),
+    }
     own.take_ends(&mut speaker, led).await;
-    own.tier_failure = super::broker_config::ask(&mut speaker, id, chronik_state::tier::FAILURE_CONFIG).await;
-    own.schema_failure = super::broker_config::ask(&mut speaker, id, SCHEMA_FAILURE).await;
     own.version = versions::ask(&mut speaker, id).await;
     own.open_ports = open_ports::ask(&mut speaker, id).await;
-    own.links = super::links::ask(&mut speaker).await;
+    match super::links::ask(&mut speaker).await {
+        Ok(links) => own.links = links,
+        Err(_) => own.unexamined.extend(["links"]),
+    }
     Ok((speaker, own))
-}
-
-async fn config_bytes(speaker: &mut Speaker, id: i32, name: &'static str) -> Option<u64> {
-    let resource = message!(DescribeConfigsResource {
-        resource_type: BROKER,
-        resource_name: id.to_string().into(),
-        configuration_keys: Some(vec![name.into()]),
-    });
-    let request = message!(DescribeConfigsRequest { resources: vec![resource] });
-    let response = speaker.ask(4, &request).await.ok()?;
-    let config = response.results.first()?.configs.first()?;
-    config.value.as_ref()?.parse().ok()
 }
 
 impl Own {
     /// Where these replicas end on the node, and which of them are damaged; what it does not tell is left out.
     async fn take_ends(&mut self, speaker: &mut Speaker, partitions: Partitions) {
-        for ((topic, partition), answer) in ends(speaker, partitions).await {
+        let asked: usize = partitions.values().map(Vec::len).sum();
+        let answers = ends(speaker, partitions).await;
+        self.unexamined.extend((answers.len() < asked).then_some("replicas"));
+        for ((topic, partition), answer) in answers {
             if let Some(age_ms) = transaction_age(&answer.unknown_tagged_fields) {
                 self.transaction_ages_ms.insert((topic.clone(), partition), age_ms);
             }

@@ -12,11 +12,11 @@ use crate::links::{LinkStatus, LinksStatus, MirrorStatus, way_out};
 
 const EXAMPLES_MAX: usize = 5;
 
-/// Returns none for a broker without links, and for one that does not answer.
-pub(super) async fn ask(speaker: &mut Speaker) -> Option<LinkReport> {
+/// Returns none for a broker without links.
+pub(super) async fn ask(speaker: &mut Speaker) -> Result<Option<LinkReport>, chronik_client::ClusterError> {
     let request = message!(DescribeClusterRequest { unknown_tagged_fields: links::to_fields(&LinkQuery::default()) });
-    let response = speaker.ask(2, &request).await.ok().filter(|response| response.error_code == 0)?;
-    links::from_fields(&response.unknown_tagged_fields)
+    let response = speaker.ask(2, &request).await?;
+    Ok(links::from_fields(&response.unknown_tagged_fields).filter(|_| response.error_code == 0))
 }
 
 /// Adds one problem for each link in trouble, and one for the topics of a link that have the same state.

@@ -8,6 +8,7 @@ pub mod append;
 pub mod appender;
 pub mod cold;
 mod copy_source;
+mod drain;
 pub mod validate;
 pub(crate) mod follow;
 mod gaps;
@@ -40,7 +41,7 @@ use chronik_runtime::metrics::Traffic;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::configs::{SyncPolicy, TopicSettings};
 use chronik_state::metadata::{Image, Move};
-use chronik_state::partition::leader::{Confirmation, Effects, Proposal, Rules};
+use chronik_state::partition::leader::{Confirmation, Drain, Effects, Proposal, Rules};
 use chronik_state::partition::stream::BatchBounds;
 use parking_lot::Mutex;
 
@@ -74,6 +75,7 @@ struct Used {
     traffic: Traffic,
     tiered: ArcSwapOption<Tiered>,
     cold: cold::ColdReaders,
+    searches: lag::Searches,
 }
 
 /// What ties a partition with several replicas to the thread that replicates.
@@ -98,6 +100,8 @@ struct Link {
     throttled_move: ArcSwapOption<Move>,
     /// The reassignment that is under way, throttled or not.
     moving: ArcSwapOption<Move>,
+    /// Locked after the role, where both are.
+    drain: Mutex<Drain>,
 }
 
 /// See [`Link::sent_away`].

@@ -2,10 +2,11 @@
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_runtime::metrics::Histogram;
 use chronik_state::ids::LogId;
-use chronik_state::partition::leader::Proposal;
+use chronik_state::partition::leader::{Proposal, drain_timeout_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -25,6 +26,8 @@ pub struct ReplicationQueue {
     pub(crate) discovery: Histogram,
     /// Wakes the replication thread.
     pub(crate) wake: Notify,
+    /// See [`ReplicationQueue::drain_for_stop`].
+    pub(super) is_stopping: AtomicBool,
     ready: Mutex<Vec<Arc<Partition>>>,
     proposals: UnboundedSender<(LogId, Proposal)>,
 }
@@ -40,11 +43,19 @@ impl ReplicationQueue {
                 lag_max_records,
                 discovery,
                 wake,
+                is_stopping: AtomicBool::new(false),
                 ready: Mutex::default(),
                 proposals,
             }),
             receiver,
         )
+    }
+
+    /// Lets acks=1 wait for the followers from now on, also in partitions that this node leads only later. Returns the longest
+    /// wait for the drain in milliseconds.
+    pub fn drain_for_stop(&self) -> u64 {
+        self.is_stopping.store(true, Ordering::SeqCst);
+        drain_timeout_ms(self.lag_max_ms.unsigned_abs())
     }
 
     /// Removes and returns the partitions that have something to send.

@@ -198,6 +198,7 @@ impl Partition {
                 link.led_since_ms.store(steady_ms(), Ordering::Relaxed);
                 if !matches!(role, Role::Leader(_)) {
                     link.led_from_epoch.store(leader_epoch, Ordering::Relaxed);
+                    *link.drain.lock() = Default::default();
                 }
             }
             *role = Role::Leader(leader);
@@ -238,6 +239,7 @@ impl Link {
             is_ready: AtomicBool::new(false),
             throttled_move: Default::default(),
             moving: Default::default(),
+            drain: Default::default(),
             cut_lsn: AtomicU64::new(0),
             lost_proposal: AtomicI32::new(NO_PROPOSAL),
             told_log_start: AtomicI64::new(0),

@@ -13,6 +13,7 @@ mod sites;
 mod tests;
 mod tier;
 mod transactions;
+mod unexamined;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -249,6 +250,7 @@ pub struct Examination {
     network: network::Network,
     few_copies: copies::FewCopies,
     hidden: HiddenTopics,
+    unexamined: Vec<String>,
     sites: sites::Sites,
 }
 
@@ -386,6 +388,7 @@ impl Examination {
             network: network::Network::default(),
             few_copies: copies::FewCopies::default(),
             hidden: HiddenTopics::default(),
+            unexamined: Vec::new(),
             sites: sites::Sites::default(),
         };
         copies::FewCopies::count_members(&mut examination);

@@ -70,6 +70,7 @@ pub const CODES: &[&str] = &[
     "SITE_LISTS_DIFFER",
     "LONG_ROUND_TRIP",
     "HIDDEN_TOPICS",
+    "NOT_EXAMINED",
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
@@ -110,6 +111,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(examination.few_copies.note());
     problems.extend(super::sites::problems(examination));
     problems.extend(hidden::problem(examination));
+    problems.extend(super::unexamined::problem(examination));
     problems.extend(not_preferred(examination));
     problems.extend(moving(examination));
     problems.extend(members::peers_note(examination));

@@ -19,6 +19,10 @@ spec:
   type: LoadBalancer
   # Keeps the addresses of clients, which ACLs, quotas and the audit trail use.
   externalTrafficPolicy: Local
+  {{- if ne $name $.Release.Name }}
+  # A node that catches up is not ready, and still leads partitions.
+  publishNotReadyAddresses: true
+  {{- end }}
   {{- with $external.loadBalancerSourceRanges }}
   loadBalancerSourceRanges:
     {{- toYaml . | nindent 4 }}

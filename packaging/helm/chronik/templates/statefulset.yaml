@@ -17,7 +17,7 @@ spec:
   serviceName: {{ include "chronik.headless" . }}
   # The nodes form the cluster together, so no node becomes ready before the others have started.
   podManagementPolicy: Parallel
-  # During an upgrade, a restarted node has this many seconds to catch up before the next node stops.
+  # A node is ready when its replicas are in sync. During an upgrade, it has to stay so for this long before the next node stops.
   minReadySeconds: 10
   selector:
     matchLabels:

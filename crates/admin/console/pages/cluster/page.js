@@ -63,7 +63,7 @@ export function ClusterPage({ query }) {
   return html`<${Header} title="Cluster" badges=${found.data && html`<code class="muted">${found.data.cluster_id}</code>`} /> ${loaded(
       found,
       (status) =>
-        html` <${Verdict} status=${status} />
+        html` <${found.problem ? OutdatedVerdict : Verdict} status=${status} />
           <${Figures}
             items=${[
               [
@@ -104,6 +104,19 @@ function alarming(partitions) {
 /** @param {string} severity A verdict, or the severity of a problem. */
 function toneOf(severity) {
   return { HEALTHY: "good", NOTE: "info", DEGRADED: "warning" }[severity.toUpperCase()] ?? "bad";
+}
+
+/** @param {{ status: Status }} props */
+function OutdatedVerdict({ status }) {
+  return html`<section class="card verdict warning">
+    <div class="verdict-head">
+      <${Icon} name="warning" />
+      <div>
+        <h2>Unknown</h2>
+        <p>The status cannot be read. The figures below are from the last answer, whose verdict was: ${label(status.verdict)}.</p>
+      </div>
+    </div>
+  </section>`;
 }
 
 /** @param {{ status: Status }} props */

@@ -13,7 +13,6 @@ use chronik_client::Cluster;
 use chronik_command::connection::Failure;
 use chronik_command::position::now_ms;
 use chronik_operations::groups::gather::{Group, Parts};
-use chronik_operations::groups::lag::Units;
 use tokio::time::{Instant, sleep};
 
 use super::survey::{Survey, lag_ms};
@@ -107,9 +106,7 @@ impl Samples {
     fn add(&mut self, groups: Vec<Group>, took: Duration) {
         let (now_ms, count) = (now_ms(), u32::try_from(groups.len()).unwrap_or(u32::MAX));
         self.interval = (INTERVAL_PER_GROUP * count).max(took * REST_FACTOR).clamp(INTERVAL_MIN, INTERVAL_MAX);
-        // A leader that does not answer would make the sum drop.
-        let is_whole = |group: &Group| group.partitions.iter().all(|partition| partition.end.is_some());
-        for group in groups.into_iter().filter(is_whole) {
+        for group in groups {
             if let Some(sample) = Sample::of(&group, now_ms) {
                 self.by_group.entry(group.listed.name).or_default().push_back(sample);
             }
@@ -138,5 +135,5 @@ async fn keep_sampling(survey: &Survey, watched: &Weak<RefCell<Samples>>) {
 }
 
 async fn sample(survey: &Survey) -> Result<Vec<Group>, Failure> {
-    survey.measure(survey.list().await?.0, Parts::Offsets, Units::RecordsAndTime).await
+    survey.measure(survey.list().await?.0, Parts::Offsets).await
 }

@@ -11,14 +11,13 @@ use chronik_client::Cluster;
 use chronik_command::position::now_ms;
 use chronik_lines::timestamp::rfc3339;
 use chronik_operations::groups::catalogue::Listed;
-use chronik_operations::groups::gather::{Group, Parts};
-use chronik_operations::groups::lag::Units;
+use chronik_operations::groups::gather::{Group, Partition, Parts, total_lag};
 use chronik_operations::groups::members::Member;
 use chronik_operations::groups::{changes, lag};
 use serde_json::{Value, json};
 
 use super::lists::{Listing, choice};
-use super::values::{Long, accepted, sum};
+use super::values::{Long, accepted};
 use super::{Answer, Problem, Request, Route, response, route};
 use history::{History, Sample};
 use survey::{Survey, lag_ms};
@@ -62,7 +61,7 @@ async fn list(request: Request) -> Result<Answer, Problem> {
         key => {
             let mut groups = match key {
                 "members" => survey.describe(listed, Parts::WithMembers).await?,
-                _ => survey.measure(listed, Parts::Offsets, Units::Records).await?,
+                _ => survey.measure(listed, Parts::Offsets).await?,
             };
             by_figure(&mut groups);
             listed = groups.into_iter().map(|group| group.listed).collect();
@@ -70,7 +69,7 @@ async fn list(request: Request) -> Result<Answer, Problem> {
     }
     let mut page = listing.page(listed);
     page.warnings = warnings;
-    let mut groups = survey.measure(std::mem::take(&mut page.items), Parts::WithMembers, Units::RecordsAndTime).await?;
+    let mut groups = survey.measure(std::mem::take(&mut page.items), Parts::WithMembers).await?;
     // The figures may have changed since the list was sorted.
     by_figure(&mut groups);
     let history = History::watch(&request, &cluster);
@@ -99,15 +98,12 @@ async fn delete(request: Request) -> Result<Answer, Problem> {
 async fn list_members(request: Request) -> Result<Answer, Problem> {
     let listing = Listing::of(&request, &["client_id", "lag_records"])?;
     let (_, group) = measured(&request).await?;
-    let lags: BTreeMap<(&str, i32), Option<i64>> = group
-        .partitions
-        .iter()
-        .map(|partition| ((partition.topic.as_str(), partition.index), partition.lag()))
-        .collect();
+    let by_place: BTreeMap<(&str, i32), &Partition> =
+        group.partitions.iter().map(|partition| ((partition.topic.as_str(), partition.index), partition)).collect();
     let lag = |member: &Member| {
         let assigned = member.assigned.iter();
         let places = assigned.flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.as_str(), *index)));
-        sum(places.map(|place| lags.get(&place).copied().flatten()))
+        total_lag(places.filter_map(|place| by_place.get(&place).copied()))
     };
     let is_wanted =
         |member: &&Member| [&member.client, &member.id, &member.host].iter().any(|name| listing.matches(name));
@@ -169,7 +165,7 @@ async fn lag_history(request: Request) -> Result<Answer, Problem> {
 async fn measured(request: &Request) -> Result<(History, Group), Problem> {
     let (cluster, name) = (request.kafka().await?, request.param("group"));
     let mut group = described(request, &cluster, name).await?.ok_or_else(|| survey::unknown(name))?;
-    lag::measure(&cluster, std::slice::from_mut(&mut group), Units::RecordsAndTime).await?;
+    lag::measure(&cluster, std::slice::from_mut(&mut group)).await?;
     Ok((History::watch(request, &cluster), group))
 }
 

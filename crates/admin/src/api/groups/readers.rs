@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Metadata, Topic};
 use chronik_command::connection::Failure;
-use chronik_operations::groups::gather::{Group, Parts};
-use chronik_operations::groups::lag::{self, Units};
+use chronik_operations::groups::gather::{Group, Parts, total_lag};
+use chronik_operations::groups::lag;
 use serde_json::{Value, json};
 
 use super::survey::{Survey, lag_ms};
 use crate::api::lists::Listing;
-use crate::api::values::{Long, sum};
+use crate::api::values::Long;
 use crate::api::{Answer, Problem, Request, response};
 
 /// The group with the greatest lag in each topic that has readers.
@@ -39,16 +39,22 @@ pub(in crate::api) async fn worst_lags(
         Ok(found) => found,
         Err(failure) => (Vec::new(), vec![format!("the lags are missing: {}", failure.problem.what)]),
     };
-    lag::measure_in(cluster, metadata, &mut groups, Units::Records).await;
+    lag::measure_in(cluster, metadata, &mut groups).await;
     let mut by_topic: BTreeMap<String, WorstLag> = BTreeMap::new();
+    let mut unknown = BTreeSet::new();
     for group in &groups {
         for partitions in group.partitions.chunk_by(|one, other| one.topic == other.topic) {
-            let Some(records) = sum(partitions.iter().map(|partition| partition.lag())) else { continue };
+            let Some(records) = total_lag(partitions) else {
+                unknown.insert(&partitions[0].topic);
+                continue;
+            };
             if by_topic.get(&partitions[0].topic).is_none_or(|worst| worst.records < records) {
                 by_topic.insert(partitions[0].topic.clone(), WorstLag { group: group.listed.name.clone(), records });
             }
         }
     }
+    // A group that is missing may be the worst.
+    by_topic.retain(|topic, _| warnings.is_empty() && !unknown.contains(topic));
     Lags { by_topic, warnings }
 }
 
@@ -58,7 +64,7 @@ pub(super) async fn of_topic(request: Request) -> Result<Answer, Problem> {
     let (mut groups, warnings) = readers(&request, &cluster, |name, _| name == topic.name).await?;
     groups.retain(|group| listing.matches(&group.listed.name));
     let metadata = Metadata { topics: BTreeMap::from([(topic.name.clone(), topic)]), ..Metadata::default() };
-    lag::measure_in(&cluster, &metadata, &mut groups, Units::RecordsAndTime).await;
+    lag::measure_in(&cluster, &metadata, &mut groups).await;
     let figures = |group: &Group| [("lag_records", json!(group.lag().map(Long))), ("lag_ms", json!(lag_ms(group)))];
     Ok(answer(&listing, groups, warnings, Group::lag, figures))
 }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use chronik_client::{Cluster, ErrorCode};
+use chronik_client::{Cluster, ErrorCode, Topics};
 use chronik_command::broker_error::refusal;
 use chronik_command::connection::Failure;
 use chronik_node::{Caller, Gateway};
 use chronik_operations::groups::catalogue::{self, Catalogue, Listed};
 use chronik_operations::groups::gather::{Group, Parts, ask_coordinators};
-use chronik_operations::groups::lag::{self, Units};
+use chronik_operations::groups::lag;
 use chronik_operations::groups::members::Membership;
 use chronik_state::access::acl::{Operation, Resource};
 
@@ -32,9 +32,16 @@ impl Survey {
 
     /// Returns the groups by name, and a warning for each node that has not listed its own.
     pub(super) async fn list(&self) -> Result<(Vec<Listed>, Vec<String>), Failure> {
-        let Catalogue { groups, silent } = Catalogue::load(&self.cluster.with_total_timeout(LIST_WITHIN)).await?;
+        let cluster = self.cluster.with_total_timeout(LIST_WITHIN);
+        let brokers = cluster.metadata(Topics::None).await?;
+        let Catalogue { groups, silent, .. } = Catalogue::of_brokers(&cluster, &brokers).await?;
         let warnings = silent.iter().map(|(id, error)| format!("the groups of node {id} are missing: {error}"));
-        Ok((groups.into_values().collect(), warnings.collect()))
+        // From the node's own metadata: the caller needs no right to the topic of the offsets.
+        let image = self.gateway.image();
+        let mut partitions =
+            image.topic(catalogue::OFFSETS_TOPIC).into_iter().flat_map(|topic| topic.partitions.iter());
+        let gap = partitions.any(|(_, partition)| partition.leader < 0).then(|| catalogue::NO_COORDINATOR.to_owned());
+        Ok((groups.into_values().collect(), warnings.chain(gap).collect()))
     }
 
     /// Returns none if the group does not exist. Fails if the caller may not describe it, whether or not it exists.
@@ -62,9 +69,9 @@ impl Survey {
     }
 
     /// The same with their lag.
-    pub(super) async fn measure(&self, listed: Vec<Listed>, parts: Parts, units: Units) -> Result<Vec<Group>, Failure> {
+    pub(super) async fn measure(&self, listed: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, Failure> {
         let mut groups = self.describe(listed, parts).await?;
-        lag::measure(&self.cluster, &mut groups, units).await?;
+        lag::measure(&self.cluster, &mut groups).await?;
         Ok(groups)
     }
 
@@ -73,9 +80,10 @@ impl Survey {
     }
 }
 
-/// Returns the age of the oldest record that the group has not passed.
+/// Returns the age of the oldest record that the group has not passed; none if that of a partition is unknown.
 pub(super) fn lag_ms(group: &Group) -> Option<i64> {
-    group.partitions.iter().filter_map(|partition| partition.lag_ms).max()
+    let committed = group.partitions.iter().filter(|partition| partition.committed.is_some());
+    committed.map(|partition| partition.lag_ms).reduce(|oldest, age| Some(oldest?.max(age?)))?
 }
 
 pub(super) fn unknown(name: &str) -> Problem {

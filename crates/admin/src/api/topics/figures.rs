@@ -49,13 +49,23 @@ impl Parts {
 }
 
 impl Figures {
-    /// Adds the figures of a partition to those of its topic.
-    pub(super) fn add(&mut self, other: Figures) {
-        self.records = sum([self.records, other.records]);
-        self.recent_records = sum([self.recent_records, other.recent_records]);
-        self.store_bytes = sum([self.store_bytes, other.store_bytes]);
-        self.last_append_ms = self.last_append_ms.max(other.last_append_ms);
-        self.disk_bytes = sum([self.disk_bytes, other.disk_bytes]);
+    /// Returns the figures of a topic. One that is unknown for a partition is unknown for the topic.
+    pub(super) fn total(partitions: &[Figures]) -> Figures {
+        let total = |figure: fn(&Figures) -> Option<i64>| sum(partitions.iter().map(figure));
+        let records = total(|figures| figures.records);
+        Figures {
+            records,
+            recent_records: total(|figures| figures.recent_records),
+            store_bytes: total(|figures| figures.store_bytes),
+            last_append_ms: records.and_then(|_| partitions.iter().filter_map(|figures| figures.last_append_ms).max()),
+            disk_bytes: total(|figures| figures.disk_bytes),
+            ..Figures::default()
+        }
+    }
+
+    /// Returns whether every leader has answered.
+    pub(super) fn has_records(&self) -> bool {
+        self.records.is_some()
     }
 
     /// Returns a number that sorts as the figure of this key does; none for any other key.

@@ -2,6 +2,7 @@
 
 mod changes;
 mod figures;
+pub(super) mod liveness;
 
 use std::collections::BTreeMap;
 
@@ -52,7 +53,8 @@ struct Row<'a> {
 async fn list(request: Request) -> Result<Answer, Problem> {
     let (listing, shows_internal) = (Listing::of(&request, TOPIC_KEYS)?, request.query_as("internal")? == Some(true));
     let (has_figures, cluster) = (request.query_as("figures")? != Some(false), request.kafka().await?);
-    let metadata = cluster.metadata(Topics::All).await?;
+    let mut metadata = cluster.metadata(Topics::All).await?;
+    let outdated = liveness::correct(&request, metadata.topics.values_mut());
     let is_wanted = |topic: &&Topic| (shows_internal || !topic.is_internal) && listing.matches(&topic.name);
     let mut rows: Vec<Row> =
         metadata.topics.values().filter(is_wanted).map(|topic| Row { topic, figures: Figures::default() }).collect();
@@ -68,6 +70,7 @@ async fn list(request: Request) -> Result<Answer, Problem> {
         key => listing.sort(&mut rows, |row| row.figures.by_key(key)),
     }
     let (mut page, image) = (listing.page(rows), request.gateway().image());
+    page.warnings.extend(outdated);
     if !has_figures {
         return Ok(response::json(&page.map(|row| document(&image, row, &BTreeMap::new(), &BTreeMap::new()))));
     }
@@ -79,13 +82,21 @@ async fn list(request: Request) -> Result<Answer, Problem> {
         None => worst_lags(&request, &cluster, &metadata, &page.items).await,
     };
     let policies = cleanup_policies(&request, &cluster, &page.items).await;
-    page.warnings = lags.warnings;
+    let unknown = page.items.iter().filter(|row| !row.figures.has_records()).map(|row| row.topic.name.as_str());
+    let unknown = Vec::from_iter(unknown);
+    if !unknown.is_empty() {
+        let topics = chronik_command::text::listed("topic", &unknown);
+        page.warnings
+            .push(format!("the figures of {topics} are unknown: not all partitions have a leader that answers"));
+    }
+    page.warnings.extend(lags.warnings);
     Ok(response::json(&page.map(|row| document(&image, row, &policies, &lags.by_topic))))
 }
 
 async fn describe(request: Request) -> Result<Answer, Problem> {
     let cluster = request.kafka().await?;
-    let topic = cluster.topic(request.param("topic")).await?;
+    let mut topic = cluster.topic(request.param("topic")).await?;
+    liveness::correct(&request, [&mut topic]);
     let metadata = Metadata { topics: BTreeMap::from([(topic.name.clone(), topic.clone())]), ..Metadata::default() };
     let mut rows = [Row { topic: &topic, figures: Figures::default() }];
     measure(&request, &cluster, &mut rows, Parts::ALL).await;
@@ -101,7 +112,8 @@ async fn describe(request: Request) -> Result<Answer, Problem> {
 
 async fn list_partitions(request: Request) -> Result<Answer, Problem> {
     let (listing, cluster) = (Listing::of(&request, PARTITION_KEYS)?, request.kafka().await?);
-    let topic = cluster.topic(request.param("topic")).await?;
+    let mut topic = cluster.topic(request.param("topic")).await?;
+    let outdated = liveness::correct(&request, [&mut topic]);
     let mut rows: Vec<(&Partition, Figures)> =
         topic.partitions.iter().map(|partition| (partition, Figures::default())).collect();
     let measure = async |rows: &mut [(&Partition, Figures)], parts| {
@@ -116,6 +128,7 @@ async fn list_partitions(request: Request) -> Result<Answer, Problem> {
         key => listing.sort(&mut rows, |(_, figures)| figures.by_key(key)),
     }
     let mut page = listing.page(rows);
+    page.warnings.extend(outdated);
     measure(&mut page.items, Parts::ALL).await;
     listing.sort(&mut page.items, |(_, figures)| figures.by_key(listing.key));
     Ok(response::json(&page.map(|(partition, figures)| partition_document(partition, figures))))
@@ -143,8 +156,7 @@ async fn measure(request: &Request, cluster: &Cluster, rows: &mut [Row<'_>], par
         topics.flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.as_str(), partition))).collect();
     let mut found = figures::gather(request, cluster, &partitions, parts).await.into_iter();
     for row in rows {
-        row.figures = Figures::default();
-        found.by_ref().take(row.topic.partitions.len()).for_each(|figures| row.figures.add(figures));
+        row.figures = Figures::total(&Vec::from_iter(found.by_ref().take(row.topic.partitions.len())));
     }
 }
 

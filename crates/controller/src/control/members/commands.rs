@@ -78,7 +78,7 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
             has_changed = !decided.records.is_empty();
             Decision { records: if request.dry_run { Vec::new() } else { decided.records }, reply: decided.reply }
         };
-        control.metadata.submit(&control.reactor, decide).await.map_err(unavailable)?.map_err(explain)?;
+        control.metadata.submit_planned(&control.reactor, decide).await.map_err(unavailable)?.map_err(explain)?;
         if has_changed && !request.dry_run {
             info!(?command, "command of an operator committed");
         }

@@ -9,7 +9,7 @@ use chronik_runtime::clock::steady_ms;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::members::{Milestone, QuorumChange, plan};
 use chronik_state::metadata::record::RebalanceRecord;
-use chronik_state::metadata::{Controller, Image};
+use chronik_state::metadata::{Controller, Decision, Image};
 use tracing::{debug, info, warn};
 
 use super::sizes;
@@ -64,9 +64,14 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     }
     let unheard = control.cluster.sessions.lock().unheard(&image);
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
-        reconciler.borrow_mut().step(controller, voters, &unheard, steady_ms())
+        // On a copy: a step that has to wait for leaders is decided again.
+        let mut next = reconciler.borrow().clone();
+        let Decision { records, reply } = next.step(controller, voters, &unheard, steady_ms());
+        Decision { records, reply: (next, reply) }
     };
-    if let Some(milestone) = control.metadata.submit_step(&control.reactor, decide).await? {
+    let (next, milestone) = control.metadata.submit_step(&control.reactor, decide).await?;
+    reconciler.replace(next);
+    if let Some(milestone) = milestone {
         log_milestone(&image, milestone);
     }
     Ok(())

@@ -50,7 +50,9 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     for resource in &body.resources {
         if seen.insert((resource.resource_type, resource.resource_name.as_str())) {
             let protected = acl_resource(resource.resource_type, &resource.resource_name);
-            let allowed = request.check(Operation::DescribeConfigs, protected).map_err(Failure::from);
+            let is_status = asks_only_for_health(resource) && request.access().allows(Operation::Describe, protected);
+            let operation = if is_status { Operation::Describe } else { Operation::DescribeConfigs };
+            let allowed = request.check(operation, protected).map_err(Failure::from);
             results.push(match allowed.and_then(|()| configs(request.apis, &image, resource)) {
                 Ok(mut configs) => {
                     configs.extend(disk_reserve(&request.apis.config, resource));
@@ -68,6 +70,13 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
         }
     }
     request.reply(&message!(DescribeConfigsResponse { results }))
+}
+
+/// The verdict of `cluster status` depends on these values. They need only its right, as `/clusterz` does.
+fn asks_only_for_health(asked: &DescribeConfigsResource) -> bool {
+    let health = [DISK_RESERVE, WAL_DISK_FREE, chronik_state::tier::FAILURE_CONFIG, super::describe_schema_failure::NAME];
+    let names = asked.configuration_keys.as_deref().unwrap_or_default();
+    asked.resource_type == resource::BROKER && !names.is_empty() && names.iter().all(|name| health.contains(&name.as_str()))
 }
 
 /// With a kind that does not exist nothing of the request can be believed.
@@ -143,6 +152,7 @@ fn configs_of_listeners(
     configs.into_iter().map(describe).collect()
 }
 
+const WAL_DISK_FREE: &str = "chronik.wal.disk.free.bytes";
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
 
 /// The `disk_reserve` of the node's file, described only where a client asks for it by name: it is no config of Kafka's, and cannot be set as one.
@@ -154,7 +164,7 @@ fn disk_reserve(config: &Config, asked: &DescribeConfigsResource) -> Option<Conf
 /// The free space of `wal_dir`, which is no log directory in the sense of DescribeLogDirs.
 fn wal_disk_free(storage: &Storage, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
     let documentation = "Free space on the disk of the write-ahead log, if the node has a wal_dir.";
-    bytes_by_name(asked, "chronik.wal.disk.free.bytes", documentation, || Some(storage.wal_disk_space()?.usable_bytes))
+    bytes_by_name(asked, WAL_DISK_FREE, documentation, || Some(storage.wal_disk_space()?.usable_bytes))
 }
 
 fn bytes_by_name(

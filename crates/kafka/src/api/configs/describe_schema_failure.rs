@@ -5,7 +5,7 @@ use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
 use crate::api::configs::resources::resource;
 
-const NAME: &str = "chronik.schema.registry.failure";
+pub(super) const NAME: &str = "chronik.schema.registry.failure";
 
 pub(super) fn config(
     failure: &dyn Fn() -> Option<String>,

@@ -3,6 +3,8 @@
 //! Only the count of recent records may read a file, and only in a partition that was written within the window.
 //! A request for many partitions reads none.
 
+use std::sync::Arc;
+
 use chronik_replica::partition::Partition;
 use chronik_replica::tier::{TierManager, TimestampSearch};
 use chronik_runtime::clock::now_ms;
@@ -18,7 +20,7 @@ pub(super) const SEARCHED_PARTITIONS_MAX: usize = 1000;
 /// the recent records are estimated.
 pub(super) async fn describe(
     tier: &TierManager,
-    partition: &Partition,
+    partition: &Arc<Partition>,
     query: &ActivityQuery,
     end_offset: Offset,
     shows_size: bool,
@@ -37,12 +39,17 @@ pub(super) async fn describe(
         _ => Some(0),
     };
     let (mut ages_ms, mut turns) = (Vec::with_capacity(query.offsets.len()), Turns::default());
+    let mut lags = Vec::with_capacity(query.offsets.len());
     for offset in &query.offsets {
-        ages_ms.push(i64::try_from(partition.group_lag(*offset).age_ms).unwrap_or(i64::MAX));
+        let lag = partition.group_lag(*offset).await;
+        ages_ms.push(i64::try_from(lag.age_ms).unwrap_or(i64::MAX));
+        // The high watermark may have advanced since `end_offset` was read.
+        let records = i64::try_from(lag.records).unwrap_or(i64::MAX).min(end_offset.saturating_sub(*offset).max(0));
+        lags.push(lag.is_known.then_some(records));
         turns.step().await;
     }
     let store_bytes = i64::try_from(partition.tiered_log().bytes()).ok().filter(|_| shows_size);
-    Activity { start_offset, store_bytes, last_append_ms, recent_records, ages_ms }
+    Activity { start_offset, store_bytes, last_append_ms, recent_records, ages_ms, lags }
 }
 
 /// Returns the first offset since a time, by the timestamps of the records; none if the producers write past or future times.

@@ -85,7 +85,7 @@ async fn reassign(request: &Request<'_, PartitionApis>, wanted: &[Reassignment])
         );
         return vec![Err(error.into()); wanted.len()];
     }
-    match apis.metadata.submit(request.thread(), |controller| controller.reassign_partitions(wanted)).await {
+    match apis.metadata.submit_planned(request.thread(), |controller| controller.reassign_partitions(wanted)).await {
         Ok(results) => results.into_iter().map(|result| result.map_err(Failure::from)).collect(),
         Err(error) => vec![Err(Failure::from(error)); wanted.len()],
     }

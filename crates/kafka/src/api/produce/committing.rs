@@ -33,6 +33,17 @@ pub(crate) struct Open {
     pub partition: Arc<Partition>,
     pub(crate) end_offset: Offset,
     pub leader_epoch: LeaderEpoch,
+    /// False for acks=1, which waits only while the leader drains for a handover.
+    pub(crate) needs_commit: bool,
+}
+
+impl Open {
+    fn outcome(&self) -> Option<Result<(), NotCommitted>> {
+        match self.needs_commit {
+            true => self.partition.committed(self.end_offset, self.leader_epoch),
+            false => self.partition.survives_handover(self.end_offset, self.leader_epoch),
+        }
+    }
 }
 
 /// What an answer waits for.
@@ -63,7 +74,7 @@ impl Committing {
     pub(crate) fn is_decided(&mut self, stalled: &StalledPartitions) -> bool {
         let now = Instant::now();
         let (is_late, is_overdue) = (self.waits.deadline <= now, stalled.is_overdue(self.appended, now));
-        self.decide(|open| match open.partition.committed(open.end_offset, open.leader_epoch) {
+        self.decide(|open| match open.outcome() {
             Some(became) => Some(became.map_err(Failure::from)),
             None if is_overdue => {
                 stalled.add(open.id, open.end_offset, open.leader_epoch);
@@ -87,7 +98,7 @@ impl Committing {
     /// The node stops: whoever leads next is to be asked.
     pub(crate) fn give_up(&mut self) {
         self.decide(|open| {
-            let became = open.partition.committed(open.end_offset, open.leader_epoch);
+            let became = open.outcome();
             Some(became.unwrap_or(Err(NotCommitted::NotLeader)).map_err(Failure::from))
         });
     }

@@ -433,11 +433,13 @@ impl Work<'_> {
             self.appends.confirm_at(taken.position, &partition, taken.end_offset);
         }
         let log_start_offset = partition.start_offset();
-        if self.origin.all_replicas && partition.is_replicated() {
-            let AppendInfo { end_offset, leader_epoch, .. } = taken;
-            self.open.push(Open { index: self.partitions.len(), id, partition, end_offset, leader_epoch });
-        } else {
+        let AppendInfo { end_offset, leader_epoch, .. } = taken;
+        let needs_commit = self.origin.all_replicas && partition.is_replicated();
+        if !needs_commit {
             self.wait_for(taken.position);
+        }
+        if needs_commit || !partition.acknowledge_alone(end_offset) {
+            self.open.push(Open { index: self.partitions.len(), id, partition, end_offset, leader_epoch, needs_commit });
         }
         Ok(Some((taken, log_start_offset)))
     }

@@ -59,7 +59,7 @@ impl Controller {
         let id = self.image.number_for(applicant);
         let reserved = match self.image.broker(id) {
             Some(broker) if !broker.is_leaving() => Decision { records: Vec::new(), reply: Ok(()) },
-            None if policy != Enrolment::Open => return refuse(closed(id, applicant, policy)),
+            None if policy != Enrolment::Open => return refuse(closed(&self.image, id, applicant, policy)),
             _ => self.change_members(&Command::AddNode { id, endpoints: applicant.endpoints.clone(), rack }, None, &[]),
         };
         let mut after = self.clone();
@@ -72,7 +72,7 @@ impl Controller {
     }
 }
 
-fn closed(id: BrokerId, applicant: &Applicant, policy: Enrolment) -> Refusal {
+fn closed(image: &Image, id: BrokerId, applicant: &Applicant, policy: Enrolment) -> Refusal {
     let (why, fix) = match policy {
         Enrolment::Listed => ("a member has [[peers]]", "replace [[peers]] by [cluster.discovery] on all members"),
         _ => (
@@ -85,8 +85,9 @@ fn closed(id: BrokerId, applicant: &Applicant, policy: Enrolment) -> Refusal {
         "this node cannot join by itself",
         format!("{why}, so it admits only reserved nodes"),
         format!(
-            "{fix}, or reserve this node: chronik-server cluster add-node {id}{}",
-            super::join::as_flags(&applicant.endpoints)
+            "{fix}, or reserve this node: chronik-server cluster add-node {id}{}{}",
+            super::join::as_flags(&applicant.endpoints),
+            image.bootstrap_option(id)
         ),
     )
 }

@@ -26,6 +26,20 @@ impl Image {
         self.broker(id).is_some_and(|broker| is_known(broker)) || !upheld(Rule::OnlyMembersRegister)
     }
 
+    /// Returns ` -b HOST:PORT,…` with up to three other nodes, for a command in the log of node `id`. On that machine, the
+    /// default broker is the node that cannot serve.
+    pub fn bootstrap_option(&self, id: BrokerId) -> String {
+        let mut others: Vec<_> = self.brokers().filter(|broker| broker.id != id).collect();
+        others.sort_by_key(|broker| !broker.may_lead());
+        let endpoints = others.iter().filter_map(|broker| broker.endpoints.iter().find(|at| at.name == "PLAINTEXT"));
+        let address = |Endpoint { host, port, .. }: &Endpoint| match host.contains(':') {
+            true => format!("'[{host}]:{port}'"),
+            false => format!("{host}:{port}"),
+        };
+        let addresses: Vec<String> = endpoints.take(3).map(address).collect();
+        if addresses.is_empty() { String::new() } else { format!(" -b {}", addresses.join(",")) }
+    }
+
     /// Checks whether a directory that is not a member may take its number.
     ///
     /// # Errors
@@ -33,14 +47,16 @@ impl Image {
     pub fn check_applicant(&self, applicant: &Applicant) -> Result<(), Refusal> {
         let id = applicant.id;
         let what = format!("node {id} cannot join the cluster");
+        let through = || self.bootstrap_option(id);
         let Some(broker) = self.broker(id).filter(|broker| !broker.is_leaving()) else {
-            let fix = format!("chronik-server cluster add-node {id}{}", as_flags(&applicant.endpoints));
+            let fix = format!("chronik-server cluster add-node {id}{}{}", as_flags(&applicant.endpoints), through());
             return Err(Refusal::new(what, format!("the cluster has no node {id}"), fix));
         };
         if broker.raft_id().is_some() && upheld(Rule::OneDirectoryTakesANumber) {
             let fix = format!(
                 "if node {id} runs on another machine, correct `node_id` here. If this is node {id}, start it with the \
-                 data directory of its last run, or if that is lost: chronik-server cluster replace-node {id}"
+                 data directory of its last run, or if that is lost: chronik-server cluster replace-node {id}{}",
+                through()
             );
             return Err(Refusal::new(what, format!("the cluster knows node {id} with another data directory"), fix));
         }
@@ -52,7 +68,8 @@ impl Image {
         }
         if broker.transition == Some(Transition::Joining) && !broker.endpoints.starts_with(&applicant.endpoints) {
             let (added, own) = (as_flags(&broker.endpoints), as_flags(&applicant.endpoints));
-            let fix = format!("use the file from: chronik-server cluster add-node {id}{added} --print-config");
+            let fix =
+                format!("use the file from: chronik-server cluster add-node {id}{added} --print-config{}", through());
             return Err(Refusal::new(what, format!("it was added with{added}, but has{own}"), fix));
         }
         let is_taken = self.brokers().any(|other| other.raft_id() == Some(raft_id(applicant.directory_id)));

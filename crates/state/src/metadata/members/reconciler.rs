@@ -49,7 +49,7 @@ pub enum Milestone {
 }
 
 /// The state of one node. Every node calls [`Reconciler::observe`], and the metadata leader also the rest.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Reconciler {
     timeouts: Timeouts,
     /// A replacement changes the directory, and starts the time again.
@@ -57,7 +57,7 @@ pub struct Reconciler {
     execution: Option<Execution>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Execution {
     /// The plan without its moves.
     plan: Plan,

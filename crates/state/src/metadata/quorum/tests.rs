@@ -13,6 +13,8 @@ use crate::rule::{Rule, without};
 
 const LOG: LogId = LogId { topic: TopicId([1; 16]), partition: 0 };
 
+mod planned;
+
 /// A partition that node 1 leads, with all replicas as voters.
 struct Cluster {
     controller: Controller,

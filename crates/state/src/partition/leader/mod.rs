@@ -15,6 +15,7 @@
 //! in the files of this module: sessions with followers in `session.rs`, changes of the in-sync set in `in_sync.rs`.
 //! While the partition has voters, `quorum.rs` decides the high watermark.
 
+mod drain;
 mod in_sync;
 mod probe;
 mod quorum;
@@ -25,6 +26,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
+pub use drain::{Drain, Drained, drain_timeout_ms};
 pub use in_sync::{AgreedPartition, Outcome, Proposal};
 pub use probe::{Probe, Proof};
 pub use quorum::AgreedQuorum;

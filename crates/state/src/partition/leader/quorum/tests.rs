@@ -1,3 +1,5 @@
+mod drain;
+
 use core::fmt::Debug;
 
 use super::*;

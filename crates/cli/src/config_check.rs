@@ -1,0 +1,67 @@
+//! `config check`: validates the configuration, and names the parts that it has not tried.
+
+use std::path::Path;
+use std::time::Duration;
+
+use chronik_client::{Cluster, Settings, Topics};
+use chronik_config::{Code, LoadedConfig, Problem};
+
+use crate::arguments::{NodeArguments, OldFlags};
+use crate::configuration::{link_sources, load};
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::members_note::members_note;
+use crate::{print, private, store};
+
+const SOURCE_WITHIN: Duration = Duration::from_secs(10);
+
+pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
+    let (sources, loaded) = match load(node, old).and_then(|loaded| Ok((link_sources(&loaded)?, loaded))) {
+        Ok(found) => found,
+        Err(exit) => return exit,
+    };
+    let directories = || [&loaded.node.data_dir].into_iter().chain(&loaded.node.wal_dir);
+    let obstacles: Vec<Problem> = directories().filter_map(|directory| obstacle(directory)).collect();
+    if !obstacles.is_empty() {
+        print::problems(&obstacles);
+        return Exit::Configuration;
+    }
+    directories().for_each(|directory| print::problems(private::exposed(directory).as_slice()));
+    let notes =
+        [loaded.detected_id().map(|text| format!("note: {text}")), members_note(&loaded), untried(&loaded, online)];
+    notes.iter().flatten().for_each(|note| print::remark(note));
+    print::out(&format!("configuration valid: {}\n", print::source(&loaded)));
+    if !online {
+        return Exit::Done;
+    }
+    let of_store = store::check_online(loaded.node.tier.store.as_ref());
+    let of_links = loaded.node.links.iter().zip(sources).map(|(link, source)| try_source(&link.name, source));
+    of_links.fold(of_store, |first, next| if first == Exit::Done { next } else { first })
+}
+
+/// Returns the reason why no user could create or open this directory.
+fn obstacle(directory: &Path) -> Option<Problem> {
+    let file = directory.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir())?;
+    let what = format!("{} cannot be a directory of the node: {} is a file", directory.display(), file.display());
+    Some(Problem::error(Code::Disk, what).fix("correct `data_dir` or `wal_dir`, or move the file"))
+}
+
+fn untried(loaded: &LoadedConfig, online: bool) -> Option<String> {
+    let node = &loaded.node;
+    let parts = [
+        (!online && node.tier.store.is_some(), "the object store (use --online)"),
+        (!online && !node.links.is_empty(), "the sources of the links (use --online)"),
+        (node.cluster.as_ref().is_some_and(|cluster| cluster.discovery.is_some()), "the discovery of other nodes"),
+    ];
+    let parts: Vec<&str> = parts.into_iter().filter_map(|(is_untried, part)| is_untried.then_some(part)).collect();
+    (!parts.is_empty()).then(|| format!("note: not tried: {}", parts.join(", ")))
+}
+
+fn try_source(link: &str, source: Settings) -> Exit {
+    store::block_on(Box::pin(async {
+        let settings = Settings { total_timeout: SOURCE_WITHIN, ..source };
+        let answer = async { Cluster::connect(settings).await?.metadata(Topics::None).await }.await;
+        print::out(&format!("link {link}: login at the source: {}\n", if answer.is_ok() { "ok" } else { "failed" }));
+        answer.map(|_| Exit::Done).map_err(Failure::from)
+    }))
+}
