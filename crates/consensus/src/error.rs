@@ -16,6 +16,11 @@ pub enum NotTaken {
     /// Or somebody forged the leader's word.
     #[error("the leader relies on entries that this member has confirmed but no longer has")]
     Lacks,
+    #[error("this member has lost entries: it does not stand for election, and votes only for members that have them")]
+    Abstains,
+    /// A member with an old copy of its disk has helped to elect the sender.
+    #[error("the metadata leader lacks entry {0}, which this member knows as committed")]
+    Contradicts(u64),
     /// No member says such a thing; the library would panic, or keep it for ever.
     #[error("invalid message: {0}")]
     Unsound(&'static str),

@@ -1,7 +1,7 @@
 //! One member of the group.
 
 use bytes::Bytes;
-use raft::eraftpb::{self, Message};
+use raft::eraftpb::{self, Message, MessageType};
 use raft::{RawNode, Ready, StateRole};
 use thiserror::Error;
 
@@ -92,6 +92,8 @@ pub struct Member {
     settings: Settings,
     /// Handed out by `begin` and not yet done.
     under_way: Option<Ready>,
+    /// See [`Member::lost_entry`].
+    lost_entry: Option<(u64, u64)>,
 }
 
 impl Member {
@@ -136,7 +138,7 @@ impl Member {
         };
         let raw = RawNode::new(&config, store, &logger::logger(settings.id))
             .map_err(|error| BadState::Library(error.to_string()))?;
-        let mut member = Member { raw, settings, under_way: None };
+        let mut member = Member { raw, settings, under_way: None, lost_entry: None };
         member.set_patience();
         Ok(member)
     }
@@ -176,12 +178,25 @@ impl Member {
             return Err(NotTaken::Foreign);
         }
         crate::sound::check(&message, self.raw.raft.raft_log.last_index())?;
+        self.check_election(&message)?;
+        self.check_committed(&message)?;
         let outcome = self.raw.step(message).map_err(|error| match error {
             raft::Error::StepPeerNotFound | raft::Error::StepLocalMsg => NotTaken::Foreign,
             other => NotTaken::Library(other.to_string()),
         });
         self.set_patience();
         outcome
+    }
+
+    /// Notes that this member has confirmed entries up to this term and index, whether it still has them or not.
+    pub fn note_confirmed(&mut self, term: u64, index: u64) {
+        self.lost_entry = self.lost_entry.max(Some((term, index)));
+    }
+
+    /// Returns the term and the index of the last entry that this member is known to have confirmed, while its log ends before it.
+    /// It votes as if it had that entry, and cannot be elected.
+    pub fn lost_entry(&self) -> Option<(u64, u64)> {
+        self.lost_entry.filter(|entry| *entry > (self.last_term(), self.raw.raft.raft_log.last_index()))
     }
 
     /// Appends an entry, on the leader. It is committed once an entry of this index *and this term* is: with another term there, it was lost.
@@ -371,6 +386,33 @@ impl Member {
         let mut matched: Vec<_> = self.raw.raft.prs().iter().map(|(id, progress)| (*id, progress.matched)).collect();
         matched.sort_unstable();
         matched
+    }
+
+    fn check_election(&self, message: &Message) -> Result<(), NotTaken> {
+        let abstains = self.lost_entry().is_some_and(|lost| match message.get_msg_type() {
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote => (message.log_term, message.index) < lost,
+            MessageType::MsgRequestPreVoteResponse | MessageType::MsgRequestVoteResponse => !message.reject,
+            MessageType::MsgTimeoutNow => true,
+            _ => false,
+        });
+        if abstains { Err(NotTaken::Abstains) } else { Ok(()) }
+    }
+
+    /// The library does not compare entries below its commit index: it would confirm them, and go on with another history.
+    fn check_committed(&self, message: &Message) -> Result<(), NotTaken> {
+        let raft = &self.raw.raft;
+        if message.get_msg_type() != MessageType::MsgAppend || message.term < raft.term {
+            return Ok(());
+        }
+        let differs = |(index, term): &(u64, u64)| {
+            // An entry that a snapshot has replaced has term 0.
+            *index <= raft.raft_log.committed
+                && *term != 0
+                && raft.raft_log.term(*index).is_ok_and(|own| own != 0 && own != *term)
+        };
+        let entries = message.entries.iter().map(|entry| (entry.index, entry.term));
+        let first = [(message.index, message.log_term)].into_iter().chain(entries).find(differs);
+        first.map_or(Ok(()), |(index, _)| Err(NotTaken::Contradicts(index)))
     }
 
     fn between_rounds(&self) {

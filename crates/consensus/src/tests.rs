@@ -449,6 +449,20 @@ fn what_no_member_says_is_refused() {
 }
 
 #[test]
+fn a_leader_without_a_committed_entry_is_not_followed() {
+    let mut group = Group::new(3, 3);
+    group.heal();
+    let leader = group.leader().unwrap();
+    let from = group.nodes[(leader + 1) % 3].id;
+    let member = group.nodes[leader].member.as_mut().unwrap();
+    let (to, term, index) = (member.id(), member.standing().term + 1, member.standing().commit);
+    let msg_type = raft::eraftpb::MessageType::MsgAppend as i32;
+    let append = Message { msg_type, from, to, term, index, log_term: term, ..Message::default() };
+    assert_eq!(member.step(append.clone()), Err(NotTaken::Contradicts(index)));
+    assert_eq!(member.step(Message { log_term: term - 1, ..append }), Ok(()));
+}
+
+#[test]
 fn followers_of_a_leader_that_ended_elect_another_at_once() {
     let mut group = Group::new(3, 3);
     group.heal();

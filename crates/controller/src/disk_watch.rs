@@ -20,7 +20,8 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use chronik_log::Storage;
+use chronik_log::disk::DiskCalls;
+use chronik_log::{Storage, probe_disk};
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
@@ -46,6 +47,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const ALONE_LOOK_EVERY: Duration = Duration::from_secs(1);
 const ALONE_LIMIT_MS: u64 = 3000;
 
+/// How often the disk of the data directory is probed, if the write-ahead log has another one.
+const PROBE_EVERY: Duration = Duration::from_secs(1);
+
 /// The position of the call of the write-ahead log in [`Storage::open_disk_calls`].
 const WAL_CALL: usize = 0;
 
@@ -70,27 +74,47 @@ impl DiskMonitor {
     /// Starts the monitor's thread. It ends when the node stops.
     pub fn spawn(self) -> std::io::Result<JoinHandle<()>> {
         let shutdown = Arc::clone(&self.shutdown);
+        let probes = self.spawn_probes()?;
         let body = move || match event_loop() {
-            Ok(event_loop) => event_loop.block_on(watch(&Rc::new(self))),
+            Ok(event_loop) => event_loop.block_on(watch(&Rc::new(self), &probes)),
             Err(error) => {
                 self.shutdown.fail(&format_args!("the thread that watches the disk got no event queue: {error}"))
             }
         };
         thread::spawn("disk-watch".to_owned(), "the thread that watches the disk", &shutdown, Box::new(body))
     }
+
+    /// With `wal_dir`, no commit shows that the data disk hangs, and producers wait once the memory of the log is full. The writes
+    /// of segments are too large to be timed. A stop does not wait for this thread.
+    fn spawn_probes(&self) -> std::io::Result<Arc<DiskCalls>> {
+        let probes = Arc::new(DiskCalls::default());
+        if self.storage.wal_directory().is_some() {
+            let (calls, shutdown) = (Arc::clone(&probes), Arc::clone(&self.shutdown));
+            let (disk, data_dir) = (self.storage.shared_disk(), self.config.data_dir.clone());
+            let body = move || {
+                while !shutdown.is_stopping() {
+                    // An error is an answer. The writes of records report their own.
+                    let _ = calls.during(|| probe_disk(disk.as_ref(), &data_dir));
+                    std::thread::sleep(PROBE_EVERY);
+                }
+            };
+            thread::spawn("disk-probe".to_owned(), "the thread that probes the disk", &self.shutdown, Box::new(body))?;
+        }
+        Ok(probes)
+    }
 }
 
-fn open_calls(monitor: &DiskMonitor) -> impl Iterator<Item = Option<u64>> {
-    monitor.storage.open_disk_calls().into_iter().chain([monitor.metadata.open_disk_call()])
+fn open_calls(monitor: &DiskMonitor, probes: &DiskCalls) -> impl Iterator<Item = Option<u64>> {
+    monitor.storage.open_disk_calls().into_iter().chain([monitor.metadata.open_disk_call(), probes.open()])
 }
 
-async fn watch(monitor: &Rc<DiskMonitor>) {
+async fn watch(monitor: &Rc<DiskMonitor>, probes: &DiskCalls) {
     let session_ms = monitor.config.cluster.as_ref().map_or(ALONE_LIMIT_MS, |cluster| cluster.session_timeout_ms);
     let look_every = if monitor.cluster.is_some() { LOOK_EVERY } else { ALONE_LOOK_EVERY };
     let watch =
         DiskWatch::new(i64::try_from(session_ms).unwrap_or(i64::MAX), look_every.as_millis() as i64, steady_ms());
     // The calls that acknowledgements of records wait for, and the files that the control thread writes.
-    let mut disks = vec![watch; open_calls(monitor).count()];
+    let mut disks = vec![watch; open_calls(monitor, probes).count()];
     let mut stopping = monitor.shutdown.stopping();
     let mut reports = Reports::default();
     loop {
@@ -99,7 +123,7 @@ async fn watch(monitor: &Rc<DiskMonitor>) {
             () = sleep(look_every) => {}
         }
         let state = &monitor.disk;
-        let (open, now_ms) = (open_calls(monitor), steady_ms());
+        let (open, now_ms) = (open_calls(monitor, probes), steady_ms());
         let silences = disks.iter_mut().zip(open).map(|(disk, open)| disk.look(open, now_ms));
         let longest =
             silences.enumerate().filter_map(|(call, silent_ms)| Some((silent_ms?.unsigned_abs(), call))).max();

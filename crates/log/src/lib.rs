@@ -7,7 +7,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `batch`, `disk`, `large_copy`, `mutation`
-//! - `chunk`, `committed`, `damage`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `vote`
+//! - `chunk`, `committed`, `damage`, `disk_probe`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `torn`, `vote`
 //! - `gather`, `wal`
 //! - `checkpoint`, `options`
 //! - `partition`, `wal_directory`
@@ -19,6 +19,7 @@ mod chunk;
 pub mod committed;
 mod damage;
 pub mod disk;
+mod disk_probe;
 mod errors;
 mod gather;
 mod identity;
@@ -31,12 +32,14 @@ pub mod records;
 pub mod run_files;
 pub mod snapshot;
 mod storage;
+pub mod torn;
 pub mod vote;
 mod wal;
 mod wal_directory;
 
 pub use chunk::ChunkSlice;
 pub use damage::DamagedSegment;
+pub use disk_probe::probe_disk;
 pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError, WalDirectoryError};
 pub use options::StorageOptions;
 pub use partition::{Admission, NonEmptyBatches, first_in_batch};

@@ -27,6 +27,11 @@ pub const CLEAN: Mark = Mark { name: "clean", magic: *b"CHKCLEAN" };
 pub const REGISTERS: Mark = Mark { name: "registers", magic: *b"CHKREGIS" };
 /// Holds the index of the snapshot that `cluster recover` writes, until all directories are rewritten.
 pub const RECOVERS: Mark = Mark { name: "recovers", magic: *b"CHKRECOV" };
+/// Holds the index of a committed entry that a metadata leader has contradicted. The node does not start.
+pub const CONTRADICTED: Mark = Mark { name: "contradicted", magic: *b"CHKCONTR" };
+/// Hold the term and the index of the last metadata entry that the node has confirmed and lost, until it has that entry again.
+pub const LOST_ENTRY: [Mark; 2] =
+    [Mark { name: "lost-term", magic: *b"CHKLOSTT" }, Mark { name: "lost-index", magic: *b"CHKLOSTI" }];
 
 impl Mark {
     /// Returns its number if it is there, and leaves it in place.

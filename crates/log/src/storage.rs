@@ -43,7 +43,7 @@ pub struct Recovered {
     pub entries: u64,
     /// Their bytes.
     pub bytes: u64,
-    /// A write was cut short by a crash; its whole entries were kept, the rest was never acknowledged.
+    /// The last write was cut short by a crash, or is damaged. Its whole entries were kept.
     pub torn_tail: bool,
     /// Logs that end before a large batch which had not reached its segment whole. It was never called durable.
     pub torn_logs: usize,
@@ -60,6 +60,8 @@ pub struct Storage {
     pub(crate) shared: Arc<Shared>,
     logs: RwLock<FxHashMap<LogId, Arc<PartitionLog>>>,
     wal_directory: Mutex<WalDirectory>,
+    /// This start has found a torn write.
+    is_torn: std::sync::atomic::AtomicBool,
     _lock: Box<dyn Any + Send + Sync>,
 }
 
@@ -67,6 +69,18 @@ impl Storage {
     /// The log, if there is one.
     pub fn log(&self, id: LogId) -> Option<Arc<PartitionLog>> {
         self.logs.read().get(&id).cloned()
+    }
+
+    /// Returns whether the disk may have lost confirmed writes since [`Storage::forget_torn`] ([`crate::torn`]).
+    pub fn is_torn(&self) -> bool {
+        let is_marked = || crate::torn::is_marked(self.disk(), &self.shared.options.data_directory).unwrap_or(true);
+        self.is_torn.load(std::sync::atomic::Ordering::Relaxed) || is_marked()
+    }
+
+    /// Notes that the metadata has taken [`Storage::is_torn`] into account.
+    pub fn forget_torn(&self) -> std::io::Result<()> {
+        self.is_torn.store(false, std::sync::atomic::Ordering::Relaxed);
+        crate::torn::unmark(self.disk(), &self.shared.options.data_directory)
     }
 
     /// The log, made if there is none, with this configuration in effect.

@@ -15,7 +15,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `codec`, `order`
+//! - `codec`, `lost_entry`, `order`
 //! - `decision`, `error`
 //! - `journal`
 //! - `snapshot`
@@ -26,6 +26,7 @@ pub mod codec;
 pub mod decision;
 mod error;
 mod journal;
+mod lost_entry;
 mod membership;
 mod open;
 pub mod order;

@@ -18,7 +18,7 @@ use crate::error::OpenError;
 use crate::journal::{Journal, offset_of};
 use crate::order::{Order, upheld};
 use crate::raft::set_aside;
-use crate::{MetadataRaft, decision, snapshot};
+use crate::{MetadataRaft, decision, lost_entry, snapshot};
 
 /// What the files beside the log say.
 #[derive(Debug, Clone)]
@@ -115,8 +115,13 @@ impl MetadataRaft {
         let image = decision::image(&snapshot.data)
             .map_err(|source| OpenError::Record { offset: offset_of(snapshot.index), source })?;
         let applied_index = snapshot.index;
-        let member = Member::new(options.settings, consensus::Saved { hard_state, snapshot, entries })?;
+        let mut member = Member::new(options.settings, consensus::Saved { hard_state, snapshot, entries })?;
+        let lost_entry = lost_entry::read(options.disk.as_ref(), &options.data_directory)?;
+        if let Some((term, index)) = lost_entry.filter(|_| upheld(Order::LostEntriesAreRemembered)) {
+            member.note_confirmed(term, index);
+        }
         Ok(MetadataRaft {
+            lost_entry,
             controller: Controller::new(options.controller.clone(), image.clone()),
             applied: image,
             applied_index,

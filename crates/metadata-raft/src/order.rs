@@ -31,10 +31,20 @@ pub enum Order {
     /// At a start, all changes of the membership in the log except the last count as committed, since a leader proposes one only after the one
     /// before. Else a member that crashed before it kept the commit index is two changes behind, and its majority need not overlap the leader's.
     EarlierChangesAreCommitted,
+    /// A member that learns of confirmed entries which it has lost votes as if it had them. Else it elects a member that lacks them too.
+    LostEntriesCountInVotes,
+    /// It also does so after a restart.
+    LostEntriesAreRemembered,
+    /// Entries are confirmed only after a later write is durable too. Else a start takes damage to them for a torn write, and the member
+    /// votes without them.
+    EntriesAreSealed,
 }
 
 impl Order {
-    /// All of them.
+    /// The rules for disks that lose writes, which are not in [`Order::ALL`].
+    pub const OUTAGES: [Order; 3] = [Order::LostEntriesCountInVotes, Order::LostEntriesAreRemembered, Order::EntriesAreSealed];
+
+    /// The other rules.
     pub const ALL: [Order; 10] = [
         Order::StoredBeforeSaid,
         Order::VoteIsKept,

@@ -26,7 +26,7 @@ use crate::codec::CodecError;
 use crate::error::JournalError;
 use crate::journal::{Journal, offset_of};
 use crate::order::{Order, upheld};
-use crate::{decision, snapshot};
+use crate::{decision, lost_entry, snapshot};
 
 /// A node's member of the metadata Raft group: it stores, sends, commits and applies entries, in that order.
 pub struct MetadataRaft {
@@ -44,6 +44,8 @@ pub struct MetadataRaft {
     pub(crate) vote_is_written: bool,
     /// Not on the only member of a group, and not while there is no room for it.
     pub(crate) committed: Option<CommittedIndex>,
+    /// [`Member::lost_entry`], as the disk has it.
+    pub(crate) lost_entry: Option<(u64, u64)>,
     pub(crate) settings: ControllerSettings,
     /// Everything decided: what is applied, and what this leader has proposed on top of it.
     pub(crate) controller: Controller,
@@ -94,6 +96,9 @@ pub enum MetadataRaftError {
     /// How far the log is committed could not be written.
     #[error("metadata/committed cannot be written: {0}")]
     Committed(std::io::Error),
+    /// The loss of entries could not be noted.
+    #[error("the marks of lost entries in the directory `metadata` cannot be written: {0}")]
+    LostEntry(std::io::Error),
     /// A leader's snapshot could not be written.
     #[error("{0}")]
     Snapshot(#[from] SnapshotError),
@@ -196,7 +201,12 @@ impl MetadataRaft {
             let image = decision::image(&snapshot.data).map_err(|error| StepError::Snapshot(error.to_string()))?;
             self.check_own(&image).map_err(|error| StepError::Snapshot(error.to_string()))?;
         }
-        Ok(self.member.step(message)?)
+        let (term, commit) = (message.term, message.commit);
+        let stepped = self.member.step(message);
+        if stepped == Err(NotTaken::Lacks) && upheld(Order::LostEntriesCountInVotes) {
+            self.member.note_confirmed(term, commit);
+        }
+        Ok(stepped?)
     }
 
     /// Proposes records that were decided upon [`MetadataRaft::decider`]. `tell` hears true once they are committed and applied, false if
@@ -261,7 +271,15 @@ impl MetadataRaft {
             self.look_at_role();
         }
         self.snapshot_membership();
-        Ok(())
+        self.remember_lost_entry()
+    }
+
+    fn remember_lost_entry(&mut self) -> Result<(), MetadataRaftError> {
+        let entry = self.member.lost_entry();
+        if std::mem::replace(&mut self.lost_entry, entry) == entry {
+            return Ok(());
+        }
+        self.disk_calls.during(|| lost_entry::write(self.disk.as_ref(), &self.data_directory, entry)).map_err(MetadataRaftError::LostEntry)
     }
 
     async fn store(
@@ -283,6 +301,13 @@ impl MetadataRaft {
             && upheld(Order::EntriesAreSynced)
         {
             sync(lsn).await?;
+            // The only voter has no other member to outvote.
+            if self.member.membership().voters.len() > 1
+                && upheld(Order::EntriesAreSealed)
+                && let Some(seal) = self.journal.log().seal_durable()
+            {
+                sync(seal).await?;
+            }
         }
         Ok(())
     }

@@ -31,6 +31,10 @@ pub(crate) fn open_directory(
     if found.is_some() && mark::RECOVERS.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)?.is_some() {
         return Err(StartError::InterruptedRecovery);
     }
+    if let Some(index) = mark::CONTRADICTED.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)? {
+        let node_id = found.map_or(config.node_id, |identity| identity.node_id);
+        return Err(StartError::Contradicted(chronik_controller::control::Contradicted { index, node_id }));
+    }
     storage.load_damaged_segments();
     // A cluster of several gets its id when it is founded, a follower from its leader.
     let is_alone = config.cluster.is_none() && !config.follows();

@@ -36,6 +36,9 @@ pub enum StartError {
          Fix: run chronik-server cluster recover again, with the same directories"
     )]
     InterruptedRecovery,
+    /// An earlier run has stopped for this reason.
+    #[error("{0}")]
+    Contradicted(chronik_controller::control::Contradicted),
     /// The cluster could not be bootstrapped.
     #[error("{0}")]
     Founding(#[from] chronik_controller::bootstrap::BootstrapError),

@@ -117,6 +117,19 @@ fn large_batches_are_written_once_and_a_start_does_not_read_them() {
 }
 
 #[test]
+fn a_flipped_bit_in_the_last_large_batch_is_remembered_over_restarts() {
+    let node = Node::ready();
+    assert!(node.append(0, LARGE).needs_segments);
+    node.round();
+    let (disk, segment) = (node.disk.restart(Stop::PowerCut), node.files("log").remove(0));
+    disk.rot(&segment, (LARGE + LARGE / 2) as u64, 0);
+    let node = Node::open(disk).restart(Stop::PowerCut);
+    assert_eq!((node.log(0).log_end_offset(), node.storage.is_torn()), (1, true));
+    node.storage.forget_torn().unwrap();
+    assert!(!node.restart(Stop::PowerCut).storage.is_torn());
+}
+
+#[test]
 fn a_small_batch_waits_only_for_large_ones_of_its_own_log() {
     let node = Node::ready();
     let (large, behind, beside) = (node.append(0, LARGE), node.append(0, SMALL), node.append(1, SMALL));
@@ -128,6 +141,7 @@ fn a_small_batch_waits_only_for_large_ones_of_its_own_log() {
 
     let node = node.restart(Stop::PowerCut);
     assert_eq!(node.recovered.torn_logs, 1);
+    assert!(!node.storage.is_torn(), "a batch that never reached its segment was not acknowledged");
     assert_eq!([0, 1].map(|partition| node.log(partition).log_end_offset()), [1, 1]);
     node.append(0, SMALL);
     node.round();

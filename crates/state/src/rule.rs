@@ -143,6 +143,21 @@ pub enum Rule {
     UnheardLeadNothing,
     /// Who hears nobody says nothing of a leader. Else nodes that are cut off depose one that is well.
     DeafAreNotBelieved,
+    /// A replica that has found signs of lost writes is no evidence that a record is absent (Alagappan et al., "Protocol-Aware
+    /// Recovery for Consensus-Based Storage", FAST 2018). Else it elects a replica that was behind, and the intact one truncates.
+    TornLogsAreNoEvidence,
+    /// A leader without free space gives way to a replica that has some. Else one full disk stops all writes.
+    FullLeadersGiveWay,
+    /// So does a leader that reaches fewer replicas than a commit needs, however many other nodes hear it.
+    CutOffLeadersGiveWay,
+    /// Such a leader also gives way to an eligible leader. Else it stays for ever once its followers have left the in-sync set.
+    EligibleLeadersTakeOver,
+    /// Of the voters with all committed records, one that can commit leads. Else leaders that cannot commit take turns.
+    FitVotersLead,
+    /// The metadata leader gives way to a voter that is connected to more nodes. Else it keeps healthy nodes fenced.
+    BestConnectedVoterLeads,
+    /// A follower on probation joins at once while the in-sync set is below its minimum. Else all writes are refused meanwhile.
+    ProbationEndsBelowMinimum,
     /// Each write to a disk is waited for anew. Else a disk that is slow and always busy counts as one that does not answer.
     SlowDisksAnswer,
     /// A replica with damaged records is not in sync, and does not lead, while others are enough. Else readers of these records wait although other
@@ -453,6 +468,16 @@ impl Rule {
         Rule::UnsyncedCandidatesAllReport,
         Rule::CommittedRecordsStay,
         Rule::LossIsDeclared,
+    ];
+
+    /// The rules for one bad disk or link, which are not in [`Rule::ALL`].
+    pub const OUTAGES: [Rule; 6] = [
+        Rule::TornLogsAreNoEvidence,
+        Rule::FullLeadersGiveWay,
+        Rule::CutOffLeadersGiveWay,
+        Rule::EligibleLeadersTakeOver,
+        Rule::FitVotersLead,
+        Rule::BestConnectedVoterLeads,
     ];
 
     /// The rules of quorum commit, which are not in [`Rule::ALL`].

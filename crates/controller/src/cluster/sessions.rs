@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
-use chronik_state::metadata::hearing::{Hearing, unheard};
+use chronik_state::metadata::connectivity::Connectivity;
 use chronik_state::metadata::survey::Survey;
 
 use crate::messages::DiskShortage;
@@ -24,11 +24,11 @@ pub struct Sessions {
     heard: BTreeMap<BrokerId, Instant>,
     /// Those that live and whose disk does not answer: since when, and when they said so last. They tell everybody, also those who do not lead.
     disk_silent: BTreeMap<BrokerId, (Instant, Instant)>,
-    /// Whom each of them hears on the connections for records, as it said last.
-    hearing: BTreeMap<BrokerId, Hearing>,
+    /// The reported connections for the metadata.
+    pub(crate) connectivity: Connectivity,
     /// Brokers whose disks have too little free space to take records.
     shortages: BTreeMap<BrokerId, DiskShortage>,
-    /// The reported logs of partitions without a leader.
+    /// The reported logs of partitions without a leader, and the reported links and disks.
     pub survey: Survey,
 }
 
@@ -66,33 +66,6 @@ impl Sessions {
         let since = now.checked_sub(Duration::from_millis(silent_ms)).unwrap_or(now);
         self.disk_silent.insert(broker, (known.unwrap_or(since), now));
         known.is_none()
-    }
-
-    /// A broker says which others it hears on the connections for records; the released version does not, and is silent there for longer than
-    /// the others wait for heartbeats.
-    pub(crate) fn hears(&mut self, broker: BrokerId, hearing: Option<Hearing>) {
-        match hearing {
-            Some(hearing) => self.hearing.insert(broker, hearing),
-            None => self.hearing.remove(&broker),
-        };
-    }
-
-    /// Brokers whose records do not arrive at most of the others.
-    pub fn unheard(&self, image: &Image) -> Vec<BrokerId> {
-        if self.hearing.values().all(|hearing| hearing.unheard.is_empty()) {
-            return Vec::new();
-        }
-        let active: Vec<BrokerId> = image.active_brokers().map(|broker| broker.id).collect();
-        unheard(&active, &self.hearing)
-    }
-
-    /// Returns the brokers whose records do not reach at least one running broker that gets those of others.
-    pub(crate) fn unheard_by_any(&self, image: &Image) -> Vec<BrokerId> {
-        let reports = self.hearing.iter().filter(|(id, hearing)| image.is_active(**id) && hearing.heard > 0);
-        let mut unheard: Vec<BrokerId> = reports.flat_map(|(_, hearing)| hearing.unheard.iter().copied()).collect();
-        unheard.sort_unstable();
-        unheard.dedup();
-        unheard
     }
 
     /// Since when the disk of a broker has not answered, as it says itself.
@@ -219,17 +192,6 @@ mod tests {
         };
         image.apply(&Record::Broker(broker));
         image
-    }
-
-    #[test]
-    fn one_running_broker_that_hears_others_is_enough_to_name_an_unheard_one() {
-        let unheard = |is_fenced, heard| {
-            let mut sessions = Sessions::default();
-            sessions.hears(7, Some(Hearing { unheard: vec![2], heard }));
-            sessions.unheard_by_any(&image(is_fenced))
-        };
-        assert_eq!(unheard(false, 1), [2]);
-        assert!(unheard(false, 0).is_empty() && unheard(true, 1).is_empty());
     }
 
     #[test]

@@ -27,9 +27,9 @@ pub(super) async fn balance(control: Rc<Control>) {
         if !sheds && look % LOOKS_PER_PREFERRED_ELECTION != 0 {
             continue;
         }
-        let unheard = control.cluster.sessions.lock().unheard(&image);
+        let avoided = control.cluster.sessions.lock().survey.conditions.avoided(&image);
         let elect = if sheds { Controller::shed_leaders } else { Controller::rebalance_leaders };
-        match control.metadata.submit_planned(&control.reactor, |controller| elect(controller, &unheard)).await {
+        match control.metadata.submit_planned(&control.reactor, |controller| elect(controller, &avoided)).await {
             Ok(0) => {}
             Ok(partitions) if sheds => {
                 info!(nodes = ?overloaded, partitions, "nodes led more than twice the average: leaderships have moved");

@@ -55,6 +55,13 @@ pub(super) async fn live(control: Rc<Control>) {
     let mut joined = control.cluster.joined();
     // The sender lives as long as the node.
     let _ = joined.wait_for(|joined| *joined).await;
+    if control.storage.is_torn() {
+        // The node has learnt of lost entries since its registration.
+        register(&control).await;
+        if control.shutdown.has_failed() {
+            return;
+        }
+    }
     let every = control.session_timeout() / 10;
     let mut applied = control.cluster.applied.subscribe();
     let mut synced = Synced::default();
@@ -120,7 +127,14 @@ async fn register(control: &Control) {
         metadata_end_offset: control.cluster.last_run.metadata_end_offset,
         min_in_sync_replicas: control.node_config.min_in_sync_replicas(),
         listeners: super::listeners::of_config(&control.node_config),
+        is_torn: control.storage.is_torn(),
     };
+    if request.is_torn {
+        warn!(
+            "the last writes before this start are incomplete, as after a power cut, or the disk has lost them: until \
+             the replicas of this node are in sync again, elections wait for other replicas that may have more records"
+        );
+    }
     let mut waiting = Waiting::since(Instant::now());
     loop {
         if let Err(error) = check_max_level(&control.cluster.known(), &control.node_config) {
@@ -134,7 +148,8 @@ async fn register(control: &Control) {
         match response.as_ref().map(|response| response.refusal()) {
             Some(Refusal::None) => {
                 // Before the first heartbeat, by which it is let in: from then on its disk has to know of this run.
-                return match mark::REGISTERS.take(control.storage.disk(), &control.node_config.data_dir) {
+                let taken = mark::REGISTERS.take(control.storage.disk(), &control.node_config.data_dir);
+                return match taken.and_then(|_| request.is_torn.then(|| control.storage.forget_torn()).transpose()) {
                     Ok(_) => {}
                     Err(error) => control.shutdown.fail(&format_args!(
                         "the file that marks a pending registration could not be removed: {error}"
@@ -156,6 +171,8 @@ async fn register(control: &Control) {
                 ));
             }
             Some(Refusal::StaleDirectory) => {
+                // A service manager starts the node again, perhaps before it has got any of the entries that it has lost.
+                control.attend(|raft| raft.member.note_confirmed(raft.standing().term, u64::MAX)).await;
                 return control.shutdown.fail(&stale_directory(control.node_config.node_id));
             }
             Some(Refusal::OtherSites) => {
@@ -198,6 +215,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         disk_silence: None,
         stays: !control.leaves.get(),
         hearing: Some(hearing(control)),
+        connected: Some(super::give_way::connected_peers(control)),
         damaged: damaged_replicas(&control.storage),
         directory_id: control.cluster.directory_id.to_vec(),
         sites: Some(SiteSettings::of(control.config.site.as_ref())),

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use chronik_metadata_raft::index_at;
 use chronik_state::ids::{BrokerId, LogId, Offset, TopicId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
-use chronik_state::metadata::hearing::Hearing;
 use chronik_state::metadata::{
     BrokerRegistration, ClusterStart, Decision, Image, LastRun, MetadataError, Partition, Restart, SupportedFeature,
     members,
@@ -16,7 +15,7 @@ use chronik_state::partition::leader::{Outcome, Proposal};
 use futures_util::future::join_all;
 use tracing::{debug, info, warn};
 
-use super::{log_reports, peer_request};
+use super::{give_way, log_reports, peer_request};
 use crate::bootstrap::endpoints;
 use crate::control::Control;
 use crate::messages::*;
@@ -24,8 +23,6 @@ use crate::metadata::{SubmitError, offset_of};
 
 /// How often the leader looks for brokers that are silent.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How often others are elected in the place of nodes that are not heard, while that lasts.
-const REPLACE_EVERY: Duration = Duration::from_secs(1);
 
 /// Gives a process its broker epoch (KIP-631).
 pub(super) async fn register(control: &Control, request: RegisterRequest) -> RegisterResponse {
@@ -109,7 +106,7 @@ fn registration(request: &RegisterRequest) -> Option<BrokerRegistration> {
         endpoints: [endpoints(from)?, super::listeners::endpoints(&request.listeners)?].concat(),
         rack: request.rack.clone(),
         // A node whose disk is damaged does not come so far.
-        restart: Restart::Crash,
+        restart: if request.is_torn { Restart::Torn } else { Restart::Crash },
         confirms_unsynced: !request.syncs_first,
         min_in_sync_replicas: request.min_in_sync_replicas,
         fenced: true,
@@ -138,11 +135,7 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
         sessions.heard(id, epoch, request.applied_index, Instant::now());
         sessions.note_shortage(id, request.shortage)
     };
-    let hearing = request
-        .hearing
-        .as_ref()
-        .map(|HearingReport { unheard, heard }| Hearing { unheard: unheard.clone(), heard: *heard as usize });
-    control.cluster.sessions.lock().hears(id, hearing);
+    give_way::note_reports(control, &request);
     control.cluster.heard.notify_waiters();
     let metadata = &control.metadata;
     if let Err(error) = super::sites::store(control, &image, &request).await {
@@ -299,7 +292,8 @@ pub(super) async fn watch_sessions(control: Rc<Control>) {
             }
         }
         fence_silent_site(&control).await;
-        replace_unheard(&control, &mut replaced_at, now).await;
+        give_way::replace_unfit_leaders(&control, &mut replaced_at).await;
+        give_way::transfer_to_better_connected(&control).await;
     }
 }
 
@@ -317,26 +311,6 @@ async fn fence_silent_site(control: &Control) {
         }
     }))
     .await;
-}
-
-/// Others lead in the place of those whose records do not arrive.
-async fn replace_unheard(control: &Control, replaced_at: &mut Instant, now: Instant) {
-    let unheard = control.cluster.sessions.lock().unheard(&control.cluster.known());
-    if unheard.is_empty() || now.duration_since(*replaced_at) < REPLACE_EVERY {
-        return;
-    }
-    *replaced_at = now;
-    match control.metadata.submit(&control.reactor, |controller| controller.replace_unheard(&unheard)).await {
-        Ok(0) => {}
-        Ok(partitions) => warn!(
-            nodes = ?unheard, partitions,
-            "most other nodes do not receive records from these nodes, but receive records from each other: other \
-             in-sync replicas become leaders. Check the network from these nodes to the `wal` addresses of the \
-             others"
-        ),
-        // Tried again at the next look.
-        Err(error) => debug!(nodes = ?unheard, "the leaderships of unreachable nodes could not be moved: {error}"),
-    }
 }
 
 /// The process behind a broker is gone for certain: nobody listens where it did.

@@ -9,6 +9,7 @@
 
 mod drain;
 mod finalize;
+mod give_way;
 mod group_lags;
 mod isolation;
 mod leaders;
@@ -34,7 +35,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chronik_consensus::{Message, NotTaken};
-use chronik_log::Storage;
+use chronik_log::{Storage, mark};
 use chronik_metadata_raft::{MetadataRaft, StepError};
 use chronik_runtime::config::{ClusterConfig, Config};
 use chronik_runtime::live::LiveConfig;
@@ -125,6 +126,20 @@ struct Control {
     reporter: log_reports::Reporter,
     /// An election is being called in the place of a metadata leader that has ended, or whose disk hangs.
     gives_up: Cell<bool>,
+}
+
+/// The cluster has gone on without metadata that this node knows as committed.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the metadata leader lacks entry {index}, which the cluster had committed\n\n\
+     A node with an old copy of its disk has helped to elect it. This data directory may have topics and records that \
+     no other node has.\n\n\
+     Fix: copy this directory. To keep its state, recover the cluster from it (docs/operate/recover.md). To keep the \
+     state of the others, start this node with an empty one and run: chronik-server cluster replace-node {node_id}"
+)]
+pub struct Contradicted {
+    pub index: i64,
+    pub node_id: BrokerId,
 }
 
 /// Who leads the metadata.
@@ -451,6 +466,7 @@ impl Control {
                 match raft.step(message) {
                     Ok(()) => {}
                     Err(StepError::NotTaken(NotTaken::Lacks)) => self.on_lack(),
+                    Err(StepError::NotTaken(NotTaken::Contradicts(index))) => self.on_contradiction(index),
                     Err(error) => debug!(from, "a Raft message was rejected: {error}"),
                 }
             }
@@ -458,8 +474,19 @@ impl Control {
         .await;
     }
 
-    /// It hears no leader that counts on what it does not have, so it does nothing, and says why. It does not end by somebody's mere word: the
-    /// next leader refuses it when it registers.
+    /// Following that leader would delete the topics and truncate the records that only this node has.
+    fn on_contradiction(&self, index: u64) {
+        // After a restart the leader may send a snapshot, which cannot be compared.
+        if let Err(error) =
+            mark::CONTRADICTED.leave(self.storage.disk(), &self.node_config.data_dir, index.cast_signed())
+        {
+            warn!("the mark that keeps this node from starting again could not be written: {error}");
+        }
+        self.shutdown.fail(&Contradicted { index: index.cast_signed(), node_id: self.node_config.node_id });
+    }
+
+    /// The node cannot follow a leader that counts on entries which it has lost, and says why. It votes only for members that have them. The
+    /// next leader sends them again, and decides about its registration.
     fn on_lack(&self) {
         if self.lack_told.replace(true) {
             return;

@@ -42,12 +42,12 @@ pub(super) async fn keep_leaders(control: Rc<Control>) {
             continue;
         }
         // After a handover, commits wait for every in-sync follower: one stalled connection of the new leader stops them.
-        let unheard = control.cluster.sessions.lock().unheard_by_any(&image);
-        if settled.0.as_ptr() == Arc::as_ptr(&image) && settled.1 == unheard {
+        let avoided = control.cluster.sessions.lock().survey.conditions.avoided(&image);
+        if settled.0.as_ptr() == Arc::as_ptr(&image) && settled.1 == avoided {
             continue;
         }
-        match control.metadata.submit_planned(&control.reactor, |controller| controller.lead_in_sites(&unheard)).await {
-            Ok(0) => settled = (Arc::downgrade(&image), unheard),
+        match control.metadata.submit_planned(&control.reactor, |controller| controller.lead_in_sites(&avoided)).await {
+            Ok(0) => settled = (Arc::downgrade(&image), avoided),
             Ok(partitions) => info!(partitions, "leaders move to the sites that their topics name"),
             Err(error) => debug!("leaders could not be moved to their sites: {error}"),
         }

@@ -236,6 +236,9 @@ pub(crate) struct RegisterRequest {
     pub min_in_sync_replicas: i32,
     #[prost(message, repeated, tag = "10")]
     pub listeners: Vec<NamedListener>,
+    /// Its disk may have lost writes that it had confirmed.
+    #[prost(bool, tag = "11")]
+    pub(crate) is_torn: bool,
 }
 
 /// The advertised address of an entry of `[[listeners]]`.
@@ -321,6 +324,9 @@ pub(crate) struct HeartbeatRequest {
     /// Absent unless its disk has too little free space to take records.
     #[prost(message, optional, tag = "23")]
     pub shortage: Option<DiskShortage>,
+    /// Absent before version 0.12.
+    #[prost(message, optional, tag = "24")]
+    pub(crate) connected: Option<ConnectedPeers>,
     /// Partitions of which its replica has damaged records that another one may have.
     #[prost(message, repeated, tag = "30")]
     pub damaged: Vec<DamagedReplica>,
@@ -345,6 +351,13 @@ pub(crate) struct HearingReport {
     pub unheard: Vec<i32>,
     #[prost(uint32, tag = "2")]
     pub heard: u32,
+}
+
+/// See `chronik_state::metadata::connectivity`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ConnectedPeers {
+    #[prost(sint32, repeated, tag = "1")]
+    pub(crate) node_ids: Vec<i32>,
 }
 
 /// A broker lives, and its disk does not answer: others are to lead.

@@ -108,6 +108,11 @@ impl Directory {
         vote::write(&RealDisk, path, Vote { term: snapshot.term, voted_for: 0 }).map_err(failed(path))?;
         // A node that waited for the lost majority has left this mark, and would be refused as a stale directory.
         mark::REGISTERS.take(&RealDisk, path).map_err(failed(path))?;
+        mark::LOST_ENTRY
+            .iter()
+            .chain([&mark::CONTRADICTED])
+            .try_for_each(|mark| mark.take(&RealDisk, path).map(drop))
+            .map_err(failed(path))?;
         // After a crash the node would not stay the eligible leader of topics with chronik.sync=interval.
         let epoch = image.broker(id).expect("a survivor is a member").epoch;
         mark::CLEAN.leave(&RealDisk, path, epoch).map_err(failed(path))?;

@@ -42,6 +42,8 @@ pub(super) struct ReferredEnd {
 /// Memory and knowledge that the verifications of one start share.
 #[derive(Default)]
 pub(crate) struct Verifier {
+    /// The last batch was written at least in part, and is not intact. It may have been acknowledged.
+    pub(crate) has_found_damage: bool,
     buffer: Vec<u8>,
     synced: FxHashSet<PathBuf>,
 }
@@ -73,6 +75,7 @@ impl PartitionLog {
         // The disk may be full, and the entry that discards a torn reference needs space. A failure only leaves it reserved.
         let _ = file.as_ref().filter(|_| is_first).map(|file| file.unreserve());
         let length = file.as_ref().map(|file| file.length()).transpose().map_err(failed)?;
+        verifier.has_found_damage = length > Some(end - batch_bytes as u64);
         let Some(file) = file.filter(|_| length >= Some(end)) else { return Ok(is_file_lost(length, start)) };
         verifier.buffer.resize(tail_bytes + batch_bytes, 0);
         if !file.is_cached(start, end - start) {
@@ -87,7 +90,9 @@ impl PartitionLog {
         let is_same = batch.starts_with(&header) || lacks(Mutation::ReusedSpaceUnchecked);
         let is_whole =
             BatchView::parse(batch).and_then(BatchView::verify).is_ok() || lacks(Mutation::ReferencesUnchecked);
-        Ok((has_tail || lacks(Mutation::TailUnchecked)) && is_same && is_whole)
+        let is_intact = (has_tail || lacks(Mutation::TailUnchecked)) && is_same && is_whole;
+        verifier.has_found_damage = !is_intact && batch.iter().any(|byte| *byte != 0);
+        Ok(is_intact)
     }
 
     /// Writes down that the log's entries from `lsn` on do not count: later blocks will vouch for all references before them.

@@ -37,6 +37,16 @@ impl PartitionLog {
         Ok(lsn)
     }
 
+    /// Appends an entry that changes nothing. Once it is durable, a start cannot take damage to what was durable before this
+    /// call for a torn write. Returns its position; none if the disk has no room to spare.
+    pub fn seal_durable(&self) -> Option<Lsn> {
+        if self.shared.is_scarce() {
+            return None;
+        }
+        let mut state = self.state.lock();
+        self.log_decision(&mut state, EntryKind::LogStart, &offset_payload(self.log_start_offset())).ok()
+    }
+
     /// Cuts the log's end: the batch that holds `offset`, and all after it, are gone. Returns when that is durable,
     /// for a follower that must not forget it (KIP-101). For slow paths: it waits for the disk.
     ///

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
 use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use parking_lot::{Condvar, Mutex, RwLock};
@@ -52,6 +52,11 @@ impl Storage {
         let pool = ChunkPool::new(options.chunk_bytes, options.chunks_kept);
         let (file, loaded) = CheckpointFile::open(&disk, &root)?;
         let mut entries = Vec::new();
+        let (is_torn, marked_disk) = (AtomicBool::new(false), Arc::clone(&disk));
+        let on_torn = || {
+            is_torn.store(true, Ordering::Relaxed);
+            crate::torn::mark(marked_disk.as_ref(), &root).map_err(StorageError::io("marking a torn write in", &root))
+        };
         let opening = |directory: &WalDirectory| Opening {
             disk: &disk,
             pool: &pool,
@@ -59,6 +64,7 @@ impl Storage {
             replay_lsn: loaded.as_ref().map(|loaded| loaded.replay_lsn),
             durable_lsn: durable_lsn(loaded.as_ref()),
             trust_entries: options.lacks(Mutation::EntriesUnchecked),
+            on_torn_tail: &on_torn,
         };
         let mut moved_wal = None;
         if wal_directory.needs_relocation(&options) {
@@ -105,7 +111,7 @@ impl Storage {
         let mut logs = restore(&shared, &loaded).map_err(|what| damaged_row(&root, what))?;
         let last = entries.iter().rfind(|entry| entry.header.kind != EntryKind::Discard);
         let end_lsn = last.map_or(loaded.replay_lsn, |entry| entry.header.end_lsn());
-        let torn_logs = replay(&shared, &mut logs, entries, replayed.segments_lsn)?;
+        let torn_logs = replay(&shared, &mut logs, entries, replayed.segments_lsn, &on_torn)?;
         check_directories(&shared, &logs)?;
         let recovered = Recovered {
             entries: replayed.entries,
@@ -124,7 +130,7 @@ impl Storage {
         }
         wal_directory.stamp(shared.disk.as_ref(), &shared.options)?;
         let storage =
-            Storage { shared, logs: RwLock::new(logs), wal_directory: Mutex::new(wal_directory), _lock: lock };
+            Storage { shared, logs: RwLock::new(logs), wal_directory: Mutex::new(wal_directory), is_torn, _lock: lock };
         storage.first_checkpoint(&root)?;
         storage.check_space();
         Ok((Arc::new(storage), recovered))

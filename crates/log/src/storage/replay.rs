@@ -24,6 +24,7 @@ pub(super) fn replay(
     logs: &mut Logs,
     mut entries: Vec<ReplayedEntry>,
     segments_lsn: Lsn,
+    on_damaged_batch: &dyn Fn() -> Result<(), StorageError>,
 ) -> Result<usize, StorageError> {
     remove_discarded(&mut entries);
     let last_reference = entries.iter().rfind(|entry| entry.header.kind == EntryKind::Reference);
@@ -62,6 +63,9 @@ pub(super) fn replay(
                     logs.entry(id).or_insert_with(|| PartitionLog::new(id, LogConfig::untold(), Arc::clone(shared)));
                 let is_doubtful = entry.header.kind == EntryKind::Reference && lsn >= segments_lsn && !log.knows(lsn);
                 if is_doubtful && !log.verify_reference(&entry, &mut verifier)? {
+                    if verifier.has_found_damage {
+                        on_damaged_batch()?;
+                    }
                     torn.insert(id, lsn);
                 } else {
                     log.replay(entry)?;

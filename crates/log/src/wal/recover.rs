@@ -1,7 +1,8 @@
 //! Opening the write-ahead log: replay what its files hold since the last checkpoint, go on in a new file.
 //!
 //! A block that is no block is one of two things. Written by the last commit before a crash, it is a *torn tail*:
-//! nothing in it was acknowledged, the log ends before it. Followed by something that was written when it was
+//! the log ends before it, and `torn.rs` notes that it may have been acknowledged.
+//! Followed by something that was written when it was
 //! already durable (a later file, or a block whose `synced_lsn` lies beyond it), it is *damage*: acknowledged
 //! records are gone, and the node must not start as if they had never been.
 
@@ -58,6 +59,8 @@ pub(crate) struct Opening<'a> {
     pub(crate) durable_lsn: Lsn,
     /// Leave the entry checksums out: for the test that this is noticed.
     pub(crate) trust_entries: bool,
+    /// Is called at a torn tail, before a new file hides it.
+    pub(crate) on_torn_tail: &'a dyn Fn() -> Result<(), StorageError>,
 }
 
 impl Opening<'_> {
@@ -72,6 +75,9 @@ impl Opening<'_> {
         let mut files = found.files;
         let first = self.first_needed(&files)?;
         let (end_lsn, replayed) = self.scan_all(&files[first..], replay)?;
+        if replayed.torn_tail {
+            (self.on_torn_tail)()?;
+        }
         // After the scan: a refused log may fit an older checkpoint, which needs these files.
         for old in files.drain(..first) {
             self.disk.remove(&old.path).map_err(StorageError::io("removing", &old.path))?;
@@ -156,7 +162,7 @@ impl Opening<'_> {
             let what = format!("{}, but was durable when byte {position} was written", what());
             return Err(damaged(&file.path, walk.position, what));
         }
-        replayed.torn_tail = step == Step::Broken;
+        replayed.torn_tail = step == Step::Broken || scanner.has_headless_block(walk).map_err(StorageError::io("reading", &file.path))?;
         Ok(walk.lsn)
     }
 
@@ -430,11 +436,12 @@ struct Scanner<'a> {
     length: u64,
     window: Option<(u64, ChunkSlice)>,
     window_bytes: usize,
+    has_later_block: bool,
 }
 
 impl<'a> Scanner<'a> {
     fn new(file: &'a FoundFile, pool: &'a Arc<ChunkPool>) -> io::Result<Self> {
-        Ok(Scanner { length: file.length, file, pool, window: None, window_bytes: WINDOW_BYTES })
+        Ok(Scanner { length: file.length, file, pool, window: None, window_bytes: WINDOW_BYTES, has_later_block: false })
     }
 
     /// Reads whole chunks from here on. Replayed entries keep the chunk of their window, so a smaller window wastes its rest.
@@ -468,12 +475,24 @@ impl<'a> Scanner<'a> {
         Ok(BlockHeader::read(&block[..BLOCK_HEADER_BYTES], self.file.header.salt))
     }
 
+    /// Returns whether the block at which `walk` has ended was written, although it has no valid header: its first entry is
+    /// there, or [`Scanner::proof_of_durability`] has passed a later block.
+    fn has_headless_block(&mut self, walk: &Walk) -> io::Result<bool> {
+        if self.has_later_block || walk.position >= self.length {
+            return Ok(self.has_later_block);
+        }
+        let block = self.bytes(walk.position, BLOCK_BYTES)?;
+        Ok(EntryHeader::read(&block[BLOCK_HEADER_BYTES..]).is_some_and(|entry| entry.lsn == walk.lsn))
+    }
+
     /// Where a later block lies that was written when the entry at `lsn` was already durable, if anywhere.
     fn proof_of_durability(&mut self, position: u64, lsn: Lsn) -> io::Result<Option<u64>> {
         let end = self.length.min(position + PROOF_SEARCH_BYTES);
         let mut at = position;
         while at < end {
-            if self.header(at)?.is_some_and(|header| header.lsn > lsn && header.synced_lsn > lsn) {
+            let later = self.header(at)?.filter(|header| header.lsn > lsn);
+            self.has_later_block |= later.is_some();
+            if later.is_some_and(|header| header.synced_lsn > lsn) {
                 return Ok(Some(at));
             }
             at += BLOCK_BYTES as u64;

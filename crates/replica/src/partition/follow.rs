@@ -424,7 +424,9 @@ impl Partition {
             tracing::error!(partition = %self.id, offset, high_watermark, records = high_watermark - offset, "truncating committed records: the leader \
                 was elected without them (unclean election)");
         } else if offset < log_end_offset {
-            tracing::info!(partition = %self.id, offset, log_end_offset, "truncating records that the leader does not have");
+            // After a crash the high watermark is that of the last checkpoint.
+            tracing::warn!(partition = %self.id, offset, log_end_offset, "truncating records that the leader does not have: this replica does not \
+                know them as committed");
         }
         let drops_log = || {
             let (source, allows_unclean_elections) = (self.log.copy_source().unwrap_or(None), self.settings().unclean_elections);

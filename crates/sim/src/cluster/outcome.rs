@@ -13,13 +13,17 @@ pub struct Plan {
     pub changes_members: bool,
     /// Topics have up to five replicas and both kinds of commit, and are switched under load. Whole sites fail.
     pub mixes_commits: bool,
+    /// The faults are few, and last until the cluster has coped with them.
+    pub has_outages: bool,
 }
 
 impl Plan {
     /// Faults and membership changes.
-    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false };
+    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false, has_outages: false };
     /// Faults, with quorum commit.
-    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true };
+    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true, has_outages: false };
+    /// One old or torn disk, and lasting faults of disks and links.
+    pub const OUTAGES: Plan = Plan { peaceful: true, has_outages: true, ..Plan::QUORUM };
     /// Faults and membership changes, with quorum commit.
     pub const QUORUM_MEMBERS: Plan = Plan { mixes_commits: true, ..Plan::MEMBERS };
 }
@@ -60,6 +64,8 @@ pub struct Statistics {
     pub hung: u64,
     /// Disks that were slow for a while.
     pub slow: u64,
+    /// Partitions that had to take writes during a lasting fault.
+    pub resumed: u64,
     /// Connections that broke.
     pub breaks: u64,
     /// Leaderships of partitions.
@@ -91,6 +97,7 @@ impl Statistics {
         self.sites_destroyed += other.sites_destroyed;
         self.hung += other.hung;
         self.slow += other.slow;
+        self.resumed += other.resumed;
         self.breaks += other.breaks;
         self.elections += other.elections;
         self.voter_elections += other.voter_elections;
@@ -103,10 +110,10 @@ impl Statistics {
 
 impl fmt::Display for Statistics {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, site_faults, sites_destroyed, hung, slow, breaks, elections, voter_elections, moves, terms, healing_ms, members } = self;
+        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, site_faults, sites_destroyed, hung, slow, resumed, breaks, elections, voter_elections, moves, terms, healing_ms, members } = self;
         write!(
             formatter,
-            "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {total_crashes} of all nodes, {site_faults} faults of a site, {sites_destroyed} sites of several nodes destroyed, {short} short disks, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {breaks} broken connections, \
+            "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {total_crashes} of all nodes, {site_faults} faults of a site, {sites_destroyed} sites of several nodes destroyed, {short} short disks, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {resumed} partitions written during lasting faults, {breaks} broken connections, \
              {elections} leaderships, {voter_elections} elected by voters, {moves} moves, {terms} metadata leaders, healed after {healing_ms} ms at most{members}"
         )
     }

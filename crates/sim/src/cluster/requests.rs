@@ -3,6 +3,7 @@
 use chronik_metadata_raft::offset_of;
 use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TimestampMs};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
+use chronik_state::metadata::hearing::Hearing;
 use chronik_state::metadata::members::{Applicant, Command};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, Record};
 use chronik_state::metadata::survey::{LogReport, Waits};
@@ -14,7 +15,7 @@ use chronik_state::partition::leader::{Outcome, Proposal};
 
 use super::member_counts::Counted;
 use super::places::{Place, log_id, topic_name};
-use super::seat::{CLUSTER, Seat};
+use super::seat::{CLUSTER, Seat, node_of};
 
 /// A broker that is not heard of for so long is fenced.
 pub(super) const SESSION_MS: i64 = 1_500;
@@ -33,11 +34,11 @@ pub(super) enum Asker {
 /// What is asked.
 #[derive(Debug, Clone)]
 pub(super) enum Request {
-    Register { incarnation: [u8; 16], directory: [u8; 16], last_run: LastRun, rack: Option<String>, defaults_to_quorum: bool },
+    Register { incarnation: [u8; 16], directory: [u8; 16], last_run: LastRun, is_torn: bool, rack: Option<String>, defaults_to_quorum: bool },
     /// An empty directory asks for its number.
     Admit(Applicant),
     Command(Command),
-    Heartbeat { epoch: i64, applied: u64 },
+    Heartbeat { epoch: i64, applied: u64, report: Option<NodeReport> },
     /// It lives, and its disk does not answer.
     DiskHangs { epoch: i64 },
     /// Its logs of partitions without a leader.
@@ -52,6 +53,14 @@ pub(super) enum Request {
     Move { place: Place, replicas: Option<Vec<BrokerId>> },
 }
 
+/// A node's report of its links and its disk.
+#[derive(Debug, Clone)]
+pub(super) struct NodeReport {
+    pub(super) hearing: Hearing,
+    pub(super) is_full: bool,
+    pub(super) connected: Vec<BrokerId>,
+}
+
 /// What the asker hears.
 #[derive(Debug, Clone)]
 pub(super) enum Reply {
@@ -59,6 +68,8 @@ pub(super) enum Reply {
     Created { topic: PartitionIndex },
     /// The directory that wants to register is no member.
     NoMember,
+    /// The registration of a disk that may have lost writes is committed.
+    RegisteredTorn,
     /// A step of the reconciler is committed.
     Stepped(Option<Counted>),
     /// A command is committed or refused.
@@ -76,18 +87,23 @@ impl Seat {
         match (request, from) {
             (Request::Admit(applicant), _) => Some((controller.admit_directory(&applicant).records, None)),
             (Request::Command(command), _) => self.decide_command(&command, now_ms),
-            (Request::Register { incarnation, directory, last_run, rack, defaults_to_quorum }, Some(id)) => {
+            (Request::Register { incarnation, directory, last_run, is_torn, rack, defaults_to_quorum }, Some(id)) => {
                 if self.members.is_some() && !controller.image().is_member(id, directory) {
                     return Some((Vec::new(), Some(Reply::NoMember)));
                 }
-                let registration = BrokerRegistration { rack, ..registration(id, incarnation, directory) };
+                let restart = if is_torn { Restart::Torn } else { Restart::Crash };
+                let registration = BrokerRegistration { rack, restart, ..registration(id, incarnation, directory) };
                 let admitted = controller.admit_broker(&cluster_start(defaults_to_quorum), &registration, last_run, next_offset);
                 let epoch = admitted.reply.ok()?;
                 self.heard.insert(id, (epoch, now_ms));
-                Some((admitted.records, None))
+                Some((admitted.records, is_torn.then_some(Reply::RegisteredTorn)))
             }
-            (Request::Heartbeat { epoch, applied }, Some(id)) => {
+            (Request::Heartbeat { epoch, applied, report }, Some(id)) => {
                 controller.image().broker(id).filter(|broker| broker.epoch == epoch)?;
+                if let Some(NodeReport { hearing, is_full, connected }) = report {
+                    self.survey.conditions.note(id, Some(hearing), is_full);
+                    self.connectivity.note(id, Some(connected));
+                }
                 let is_let_in = controller.may_be_let_in(id, epoch, offset_of(applied));
                 let records = match is_let_in {
                     true => controller.unfence_broker(id, epoch).records,
@@ -134,6 +150,7 @@ impl Seat {
         let stalled = now_ms - std::mem::replace(&mut self.looked_ms, now_ms) > STALLED_MS;
         if std::mem::replace(&mut self.heard_in_term, term) != term || stalled {
             self.heard.clear();
+            (self.survey.conditions, self.connectivity) = Default::default();
         }
         let controller = self.raft.decider()?;
         for broker in controller.image().brokers().filter(|broker| !broker.fenced && broker.id != own) {
@@ -146,6 +163,20 @@ impl Seat {
             }
         }
         None
+    }
+
+    /// Replaces the leaders that cannot commit, and gives way to a better connected voter.
+    pub(super) fn give_way(&mut self, own: BrokerId, now_ms: TimestampMs) -> Option<Vec<Record>> {
+        let controller = self.raft.decider()?;
+        let (image, conditions) = (self.raft.applied(), &mut self.survey.conditions);
+        conditions.review(image, SESSION_MS, now_ms);
+        let records = conditions.for_replacement().map(|conditions| controller.replace_unfit_leaders(&conditions).records);
+        let voters = Vec::from_iter(self.raft.member.membership().voters.into_iter().map(node_of));
+        let successor = self.connectivity.successor(image, own, &voters, SESSION_MS, now_ms);
+        if let Some(raft_id) = successor.and_then(|id| image.broker(id)?.raft_id()) {
+            self.raft.member.transfer_leadership(raft_id);
+        }
+        records.filter(|records| !records.is_empty())
     }
 }
 

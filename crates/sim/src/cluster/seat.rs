@@ -15,6 +15,7 @@ use chronik_log::vote::{self, Vote};
 use chronik_log::{LogConfig, Storage};
 use chronik_state::ids::{BrokerId, LogId, TimestampMs};
 use chronik_state::metadata::ControllerSettings;
+use chronik_state::metadata::connectivity::Connectivity;
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Record};
 use chronik_state::metadata::survey::Survey;
 
@@ -46,6 +47,8 @@ pub(super) struct Seat {
     pub(super) looked_ms: TimestampMs,
     /// As leader: the reported logs of partitions without a leader.
     pub(super) survey: Survey,
+    /// As leader: the reported connections for the metadata.
+    pub(super) connectivity: Connectivity,
     /// Only in runs with membership changes.
     pub(super) members: Option<MemberDriver>,
 }
@@ -134,6 +137,7 @@ impl Seat {
             heard_in_term: 0,
             looked_ms: now_ms,
             survey: Survey::default(),
+            connectivity: Connectivity::default(),
             members: None,
         })
     }

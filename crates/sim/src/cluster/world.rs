@@ -7,11 +7,13 @@ mod events;
 mod groups;
 mod healing;
 mod lost_files;
+mod lost_writes;
 mod members;
 mod metadata;
 mod network;
 mod nodes;
 mod operators;
+mod outages;
 mod raft;
 mod short_disks;
 mod sites;
@@ -44,6 +46,7 @@ use crate::random::Random;
 use events::Event;
 use groups::Committer;
 use members::{Machine, Members};
+use outages::Outage;
 
 /// Partitions of the first topic; later ones have one.
 const PARTITIONS: PartitionIndex = 3;
@@ -146,6 +149,8 @@ struct Running {
     proposed: BTreeMap<Place, (i32, i64)>,
     commit_is_due: bool,
     disk_watch: DiskWatch,
+    /// The time at which each other node was last heard on the connection for its records.
+    heard_ms: BTreeMap<BrokerId, i64>,
 }
 
 /// The connection between two nodes.
@@ -195,6 +200,8 @@ struct World {
     /// Topics may ask for one copy: then no disk is lost, it could be the one.
     one_may_do: bool,
     mixes_commits: bool,
+    has_outages: bool,
+    outage: Outage,
     /// Only in runs with membership changes.
     members: Option<Members>,
     history: History,
@@ -209,8 +216,8 @@ impl World {
     fn new(seed: u64, plan: &Plan, traced: bool) -> Self {
         let mut random = Random::new(seed);
         let count: BrokerId = if random.chance(if plan.mixes_commits { 50 } else { 70 }) { 3 } else { 5 };
-        let durable = random.chance(60);
-        let one_may_do = durable && random.chance(30);
+        let durable = random.chance(60) || plan.has_outages;
+        let one_may_do = durable && random.chance(30) && !plan.has_outages;
         let confirmation = if durable { Confirmation::Durable } else { Confirmation::Written };
         let lag_max_records = NonZeroU32::new(3).filter(|_| plan.mixes_commits && random.chance(25));
         let ids: Vec<BrokerId> = (1..=count).collect();
@@ -239,6 +246,8 @@ impl World {
             rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS as i32, lag_max_records },
             one_may_do,
             mixes_commits: plan.mixes_commits,
+            has_outages: plan.has_outages,
+            outage: Outage::default(),
             members: plan.changes_members.then(|| Members::draw(&mut random)),
             history: History::default(),
             statistics: Statistics::default(),
@@ -269,8 +278,12 @@ impl World {
 
     fn days(&mut self) -> Result<(), String> {
         self.begin();
-        let trouble_ends_ms = self.now_ms + TROUBLE_MS;
-        self.run_until(trouble_ends_ms)?;
+        if self.has_outages {
+            self.run_outages()?;
+        } else {
+            self.run_until(self.now_ms + TROUBLE_MS)?;
+        }
+        let trouble_ends_ms = self.now_ms;
         self.end_trouble();
         let healed_by_ms = self.now_ms + HEALING_MS;
         self.replace_rotten_disks();

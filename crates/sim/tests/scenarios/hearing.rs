@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use chronik_state::ids::BrokerId;
+use chronik_state::metadata::Controller;
+use chronik_state::metadata::fitness::Conditions;
 use chronik_state::metadata::hearing::{Hearing, unheard};
 use chronik_state::rule::Rule;
 
@@ -13,6 +15,22 @@ use crate::told;
 fn said(silence: [&[BrokerId]; 3]) -> BTreeMap<BrokerId, Hearing> {
     let hearing = |unheard: &[BrokerId]| Hearing { unheard: unheard.to_vec(), heard: 2 - unheard.len() };
     (1..).zip(silence.map(hearing)).collect()
+}
+
+fn conditions(controller: &Controller, silence: [&[BrokerId]; 3]) -> Conditions {
+    let mut conditions = Conditions::default();
+    said(silence).into_iter().for_each(|(id, hearing)| conditions.note(id, Some(hearing), false));
+    conditions.review(controller.image(), 3_000, 0);
+    conditions
+}
+
+#[test]
+fn one_running_node_that_hears_others_keeps_leaderships_off_an_unheard_one() {
+    let mut controller = two_of_three();
+    assert_eq!(conditions(&controller, [&[], &[], &[2]]).avoided(controller.image()), [2]);
+    assert!(conditions(&controller, [&[], &[], &[1, 2]]).avoided(controller.image()).is_empty());
+    fence(&mut controller, 3);
+    assert!(conditions(&controller, [&[], &[], &[2]]).avoided(controller.image()).is_empty());
 }
 
 #[test]
@@ -42,7 +60,7 @@ fn of_a_node_of_an_earlier_version_nothing_is_said() {
 fn another_in_sync_replica_leads_in_its_place_and_the_set_stays() {
     let leads = || {
         let mut controller = two_of_three();
-        let records = controller.replace_unheard(&[1]).records;
+        let records = controller.replace_unfit_leaders(&conditions(&controller, [&[], &[1], &[1]])).records;
         records.iter().for_each(|record| controller.apply(record));
         assert_eq!(controller.rebalance_leaders(&[1]).reply, 0, "it does not get it back meanwhile");
         (partition(&controller).leader, partition(&controller).in_sync.to_vec())
@@ -50,5 +68,9 @@ fn another_in_sync_replica_leads_in_its_place_and_the_set_stays() {
     told(Rule::UnheardLeadNothing, leads, (2, vec![1, 2]), (1, vec![1, 2]));
     let mut alone = two_of_three();
     fence(&mut alone, 2);
-    assert_eq!(alone.replace_unheard(&[1]).records, [], "who is not in sync lacks records");
+    assert_eq!(
+        alone.replace_unfit_leaders(&conditions(&alone, [&[], &[1], &[1]])).records,
+        [],
+        "who is not in sync lacks records"
+    );
 }

@@ -43,6 +43,24 @@ fn what_was_not_sent_is_not_confirmed() {
     told(Rule::ConfirmsWhatWasSent, committed_by_a_lie, 0, 10);
 }
 
+/// Node 2 leaves the in-sync set for being slow, and has all records a moment later.
+fn joins_during_its_probation(min_in_sync_replicas: usize) -> bool {
+    let both = AgreedPartition { min_in_sync_replicas, ..agreed(&two_of_three()) };
+    let (mut leader, _) = leader_of(both.clone(), min_in_sync_replicas, 0);
+    let session = asks(&mut leader, 0);
+    assert!(leader.on_sent(session, 10) && leader.on_tick(2_000).propose.is_some());
+    let _ = leader.on_partition(
+        AgreedPartition { in_sync: BTreeSet::from([1]), partition_epoch: both.partition_epoch + 1, ..both },
+        2_000,
+    );
+    leader.on_ack(Ack { session, written_end_offset: 10, durable_end_offset: 10 }, 2_100).propose.is_some()
+}
+
+#[test]
+fn probation_ends_when_the_partition_is_below_its_minimum() {
+    told(Rule::ProbationEndsBelowMinimum, || [1, 2].map(joins_during_its_probation), [false, true], [false, false]);
+}
+
 /// Node 2 confirms a record every 100 ms, and is always two seconds behind, of which one is allowed. Is it asked to leave?
 fn one_who_is_always_behind_leaves() -> bool {
     let controller = two_of_three();

@@ -55,6 +55,9 @@ pub enum Restart {
     Clean,
     /// It was killed or lost power. What it had synced is there, and nothing was found damaged.
     Crash,
+    /// The same, but its disk may have lost writes that it had confirmed: the last write is torn, or the metadata leader counts on
+    /// entries that it lacks.
+    Torn,
     /// The disk is new, was restored from elsewhere, or something on it was damaged.
     Damage,
 }
@@ -190,11 +193,13 @@ impl Controller {
         if let Some(before) = before.filter(|_| same_process) {
             (broker.fenced, broker.shutting_down, broker.unsynced) = (before.fenced, before.shutting_down, before.unsynced.clone());
         }
-        if before.is_some_and(|before| **before == broker) {
+        // A process can learn of lost writes after its first registration. It then registers again, before its first heartbeat.
+        let is_torn_after_all = registration.restart == Restart::Torn && broker.let_in_epoch != epoch;
+        if before.is_some_and(|before| **before == broker) && !is_torn_after_all {
             return Decision { records: Vec::new(), reply: epoch };
         }
         let mut records = Vec::from([Record::Broker(broker)]);
-        if !same_process {
+        if !same_process || is_torn_after_all {
             self.end_incarnation(registration, &mut records);
         }
         Decision { records, reply: epoch }
@@ -333,7 +338,7 @@ impl Controller {
             // `cluster recover` has synced that log, and nothing was appended since.
             let is_recovered = partition.awaits_recovered_leader() && restart != Restart::Damage;
             let has_others = partition.replicas.len() > 1 && !is_recovered && !is_replacement;
-            if restart == Restart::Crash && has_others && self.compares_logs() {
+            if matches!(restart, Restart::Crash | Restart::Torn) && has_others && self.compares_logs() {
                 edit.note_crash(id);
             }
             edit.restart(id, is_sole || is_recovered || keeps_its_end || is_replacement, may_lead);
@@ -344,7 +349,9 @@ impl Controller {
     fn keeps_its_end(&self, topic: &Topic, restart: Restart, confirms_unsynced: bool) -> bool {
         match restart {
             Restart::Clean => true,
-            Restart::Crash => !confirms_unsynced && self.topic_settings(&topic.configs).sync == SyncPolicy::Commit,
+            // Without elections by log ends, a power cut that tears all logs would leave no leader.
+            Restart::Torn if self.compares_logs() && upheld(Rule::TornLogsAreNoEvidence) => false,
+            Restart::Crash | Restart::Torn => !confirms_unsynced && self.topic_settings(&topic.configs).sync == SyncPolicy::Commit,
             Restart::Damage => false,
         }
     }

@@ -267,6 +267,15 @@ impl<'a> Edit<'a> {
         }
     }
 
+    /// Replaces a running leader by the first eligible leader that `may_lead` and has not crashed, if there is one. The
+    /// in-sync replicas become eligible leaders.
+    pub(super) fn elect_eligible(&mut self, may_lead: impl Fn(BrokerId) -> bool) {
+        let mut eligible = self.before.eligible_leaders.iter().copied();
+        if let Some(leader) = eligible.find(|id| may_lead(*id) && !self.before.crashed.contains(id)) {
+            (self.after.leader, self.after.in_sync) = (leader, Arc::from([leader]));
+        }
+    }
+
     /// What the partition becomes; none if nothing changed.
     pub fn finish(mut self) -> Option<Partition> {
         self.complete_move();

@@ -1,17 +1,12 @@
-//! A leader that lives, and whose records do not arrive.
+//! A node that lives, and whose records do not arrive.
 //!
-//! Records have connections of their own. Where those of one leader fail and all else works, its followers fall behind through no fault of theirs: they
-//! would leave the in-sync set, and the leader stay alone in it. So every broker says from whom it hears nothing on those connections, and who is not
-//! heard by most of the others leads no partition that another in-sync replica can lead. That takes no records from anybody, as the in-sync set has all
-//! that is committed; and it does not go back and forth, as the broker is not given its partitions back while that lasts.
+//! Records have connections of their own, which can fail while heartbeats arrive. So each broker reports the nodes from
+//! which it hears nothing on those connections. `fitness.rs` draws the consequences.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::ids::BrokerId;
-use crate::metadata::elect::Edit;
-use crate::metadata::record::Record;
-use crate::metadata::{Controller, Decision};
 use crate::rule::{Rule, upheld};
 
 /// What a broker says of the connections on which others send it records.
@@ -35,25 +30,4 @@ pub fn unheard(active: &[BrokerId], said: &BTreeMap<BrokerId, Hearing>) -> Vec<B
         said.contains_key(id) && 2 * deaf > active.len() - 1
     };
     active.iter().copied().filter(is_unheard).collect()
-}
-
-impl Controller {
-    /// Others lead in the place of brokers that are not heard, where they are in sync. How many partitions that are.
-    pub fn replace_unheard(&self, unheard: &[BrokerId]) -> Decision<usize> {
-        let may_lead = |id: BrokerId| self.image.is_active(id) && !unheard.contains(&id);
-        let mut records = Vec::new();
-        for topic in self.image.topics() {
-            for (index, partition) in
-                topic.partitions.iter().filter(|(_, partition)| unheard.contains(&partition.leader))
-            {
-                let mut edit = Edit::of(partition);
-                edit.depose(may_lead);
-                let after = edit.finish().filter(|_| upheld(Rule::UnheardLeadNothing));
-                records
-                    .extend(after.map(|after| Record::PartitionChange(partition.change_to(&after, topic.id, *index))));
-            }
-        }
-        let reply = records.len();
-        Decision { records, reply }
-    }
 }

@@ -62,11 +62,11 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     if !image.has_member_changes() && !has_leftovers && image.brokers().all(|broker| !broker.fenced) {
         return Ok(());
     }
-    let unheard = control.cluster.sessions.lock().unheard(&image);
+    let avoided = control.cluster.sessions.lock().survey.conditions.avoided(&image);
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
         // On a copy: a step that has to wait for leaders is decided again.
         let mut next = reconciler.borrow().clone();
-        let Decision { records, reply } = next.step(controller, voters, &unheard, steady_ms());
+        let Decision { records, reply } = next.step(controller, voters, &avoided, steady_ms());
         Decision { records, reply: (next, reply) }
     };
     let (next, milestone) = control.metadata.submit_step(&control.reactor, decide).await?;

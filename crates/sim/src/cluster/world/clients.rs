@@ -16,7 +16,7 @@ impl World {
         if producer.idempotent {
             builder = builder.producer(1_000 + index as i64, 0, producer.sequence);
         }
-        if producer.attempt != attempt {
+        if producer.attempt != attempt || self.outage.is_full(to) {
             return;
         }
         builder.record(self.now_ms, None, Some(&record.to_be_bytes()), &[]);

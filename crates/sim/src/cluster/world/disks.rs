@@ -53,7 +53,8 @@ impl World {
             return false;
         }
         let Some(epoch) = running.broker_epoch else { return hangs };
-        let request = if hangs { Request::DiskHangs { epoch } } else { Request::Heartbeat { epoch, applied: 0 } };
+        let request =
+            if hangs { Request::DiskHangs { epoch } } else { Request::Heartbeat { epoch, applied: 0, report: None } };
         let asker = Asker::Node(id, self.nodes[&id].life);
         for to in self.ids().into_iter().filter(|to| *to != id) {
             if !self.is_blocked(id, to) && !self.is_unlucky() {

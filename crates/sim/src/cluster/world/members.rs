@@ -56,7 +56,7 @@ impl World {
 
     /// Stretches the pause of a client, so that these runs spend their time on membership changes.
     pub(super) fn client_pause_ms(&mut self, ms_max: u64) -> i64 {
-        self.soon(if self.members.is_some() { 6 * ms_max } else { ms_max })
+        self.soon(if self.members.is_some() || self.has_outages { 6 * ms_max } else { ms_max })
     }
 
     fn members(&mut self) -> &mut Members {

@@ -128,6 +128,9 @@ impl World {
                 }
             }
             (Asker::Node(id, life), Reply::NoMember) if self.lives(id, life) => self.stop_as_removed(id),
+            (Asker::Node(id, life), Reply::RegisteredTorn) if self.lives(id, life) => {
+                _ = running_mut(&mut self.nodes, id).storage.forget_torn();
+            }
             (_, Reply::Created { topic }) => self.topic_is_created(topic),
             _ => {}
         }

@@ -1,11 +1,13 @@
 //! Connections between nodes: in order while they last, at times slow, blocked or broken.
 
 use chronik_state::ids::BrokerId;
+use chronik_state::metadata::hearing::Hearing;
 use chronik_state::partition::stream::Verdict;
 
-use super::{Event, Link, World};
+use super::{Event, Link, World, running_mut};
 use crate::cluster::places::Place;
 use crate::cluster::replica::Message;
+use crate::cluster::requests::{NodeReport, SESSION_MS};
 
 impl World {
     pub(super) fn link(&mut self, one: BrokerId, other: BrokerId) -> &mut Link {
@@ -22,6 +24,31 @@ impl World {
     pub(super) fn is_blocked(&self, from: BrokerId, to: BrokerId) -> bool {
         let link = self.links.get(&(from.min(to), from.max(to)));
         link.is_some_and(|link| link.blocked_until_ms[usize::from(from > to)] > self.now_ms)
+            || self.outage.cuts_metadata(from, to)
+    }
+
+    /// Returns the report in a heartbeat of node `id`. Idle connections carry heartbeats, which are not simulated one by one.
+    pub(super) fn node_report(&mut self, id: BrokerId) -> NodeReport {
+        let (now_ms, mut hearing, mut connected) = (self.now_ms, Hearing::default(), Vec::new());
+        for other in self.ids().into_iter().filter(|other| *other != id) {
+            let runs = self.nodes[&other].running.is_some() && self.nodes[&other].paused_until_ms <= now_ms;
+            if runs && !self.disk_hangs(other) && !self.is_blocked(id, other) && !self.is_blocked(other, id) {
+                connected.push(other);
+            }
+            let link = self.links.get(&(id.min(other), id.max(other)));
+            let is_open =
+                link.is_some_and(|link| link.connected && link.blocked_until_ms.iter().all(|until| *until <= now_ms));
+            let heard_ms = running_mut(&mut self.nodes, id).heard_ms.entry(other).or_insert(now_ms);
+            if runs && is_open && !self.outage.cuts_records(other, id) {
+                *heard_ms = now_ms;
+            }
+            match now_ms - *heard_ms > SESSION_MS {
+                true => hearing.unheard.push(other),
+                false => hearing.heard += 1,
+            }
+        }
+        let is_full = self.outage.is_full(id) || running_mut(&mut self.nodes, id).storage.is_full();
+        NodeReport { hearing, is_full, connected }
     }
 
     pub(super) fn arrive(&mut self, from: BrokerId, to: BrokerId, connection: u32, place: Place, message: Message) {
@@ -40,6 +67,9 @@ impl World {
     }
 
     pub(super) fn send(&mut self, from: BrokerId, to: BrokerId, place: Place, message: Message) {
+        if self.outage.drops(from, to, &message) {
+            return;
+        }
         let (now_ms, direction) = (self.now_ms, usize::from(from > to));
         let delay = self.delay_ms();
         let link = self.link(from, to);

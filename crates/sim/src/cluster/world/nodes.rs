@@ -71,6 +71,7 @@ impl World {
             coordinator: None,
             proposed: BTreeMap::new(),
             commit_is_due: false,
+            heard_ms: BTreeMap::new(),
             disk_watch: DiskWatch::new(SESSION_MS, TICK_MS, world_ms),
         });
         let phase = self.soon(TICK_MS as u64);
@@ -175,17 +176,20 @@ impl World {
         if self.says_that_its_disk_hangs(id) {
             return;
         }
+        let report = Some(self.node_report(id));
         let node = &self.nodes[&id];
         let Some(running) = &node.running else { return };
-        let request = match running.broker_epoch {
+        let is_torn = !running.image.is_active(id) && running.storage.is_torn();
+        let request = match running.broker_epoch.filter(|_| !is_torn) {
             None => Request::Register {
                 incarnation: running.incarnation,
                 directory: directory_id(id, node.directory),
                 last_run: running.last_run,
+                is_torn,
                 rack: self.rack(id),
                 defaults_to_quorum: self.mixes_commits,
             },
-            Some(epoch) => Request::Heartbeat { epoch, applied: running.seat.raft.applied_index() },
+            Some(epoch) => Request::Heartbeat { epoch, applied: running.seat.raft.applied_index(), report },
         };
         let asker = Asker::Node(id, node.life);
         self.ask(asker, id, request);
@@ -198,7 +202,7 @@ impl World {
             Some((log, running.replicas.get(&place_of(log.topic, log.partition))?.report_log(partition.leader_epoch)))
         };
         let logs: Vec<_> = running.image.leaderless().filter_map(report).collect();
-        if let Some(epoch) = running.broker_epoch.filter(|_| !logs.is_empty()) {
+        if let Some(epoch) = running.broker_epoch.filter(|_| !logs.is_empty() && !running.storage.is_torn()) {
             let request = Request::Report { epoch, logs, waits: self.election_waits() };
             self.ask(Asker::Node(id, self.nodes[&id].life), id, request);
         }

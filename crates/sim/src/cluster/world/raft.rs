@@ -63,7 +63,7 @@ impl World {
     fn look_for_silent(&mut self, id: BrokerId) -> Result<(), String> {
         let now_ms = self.clock_ms(id);
         let running = running_mut(&mut self.nodes, id);
-        let Some(records) = running.seat.fence_silent(id, now_ms) else { return Ok(()) };
+        let Some(records) = running.seat.fence_silent(id, now_ms).or_else(|| running.seat.give_way(id, now_ms)) else { return Ok(()) };
         running.seat.propose(&records, Asker::Client, None);
         self.attend(id, |_| {})
     }

@@ -3,7 +3,7 @@
 //! One disk at a time is short, and only while another replica has every committed record. Raft does not survive the
 //! loss of a vote, or of an entry that a majority needs, so a short disk keeps those.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_log::{Storage, vote};
@@ -40,9 +40,9 @@ impl World {
         }
     }
 
-    /// A short disk loses no record only if the intact replicas return within the waits.
+    /// A short disk that is not noticed loses no record only if the intact replicas return within the waits.
     pub(super) fn election_waits(&self) -> Waits {
-        match (self.history.short_disk, self.trouble_is_over) {
+        match (self.history.short_disk.filter(|_| !self.has_outages), self.trouble_is_over) {
             (None, _) => Waits { short_ms: 500, long_ms: 2_000 },
             (Some(_), false) => Waits::SERVER,
             (Some(_), true) => Waits { short_ms: 25_000, long_ms: 25_000 },
@@ -64,10 +64,7 @@ impl World {
     /// Flips a bit at the end of the write-ahead log, where a start takes it for a torn write.
     fn damage_last_block(&mut self, id: BrokerId) {
         let disk = self.nodes[&id].disk.restart(Stop::PowerCut);
-        let files = disk.files_below(&Path::new(DATA).join("wal")).into_iter().map(|(path, _)| path);
-        let Some(newest) = files.filter(|path| path.extension().is_some_and(|ending| ending == "wal")).max() else {
-            return;
-        };
+        let Some(newest) = newest_wal_file(&disk) else { return };
         if let Some(byte) = disk.content(&newest).iter().rposition(|byte| *byte != 0) {
             disk.rot(&newest, byte as u64, self.random.below(8) as u8);
             self.replace_by_short(id, disk, false);
@@ -155,6 +152,11 @@ impl World {
             && running.broker_epoch.is_some_and(|epoch| offset_of(seat.raft.next_index()) > epoch)
             && (!self.one_may_do || is_prefix(&storage, running))
     }
+}
+
+pub(super) fn newest_wal_file(disk: &SimDisk) -> Option<PathBuf> {
+    let files = disk.files_below(&Path::new(DATA).join("wal")).into_iter().map(|(path, _)| path);
+    files.filter(|path| path.extension().is_some_and(|ending| ending == "wal")).max()
 }
 
 /// With `min.insync.replicas=1` a short disk may be the only candidate. It then wins against a log that has diverged

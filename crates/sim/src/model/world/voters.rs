@@ -1,6 +1,7 @@
 //! Elections of a partition that has voters: nodes report their logs, and the controller counts the reports.
 
 use chronik_state::ids::{BrokerId, Offset};
+use chronik_state::metadata::fitness::Fitness;
 use chronik_state::metadata::survey::{Count, LogReport, ReplicaReport};
 use chronik_state::partition::leader::Confirmation;
 
@@ -29,7 +30,7 @@ impl World {
             let standing = version.standings[id as usize];
             let epochs = (standing.broker_epoch, partition.leader_epoch);
             let report = self.reports[id as usize].as_ref().filter(|(epoch, log)| (*epoch, log.leader_epoch) == epochs);
-            ReplicaReport { id, may_lead: standing.eligible, log: report.map(|(_, log)| log) }
+            ReplicaReport { id, may_lead: standing.eligible, fitness: Fitness::Fit, log: report.map(|(_, log)| log) }
         };
         match partition.voters()?.count(partition, &Vec::from_iter((0..NODES).map(replica)), false) {
             // A short disk loses no record only if the other nodes return within the wait.

@@ -33,7 +33,7 @@ impl Edit<'_> {
     pub fn depose(&mut self, may_lead: impl Fn(BrokerId) -> bool) {
         if self.after.voters().is_none() {
             self.hand_over(may_lead);
-        } else if self.after.has_enough_voters(may_lead) {
+        } else if self.after.has_enough_voters(&may_lead) || self.after.has_all_voters(&may_lead) {
             self.after.leader = NO_LEADER;
         }
     }

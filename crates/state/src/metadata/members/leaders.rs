@@ -19,8 +19,8 @@ struct Leaderships {
 }
 
 impl Leaderships {
-    fn of(image: &Image, unheard: &[BrokerId]) -> Self {
-        let nodes = image.active_brokers().filter(|broker| !broker.is_leaving() && !unheard.contains(&broker.id));
+    fn of(image: &Image, avoided: &[BrokerId]) -> Self {
+        let nodes = image.active_brokers().filter(|broker| !broker.is_leaving() && !avoided.contains(&broker.id));
         let mut by_node: BTreeMap<BrokerId, usize> = nodes.map(|broker| (broker.id, 0)).collect();
         let mut partitions = 0usize;
         for topic in image.topics().filter(|topic| topic.leader_site().is_none()) {
@@ -76,21 +76,21 @@ impl Image {
 
 impl Controller {
     /// Elects the preferred replicas that are in sync (Kafka's `auto.leader.rebalance.enable`), except nodes that leave
-    /// or are not heard (`hearing.rs`). The reply is the number of new leaders.
-    pub fn rebalance_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
-        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, site, _, edit| match site {
+    /// or are `avoided` (`fitness.rs`). The reply is the number of new leaders.
+    pub fn rebalance_leaders(&self, avoided: &[BrokerId]) -> Decision<usize> {
+        Leaderships::of(&self.image, avoided).elect(&self.image, &|led, site, _, edit| match site {
             None => edit.elect_preferred(|id| led.has_room(id)),
             Some(_) => edit.elect_preferred(|id| led.by_node.contains_key(&id) && self.image.site_of(id) == site),
         })
     }
 
     /// Moves leaderships off the [`Image::overloaded_leaders`]. The reply is the number of new leaders.
-    pub fn shed_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
-        let preferred = self.rebalance_leaders(unheard);
+    pub fn shed_leaders(&self, avoided: &[BrokerId]) -> Decision<usize> {
+        let preferred = self.rebalance_leaders(avoided);
         if preferred.reply > 0 {
             return preferred;
         }
-        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, site, partition, edit| {
+        Leaderships::of(&self.image, avoided).elect(&self.image, &|led, site, partition, edit| {
             if site.is_none() && led.is_overloaded(partition.leader) {
                 edit.hand_over(|id| led.successor(partition) == Some(id) && led.has_room(id));
             }
@@ -98,8 +98,8 @@ impl Controller {
     }
 
     /// Moves leaderships off the nodes that leave.
-    pub(super) fn drain_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
-        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, _, partition, edit| {
+    pub(super) fn drain_leaders(&self, avoided: &[BrokerId]) -> Decision<usize> {
+        Leaderships::of(&self.image, avoided).elect(&self.image, &|led, _, partition, edit| {
             if self.image.broker(partition.leader).is_some_and(|leader| leader.is_leaving()) {
                 edit.hand_over(|id| led.successor(partition) == Some(id));
             }

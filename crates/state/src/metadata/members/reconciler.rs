@@ -121,7 +121,7 @@ impl Reconciler {
     }
 
     /// Decides the next step. `voters`: the Raft ids that vote, or none while a change of the Raft group is pending.
-    pub fn step(&mut self, controller: &Controller, voters: Option<&[u64]>, unheard: &[BrokerId], now_ms: i64) -> Step {
+    pub fn step(&mut self, controller: &Controller, voters: Option<&[u64]>, avoided: &[BrokerId], now_ms: i64) -> Step {
         let image = controller.image();
         let plain = |records| Decision { records, reply: None };
         if image.chronik_version() < LEVEL {
@@ -132,10 +132,10 @@ impl Reconciler {
             execution.is_incomplete |= execution.has_cancelled_move(image);
         }
         if let Some(step) = image.brokers().find_map(|broker| self.advance(image, broker, voters, now_ms)) {
-            return with_preferred_leaders(controller, step, unheard);
+            return with_preferred_leaders(controller, step, avoided);
         }
         if image.active_brokers().any(|broker| broker.is_leaving()) {
-            let drained = controller.drain_leaders(unheard);
+            let drained = controller.drain_leaders(avoided);
             if drained.reply > 0 {
                 return plain(drained.records);
             }
@@ -146,7 +146,7 @@ impl Reconciler {
             }
             if image.rebalance().is_active && execution.completes_rebalance() && image.own_moves().next().is_none() {
                 self.execution = None;
-                return with_preferred_leaders(controller, end_rebalance(image), unheard);
+                return with_preferred_leaders(controller, end_rebalance(image), avoided);
             }
         } else {
             self.execution = None;
@@ -275,9 +275,9 @@ fn moves_replicas(broker: &BrokerRecord) -> bool {
 }
 
 /// Elects the preferred replicas in a step after which all replicas are in their places.
-fn with_preferred_leaders(controller: &Controller, mut step: Step, unheard: &[BrokerId]) -> Step {
+fn with_preferred_leaders(controller: &Controller, mut step: Step, avoided: &[BrokerId]) -> Step {
     if matches!(step.reply, Some(Milestone::Returned(_) | Milestone::Rebalanced(_))) {
-        step.records.extend(controller.rebalance_leaders(unheard).records);
+        step.records.extend(controller.rebalance_leaders(avoided).records);
     }
     step
 }

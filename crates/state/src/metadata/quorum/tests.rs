@@ -2,6 +2,7 @@ use core::fmt::Debug;
 
 use super::*;
 use crate::ids::{LogId, Offset, TopicId};
+use crate::metadata::hearing::Hearing;
 use crate::metadata::members::{Command, RefusalKind};
 use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
 use crate::metadata::survey::{LogReport, Survey, Waits};
@@ -105,6 +106,24 @@ impl Cluster {
         self.apply(self.controller.elect_by_log_ends(&self.survey, &[LOG], Waits::SERVER, self.now_ms).records)
     }
 
+    /// The records of the nodes `from` do not reach the nodes `to`, and all others arrive.
+    fn cut(&mut self, from: &[BrokerId], to: &[BrokerId]) -> &mut Self {
+        for id in self.controller.image().brokers().map(|broker| &broker.id) {
+            let unheard = if to.contains(id) { from.to_vec() } else { Vec::new() };
+            self.survey.conditions.note(*id, Some(Hearing { unheard, heard: 1 }), false);
+        }
+        self
+    }
+
+    fn give_way(&mut self, after_ms: i64) -> &mut Self {
+        for ms in [0, after_ms] {
+            self.now_ms += ms;
+            self.survey.conditions.review(self.controller.image(), 3_000, self.now_ms);
+        }
+        let conditions = self.survey.conditions.for_replacement().unwrap_or_default();
+        self.apply(self.controller.replace_unfit_leaders(&conditions).records)
+    }
+
     fn leader(&self) -> BrokerId {
         self.partition().leader
     }
@@ -160,9 +179,51 @@ fn a_leader_that_shuts_down_reports_and_waits_for_its_successor() {
 fn a_hung_or_unheard_leader_is_deposed_only_if_the_others_can_elect() {
     let hangs =
         |cluster: &mut Cluster| cluster.apply(cluster.controller.relieve_broker(1, cluster.epoch(1)).records).leader();
-    let is_unheard = |cluster: &mut Cluster| cluster.apply(cluster.controller.replace_unheard(&[1]).records).leader();
+    let is_unheard = |cluster: &mut Cluster| cluster.cut(&[1], &[2, 3]).give_way(0).leader();
     assert_eq!([hangs(&mut Cluster::of(3)), is_unheard(&mut Cluster::of(3))], [NO_LEADER; 2]);
     assert_eq!([hangs(Cluster::of(3).fence(3)), is_unheard(Cluster::of(3).fence(3))], [1; 2]);
+}
+
+#[test]
+fn two_unheard_nodes_of_five_do_not_take_turns() {
+    let next = || {
+        let mut cluster = Cluster::of(5);
+        cluster.cut(&[1, 2], &[3, 4, 5]).give_way(0).report(1, 30).report(2, 30);
+        cluster.report(3, 10).report(4, 20).report(5, 20).leader()
+    };
+    needs(Rule::FitVotersLead, next, 4, 2);
+}
+
+#[test]
+fn a_leader_that_is_cut_off_after_a_power_cut_gives_way_to_a_voter_with_all_its_records() {
+    let next = |(end_offset, restart)| {
+        let mut cluster = Cluster::of(3);
+        (1..=3).for_each(|id| _ = cluster.start(id, restart));
+        assert_eq!(cluster.report(1, 20).report(2, 10).report(3, end_offset).leader(), 1);
+        assert_eq!(cluster.cut(&[1], &[2, 3]).give_way(3_000).leader(), NO_LEADER);
+        cluster.report(1, 20).report(2, 10).report(3, end_offset).give_way(3_600_000).leader()
+    };
+    assert_eq!([(20, Restart::Crash), (20, Restart::Torn), (19, Restart::Crash)].map(next), [3, 3, 1]);
+}
+
+#[test]
+fn an_unheard_leader_that_commits_stays_unless_a_fit_voter_is_certain_to_win() {
+    let mut cluster = Cluster::of(3);
+    cluster.start(4, Restart::Clean).start(5, Restart::Clean);
+    assert_eq!(cluster.cut(&[1, 2], &[3, 4, 5]).give_way(3_000).leader(), 1);
+    assert_eq!(cluster.cut(&[1], &[3, 4, 5]).give_way(0).leader(), NO_LEADER);
+}
+
+/// Nodes 1 and 2 have committed 20 records.
+#[test]
+fn a_torn_log_is_no_evidence_and_torn_logs_of_all_voters_elect() {
+    let torn = || {
+        let mut cluster = Cluster::of(3);
+        cluster.fence(1).start(2, Restart::Torn).start(3, Restart::Crash).report(2, 10).report(3, 10).wait(3_600_000);
+        cluster
+    };
+    needs(Rule::TornLogsAreNoEvidence, || torn().leader(), NO_LEADER, 2);
+    assert_eq!(torn().start(3, Restart::Torn).report(3, 10).start(1, Restart::Torn).report(1, 20).leader(), 1);
 }
 
 #[test]

@@ -23,8 +23,8 @@ impl Topic {
 
 impl Controller {
     /// Puts the replicas in each topic's leader site first, and hands the leadership to one that is in sync, except to
-    /// nodes that leave or are not heard. The reply is the number of changed partitions.
-    pub fn lead_in_sites(&self, unheard: &[BrokerId]) -> Decision<usize> {
+    /// nodes that leave or are `avoided`. The reply is the number of changed partitions.
+    pub fn lead_in_sites(&self, avoided: &[BrokerId]) -> Decision<usize> {
         let (image, mut records) = (&self.image, Vec::new());
         for (topic, site) in image.topics().filter_map(|topic| Some((topic, topic.leader_site()?))) {
             let is_there = |id: BrokerId| image.site_of(id) == Some(site);
@@ -37,7 +37,7 @@ impl Controller {
                     edit.reassign(&replicas);
                 }
                 if !is_there(partition.leader) {
-                    edit.hand_over(|id| is_there(id) && stays(id) && !unheard.contains(&id));
+                    edit.hand_over(|id| is_there(id) && stays(id) && !avoided.contains(&id));
                 }
                 records.extend(edit.into_record(LogId { topic: topic.id, partition: *index }));
             }

@@ -22,6 +22,7 @@ pub use voters::{Count, ReplicaReport};
 
 use crate::ids::{BrokerId, LogId, TimestampMs};
 use crate::metadata::elect::{Edit, Policy};
+use crate::metadata::fitness::Conditions;
 use crate::metadata::record::NO_LEADER;
 use crate::metadata::{Controller, Decision, Image, Partition};
 use crate::rule::{Rule, upheld};
@@ -30,6 +31,8 @@ use crate::rule::{Rule, upheld};
 #[derive(Debug, Default)]
 pub struct Survey {
     reports: BTreeMap<LogId, BTreeMap<BrokerId, Received>>,
+    /// Decide among the voters that have all committed records.
+    pub conditions: Conditions,
 }
 
 /// How long an election waits for replicas that are down, after the last new report.
@@ -111,7 +114,8 @@ impl Survey {
         let voters = partition.voters()?;
         let replica = |&id: &BrokerId| {
             let log = self.current(image, log, partition, id).map(|received| &received.report);
-            ReplicaReport { id, may_lead: image.is_active(id), log }
+            let fitness = self.conditions.of_candidate(image, partition, id);
+            ReplicaReport { id, may_lead: image.is_active(id), fitness, log }
         };
         // A directory that an operator has given up never reports.
         let has_directory = |id: BrokerId| image.broker(id).is_some_and(|broker| broker.raft_id().is_some());

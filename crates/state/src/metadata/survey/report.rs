@@ -57,6 +57,17 @@ impl LogReport {
             && upheld(Rule::HighestLogStartBreaksTies)
     }
 
+    /// Returns whether this log has all records and deletions that `other` has from the epochs up to `epoch`.
+    pub(super) fn covers(&self, other: &LogReport, epoch: LeaderEpoch) -> bool {
+        let later = other.epochs.iter().find(|entry| entry.epoch > epoch);
+        let end = later.map_or(other.offsets.end, |entry| entry.start_offset);
+        let ends_alike = match other.epoch_at(end - 1) {
+            Some(last) => self.epoch_at(end - 1) == Some(last),
+            None => end <= other.offsets.start && self.offsets.end == other.offsets.start,
+        };
+        ends_alike && self.offsets.start >= other.offsets.start && !self.is_damaged
+    }
+
     fn last_epoch(&self) -> Option<LeaderEpoch> {
         self.epoch_at(self.offsets.end - 1)
     }

@@ -9,10 +9,12 @@
 //! may have the only whole log.
 
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use super::report::{LogReport, continuation, longest};
 use crate::ids::{BrokerId, Offset};
 use crate::metadata::Partition;
+use crate::metadata::fitness::Fitness;
 use crate::metadata::quorum::Voters;
 use crate::rule::{Rule, upheld};
 
@@ -22,6 +24,8 @@ pub struct ReplicaReport<'a> {
     pub id: BrokerId,
     /// Its broker is neither fenced nor shutting down.
     pub may_lead: bool,
+    /// How well it could lead.
+    pub fitness: Fitness,
     /// Its report of the current leader epoch and broker epoch.
     pub log: Option<&'a LogReport>,
 }
@@ -53,10 +57,12 @@ impl Voters {
         let reported = voters().filter_map(ReplicaReport::synced_log).filter(is_intact);
         if let Some(bound) = self.committed_bound(reported, last_leader) {
             // The last leader was deposed for a reason.
-            let drawbacks = |(id, log): &Log| (log.is_damaged, *id == last_leader);
+            let drawbacks = |(id, log): &Log| (log.is_damaged, Reverse(fitness(replicas, *id)), *id == last_leader);
+            let fittest = voters().filter(|voter| voter.may_lead).map(|voter| fitness(replicas, voter.id)).max();
+            let none = (false, Reverse(fittest.flatten()), false);
             let reaches = |(_, log): &Log| log.offsets.end >= bound || !upheld(Rule::VotersLeadWithTheBound);
             let best = running().filter(is_intact).filter(reaches).min_by_key(drawbacks);
-            if let Some((leader, _)) = best.filter(|best| !awaits_report || drawbacks(best) == (false, false)) {
+            if let Some((leader, _)) = best.filter(|best| !awaits_report || drawbacks(best) == none) {
                 return Count::Elects(leader);
             }
         }
@@ -77,7 +83,12 @@ impl Voters {
         if logs().count() < running().count() {
             return Count::AwaitsReport;
         }
-        let (leader, _) = continuation(voter, logs(), is_tiered);
+        let (longest, whole) = continuation(voter, logs(), is_tiered);
+        // Leaders of later epochs than that of the voters have committed nothing.
+        let is_better = |(id, log): &Log| {
+            fitness(replicas, *id) > fitness(replicas, longest) && log.covers(whole, self.leader_epoch)
+        };
+        let leader = of_voters().find(is_better).map_or(longest, |(id, _)| id);
         let members = logs().filter(|(id, _)| self.members.contains(id)).count();
         if members > self.reports_needed || logs().count() == replicas.len() {
             Count::Elects(leader)
@@ -95,6 +106,10 @@ impl Voters {
         let bound = ends.iter().zip(1..).find(|((_, id), count)| *count >= needed || *id == last_leader);
         bound.map(|((end, _), _)| *end)
     }
+}
+
+fn fitness(replicas: &[ReplicaReport<'_>], id: BrokerId) -> Option<Fitness> {
+    replicas.iter().find(|replica| replica.id == id && upheld(Rule::FitVotersLead)).map(|replica| replica.fitness)
 }
 
 impl<'a> ReplicaReport<'a> {

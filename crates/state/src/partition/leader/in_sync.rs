@@ -208,11 +208,12 @@ impl Leader {
     }
 
     /// One that left for being slow has to keep up for longer than it may be slow: who is at the edge stays out rather
-    /// than come and go.
+    /// than come and go. Below the minimum a slow follower is better than none.
     fn probation_is_over(&mut self, id: BrokerId, now_ms: TimestampMs) -> bool {
         let lag_max_ms = i64::from(self.rules.lag_max_ms);
         let Some(replica) = self.follower(id) else { return false };
         let keeps_up = self.has_everything(replica, now_ms);
+        let is_needed = self.counted_in_sync() < self.required_in_sync() && upheld(Rule::ProbationEndsBelowMinimum);
         let Some(replica) = self.follower_mut(id) else { return false };
         match replica.on_probation_since_ms {
             None => true,
@@ -220,7 +221,7 @@ impl Leader {
                 replica.on_probation_since_ms = Some(now_ms);
                 false
             }
-            Some(since_ms) if now_ms.saturating_sub(since_ms) > lag_max_ms + lag_max_ms / 2 => {
+            Some(since_ms) if is_needed || now_ms.saturating_sub(since_ms) > lag_max_ms + lag_max_ms / 2 => {
                 replica.on_probation_since_ms = None;
                 true
             }

@@ -1,0 +1,30 @@
+//! Whole clusters with a disk that loses writes and with lasting faults, and the rules for them removed one by one.
+
+use chronik_metadata_raft::order::Order;
+use chronik_sim::cluster::{self, Plan};
+use chronik_state::rule::Rule;
+
+const SEEDS_TO_MISS: u64 = 500;
+
+#[test]
+fn nothing_is_lost_and_writes_resume() {
+    let (seeds, mut resumed) = (chronik_sim::seeds(40, 300), 0);
+    for seed in 0..seeds {
+        let outcome = cluster::run(seed, &Plan::OUTAGES);
+        assert_eq!(outcome.broken, None, "cargo run --release -p chronik-sim -- outages replay {seed}");
+        resumed += outcome.statistics.resumed;
+    }
+    assert!(resumed > 3 * seeds, "only {resumed} partitions had a healthy majority");
+}
+
+#[test]
+fn rules_are_missed() {
+    let is_superfluous = |rule: &Rule| cluster::missed(*rule, &Plan::OUTAGES, SEEDS_TO_MISS).is_none();
+    assert_eq!(Vec::from_iter(Rule::OUTAGES.into_iter().filter(is_superfluous)), []);
+}
+
+#[test]
+fn rules_of_the_raft_group_are_missed() {
+    let is_superfluous = |order: &Order| cluster::order_missed(*order, &Plan::OUTAGES, SEEDS_TO_MISS).is_none();
+    assert_eq!(Vec::from_iter(Order::OUTAGES.into_iter().filter(is_superfluous)), []);
+}

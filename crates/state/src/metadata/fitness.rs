@@ -1,0 +1,150 @@
+//! Tells whether a replica could commit records as the leader, by the nodes' reports of their links and disks.
+//!
+//! The present leader is judged by the cuts that have lasted, and a candidate by all reported ones. So a candidate is
+//! never fitter than it will be as the leader, and leadership does not move back and forth while the reports stay.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::ids::{BrokerId, TimestampMs};
+use crate::metadata::hearing::{Hearing, unheard};
+use crate::metadata::{Image, Partition};
+use crate::rule::{Rule, upheld};
+
+/// How well a replica can lead its partition, in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fitness {
+    /// Its disk is full, or it reaches fewer replicas with free space than a commit needs.
+    CannotCommit,
+    /// It can commit, but most nodes do not hear it.
+    Unheard,
+    /// No report speaks against it.
+    Fit,
+}
+
+/// The nodes' latest reports of their links and disks. The metadata leader keeps them in memory.
+#[derive(Debug, Clone, Default)]
+pub struct Conditions {
+    hearing: BTreeMap<BrokerId, Hearing>,
+    full: BTreeSet<BrokerId>,
+    /// The time since which the records of one active node do not reach another.
+    cuts: BTreeMap<(BrokerId, BrokerId), TimestampMs>,
+    /// The nodes that most others do not hear.
+    unheard: Vec<BrokerId>,
+    /// The cuts that have lasted.
+    lasting: BTreeSet<(BrokerId, BrokerId)>,
+    /// A lasting cut or a full disk has come or gone since leaders were last replaced.
+    has_changed: bool,
+}
+
+impl Conditions {
+    /// Notes the report in a heartbeat. A node of version 0.1 reports no `hearing`, and is silent on idle connections.
+    pub fn note(&mut self, id: BrokerId, hearing: Option<Hearing>, is_full: bool) {
+        match hearing {
+            Some(hearing) => self.hearing.insert(id, hearing),
+            None => self.hearing.remove(&id),
+        };
+        self.has_changed |= if is_full { self.full.insert(id) } else { self.full.remove(&id) };
+    }
+
+    /// Brings the cuts up to date. A cut has lasted after `patience_ms`, within which the reports of all nodes arrive.
+    pub fn review(&mut self, image: &Image, patience_ms: i64, now_ms: TimestampMs) {
+        let counts = |id: &BrokerId| image.is_active(*id) && self.hearing.contains_key(id);
+        let reported = self.hearing.iter().flat_map(|(to, hearing)| hearing.unheard.iter().map(|from| (*from, *to)));
+        let cuts = reported.filter(|(from, to)| counts(from) && counts(to));
+        self.cuts = cuts.map(|cut| (cut, self.cuts.get(&cut).copied().unwrap_or(now_ms))).collect();
+        self.full.retain(|id| image.broker(*id).is_some());
+        self.unheard.clear();
+        if !self.cuts.is_empty() && upheld(Rule::UnheardLeadNothing) {
+            self.unheard = unheard(&Vec::from_iter(image.active_brokers().map(|broker| broker.id)), &self.hearing);
+        }
+        let lasting = self.cuts.iter().filter(|(_, since_ms)| now_ms - **since_ms >= patience_ms);
+        let before = core::mem::replace(&mut self.lasting, lasting.map(|(cut, _)| *cut).collect());
+        self.has_changed |= before != self.lasting;
+    }
+
+    /// Returns the conditions for one call of `Controller::replace_unfit_leaders`; none if no node reports a fault.
+    pub fn for_replacement(&mut self) -> Option<Conditions> {
+        let conditions = self.has_faults().then(|| self.clone());
+        self.has_changed = false;
+        conditions
+    }
+
+    /// Returns the nodes to which no leadership is moved for balance: those with a full disk, those whose records do not
+    /// reach a node that gets the records of others, and those that would have to give a partition back.
+    pub fn avoided(&self, image: &Image) -> Vec<BrokerId> {
+        let hears_others = |id: &BrokerId| self.hearing.get(id).is_some_and(|hearing| hearing.heard > 0);
+        let unheard = self.cuts.keys().filter(|(_, to)| hears_others(to)).map(|(from, _)| from);
+        let mut avoided = BTreeSet::from_iter(unheard.chain(&self.full).copied());
+        for (_, partition) in image.partitions().take_while(|_| !self.cuts.is_empty()) {
+            let present = self.of_candidate(image, partition, partition.leader);
+            avoided.extend(partition.in_sync.iter().filter(|id| self.of_candidate(image, partition, **id) < present));
+        }
+        avoided.into_iter().collect()
+    }
+
+    /// Returns the links, as sender and receiver, on which no records arrive.
+    pub fn cuts(&self) -> impl Iterator<Item = (BrokerId, BrokerId)> {
+        self.cuts.keys().copied()
+    }
+
+    /// Returns the nodes that have too little free space to take records.
+    pub fn full(&self) -> impl Iterator<Item = BrokerId> {
+        self.full.iter().copied()
+    }
+
+    pub(super) fn of_leader(&self, image: &Image, partition: &Partition) -> Fitness {
+        self.fitness(image, partition, partition.leader, |to| self.lasting.contains(&(partition.leader, to)))
+    }
+
+    pub(super) fn of_candidate(&self, image: &Image, partition: &Partition, id: BrokerId) -> Fitness {
+        self.fitness(image, partition, id, |to| self.cuts.contains_key(&(id, to)))
+    }
+
+    /// Returns whether the leader can commit its last records on all in-sync replicas, which a planned handover needs.
+    pub(super) fn allow_handover(&self, partition: &Partition) -> bool {
+        let mut followers = partition.in_sync.iter().filter(|id| **id != partition.leader);
+        partition.in_sync.len() >= partition.required_in_sync()
+            && followers.all(|id| !self.cuts.contains_key(&(partition.leader, *id)) && !self.full.contains(id))
+    }
+
+    pub(super) fn have_changed(&self) -> bool {
+        self.has_changed
+    }
+
+    fn has_faults(&self) -> bool {
+        !self.cuts.is_empty() || !self.full.is_empty()
+    }
+
+    fn fitness(
+        &self,
+        image: &Image,
+        partition: &Partition,
+        id: BrokerId,
+        is_cut: impl Fn(BrokerId) -> bool,
+    ) -> Fitness {
+        if !self.has_faults() {
+            return Fitness::Fit;
+        }
+        let is_cut = |to: BrokerId| is_cut(to) && upheld(Rule::CutOffLeadersGiveWay);
+        let is_full = |node: BrokerId| self.full.contains(&node) && upheld(Rule::FullLeadersGiveWay);
+        let confirms = |replica: BrokerId| image.is_active(replica) && !is_full(replica) && !is_cut(replica);
+        // As `Leader::counted_in_sync`: with quorum commit, the replicas from before a move or those after it commit.
+        let commits_without = |others: &[BrokerId], is_majority_needed: bool| {
+            let side = partition.replicas.iter().filter(|replica| !others.contains(replica));
+            let copies = side.clone().filter(|replica| confirms(**replica)).count();
+            copies >= partition.required_in_sync() && (2 * copies > side.count() || !is_majority_needed)
+        };
+        let commits = match partition.moving.as_deref().filter(|_| partition.quorum.is_wanted) {
+            Some(moving) => commits_without(&moving.adding, true) || commits_without(&moving.removing, true),
+            None => commits_without(&[], false),
+        };
+        if !confirms(id) || !commits {
+            Fitness::CannotCommit
+        } else if self.unheard.contains(&id) {
+            Fitness::Unheard
+        } else {
+            Fitness::Fit
+        }
+    }
+}

@@ -1,0 +1,139 @@
+"""One bad disk or link costs neither records nor service."""
+
+import time
+
+from harness import frozen, wire
+from harness.context import equal
+from harness.registry import Skipped, breadth, case
+from harness.voters import wait_until_all_vote
+
+from cases.cluster_disks import HANGS, fill
+from cases.cluster_elections import NO_LEADER, VALUES, has_line, read, restore, topic_on, until, write, write_with_snapshot
+
+# Longer than an election waits for a crashed replica.
+LATE_S = 20
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_node_that_knows_its_disk_is_old_elects_no_node_that_is_behind(cx):
+    cluster = cx.cluster
+    intact = cluster.metadata_leader()
+    old, behind = cluster.others(intact)
+    first = topic_on(cx, [intact.node_id, old.node_id])
+    snapshot = write_with_snapshot(cx, old, [first])
+    behind.stop()
+    second = topic_on(cx, [intact.node_id, old.node_id])
+    write(cx, second, VALUES)
+    old.kill()
+    restore(old, snapshot)
+    old.launch()
+    until(lambda: has_line(old, "is older than") or wire.serves(old.port), "the node has heard the metadata leader")
+    intact.kill()
+    behind.launch()
+    time.sleep(LATE_S)
+    cluster.come_back([intact])
+    for topic in first, second:
+        cluster.wait_in_sync(topic, of=intact)
+        equal(read(cx, topic, len(VALUES)), VALUES)
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_voter_with_a_bad_last_block_does_not_outvote_the_intact_one(cx):
+    cluster = cx.new_cluster(proxied=True, storage={"wal_file_size": "8MiB"}).start()
+    topic = topic_on(cx, [1, 2, 3])
+    wait_until_all_vote(cluster, topic)
+    write(cx, topic, VALUES[:-1])
+    cluster.network.mute_records_between(cluster[1], cluster[3])
+    write(cx, topic, VALUES[-1:])
+    for node in cluster[2], cluster[1], cluster[3]:
+        node.kill()
+    cluster.network.heal()
+    [path] = [path for path in (cluster[2].data_dir / "wal").glob("*.wal") if VALUES[-1] in path.read_bytes()]
+    path.write_bytes(path.read_bytes().replace(VALUES[-1], VALUES[-2]))
+    cluster.come_back([cluster[2], cluster[3]])
+    time.sleep(LATE_S)
+    equal(cluster.partitions(topic, cluster[3])[0].leader, NO_LEADER, "the leader while the only whole log is away")
+    cluster.come_back([cluster[1]])
+    cluster.wait_in_sync(topic)
+    equal(read(cx, topic, len(VALUES)), VALUES)
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_node_keeps_a_topic_that_the_others_have_lost_unnoticed(cx):
+    cluster = cx.cluster
+    intact, old, behind = cluster.nodes
+    snapshot = write_with_snapshot(cx, old, [topic_on(cx, [1, 2])])
+    behind.stop()
+    write(cx, topic_on(cx, [1, 2]), VALUES)
+    cluster.kill()
+    restore(old, snapshot)
+    cluster.come_back([old, behind])
+    for _ in range(2):
+        intact.log_path.unlink()
+        intact.launch()
+        equal(intact.process.wait(60), 1, intact.log_tail())
+        assert has_line(intact, "the metadata leader lacks entry"), intact.log_tail()
+        cluster.kill()
+
+
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_leader_with_a_full_disk_gives_way(cx):
+    cluster = cx.new_cluster(disk_mib=100, storage={"disk_reserve": "16MiB", "wal_file_size": "8MiB"}).start()
+    topic = topic_on(cx, [1, 2, 3])
+    write(cx, topic, VALUES[:50])
+    fill(cluster[1])
+    writes_go_on_without(cx, cluster[1], topic)
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_leader_whose_data_disk_hangs_beside_its_wal_dir_gives_way(cx):
+    if not frozen.available():
+        raise Skipped("a disk can be frozen only by root, where there are loop devices")
+    cluster = cx.new_cluster(hanging_disk=True)
+    cluster[1].tables["storage"] = {"wal_dir": str(cluster[1].data_dir.with_name("wal"))}
+    cluster.start()
+    topic = topic_on(cx, [1, 2, 3])
+    write(cx, topic, VALUES[:50])
+    cluster[1].disk.freeze()
+    writes_go_on_without(cx, cluster[1], topic)
+    assert has_line(cluster[1], HANGS, str(cluster[1].data_dir)), cluster[1].log_tail()
+    cluster[1].disk.thaw()
+    cluster.wait_in_sync(topic)
+
+
+@breadth
+@case(nodes=5, only_chronik=True, timeout_s=200)
+def a_leader_that_only_its_own_followers_do_not_hear_gives_way(cx):
+    cluster = cx.new_cluster(proxied=True).start()
+    topic = topic_on(cx, [1, 2, 3])
+    write(cx, topic, VALUES[:50])
+    for follower in cluster[2], cluster[3]:
+        cluster.network.mute_records_between(cluster[1], follower)
+    writes_go_on_without(cx, cluster[1], topic)
+
+
+@breadth
+@case(nodes=5, only_chronik=True, timeout_s=200)
+def a_metadata_leader_that_misses_two_nodes_gives_way(cx):
+    cluster = cx.new_cluster(proxied=True).start()
+    leader = cluster.metadata_leader()
+    hub, _, *missed = cluster.others(leader)
+    topic = topic_on(cx, [node.node_id for node in (*missed, hub)])
+    for node in missed:
+        cluster.network.hold_between(leader, node)
+    until(lambda: cluster.metadata_leader(of=hub) is not leader, "another node leads the metadata")
+    cluster.wait_in_sync(topic, of=hub)
+    write(cx, topic, VALUES)
+    equal(read(cx, topic, len(VALUES)), VALUES)
+
+
+def writes_go_on_without(cx, node, topic):
+    other = cx.cluster.others(node)[0]
+    until(lambda: cx.cluster.leader(topic, of=other) is not node, "another replica leads")
+    write(cx, topic, VALUES[50:])
+    equal(read(cx, topic, len(VALUES)), VALUES)
+    assert node.running(), node.log_tail()
