@@ -15,6 +15,7 @@ use chronik_replica::replication::Replication;
 use chronik_replica::tier::TierManager;
 use chronik_runtime::config::{Config, HostPort};
 use chronik_runtime::metrics::Metrics;
+use chronik_schema_store::SchemaStore;
 use chronik_state::health::{Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts, RaftRole, Stage};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
@@ -36,6 +37,7 @@ pub(crate) struct ClusterReporter {
     pub(crate) partitions: Arc<PartitionRegistry>,
     pub(crate) replication: Arc<Replication>,
     pub(crate) tier: Arc<TierManager>,
+    pub(crate) schemas: SchemaStore,
 }
 
 /// One node's view of its cluster.
@@ -54,6 +56,8 @@ pub struct ClusterReport {
     pub leaderless_ms: Option<u64>,
     /// The health of the cluster, with its reasons.
     pub health: Health,
+    /// The parts that this verdict does not cover, and `cluster status` does.
+    pub not_examined: Vec<&'static str>,
     /// Every node, in the order of [`Health::nodes`].
     pub nodes: Vec<NodeReport>,
 }
@@ -177,6 +181,9 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
         }
     }
     reporter.tier.topic_deletion_failure().iter().for_each(|error| examination.tier_deletion_fails(error));
+    if let Some(cause) = reporter.schemas.invalid_record() {
+        examination.invalid_schema_record(reporter.config.node_id, &cause);
+    }
     for held in held_back(&reporter.partitions, image) {
         examination.open_transaction(held.topic, held.partition, held.age_ms);
     }
@@ -306,8 +313,15 @@ pub(crate) fn report(reporter: &ClusterReporter) -> ClusterReport {
         chronik_version: image.chronik_version(),
         leaderless_ms: leaderless_ms(reporter),
         nodes: nodes.collect(),
+        not_examined: not_examined(reporter, &image),
         health,
     }
+}
+
+fn not_examined(reporter: &ClusterReporter, image: &Image) -> Vec<&'static str> {
+    let others = "damaged records, connections, tiering and schema registries of other nodes";
+    let links = (!reporter.config.links.is_empty()).then_some("links");
+    (image.brokers().count() > 1).then_some(others).into_iter().chain(links).collect()
 }
 
 fn own(reporter: &ClusterReporter) -> OwnReport {

@@ -334,6 +334,7 @@ def an_invalid_record_stops_all_changes(cx):
         status = json.loads(commands.run(cx, "cluster", "status", "-o", "json", code=None).out)
         return {problem["code"]: problem for problem in status["problems"]}
 
+    equal(http.document(cx.broker, "/clusterz")[1]["verdict"], "UNAVAILABLE")
     problem = problems()["INVALID_SCHEMA_RECORD"]
     assert problem["severity"] == "UNAVAILABLE" and "offset 2 of __schemas" in problem["title"], problem
     commands.run(cx, "topic", "delete", TOPIC, "--yes")

@@ -51,6 +51,7 @@ def a_sum_is_unknown_while_a_partition_is_offline(cx):
     topic, coordinator = spread_topic(cx)
     move(cx, [OFFSETS_TOPIC], str(coordinator.node_id))
     lost, left = cx.cluster.others(coordinator)
+    assert "of other nodes" in Api(coordinator).get("/cluster")["not_examined"][0]
     lost.stop()
     client = Api(coordinator)
     eventually(lambda: client.get(f"/topics/{topic}")["offline_partitions"] == 1, "a partition is offline")

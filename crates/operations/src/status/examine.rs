@@ -46,6 +46,7 @@ pub fn examine(found: &Found) -> Health {
     for (id, own) in found.own.iter().filter_map(|(id, own)| Some((*id, own.as_ref().ok()?))) {
         own.damaged.iter().for_each(|(topic, partition)| examination.damaged(topic, *partition, id));
         own.tiered.iter().for_each(|((topic, partition), status)| examination.tiered(topic, *partition, status));
+        own.schema_failure.iter().for_each(|cause| examination.invalid_schema_record(id, cause));
         own.tier_failure.iter().for_each(|error| examination.tier_deletion_fails(error));
         for ((topic, partition), age_ms) in &own.transaction_ages_ms {
             examination.open_transaction(topic, *partition, *age_ms);
@@ -75,7 +76,6 @@ pub fn examine(found: &Found) -> Health {
         });
     }
     let mut health = examination.finish();
-    super::schemas::add_invalid_record(&mut health, found);
     let reports = found.own.values().filter_map(|own| own.as_ref().ok()?.links.clone());
     // A silent node is a problem of its own.
     super::links::add_troubles(&mut health, &crate::links::merge(reports.collect(), Vec::new()));

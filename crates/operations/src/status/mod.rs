@@ -7,6 +7,5 @@ pub mod gather;
 mod links;
 pub mod moving;
 pub mod open_ports;
-mod schemas;
 pub mod speaker;
 pub mod versions;

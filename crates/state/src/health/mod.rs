@@ -8,6 +8,7 @@ mod hidden;
 mod members;
 mod network;
 mod problems;
+mod schemas;
 mod sites;
 #[cfg(test)]
 mod tests;
@@ -251,6 +252,7 @@ pub struct Examination {
     few_copies: copies::FewCopies,
     hidden: HiddenTopics,
     unexamined: Vec<String>,
+    schema_failures: BTreeMap<BrokerId, String>,
     sites: sites::Sites,
 }
 
@@ -389,6 +391,7 @@ impl Examination {
             few_copies: copies::FewCopies::default(),
             hidden: HiddenTopics::default(),
             unexamined: Vec::new(),
+            schema_failures: BTreeMap::new(),
             sites: sites::Sites::default(),
         };
         copies::FewCopies::count_members(&mut examination);

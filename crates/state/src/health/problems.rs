@@ -71,6 +71,7 @@ pub const CODES: &[&str] = &[
     "LONG_ROUND_TRIP",
     "HIDDEN_TOPICS",
     "NOT_EXAMINED",
+    "INVALID_SCHEMA_RECORD",
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
@@ -116,6 +117,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(moving(examination));
     problems.extend(members::peers_note(examination));
     problems.extend(super::tier::problem(examination));
+    problems.extend(super::schemas::problem(examination));
     problems.extend(transactions::note(examination));
     problems.sort_by_key(|problem| core::cmp::Reverse(problem.severity));
     problems
