@@ -22,7 +22,8 @@ pub fn run(bytes: &[u8]) {
     let parse = |text: &str| Schema::parse(format, text, &[], Validation::Lenient);
     let Ok(schema) = parse(&text) else { return };
     assert_eq!(parse(schema.text()).expect("a stored text parses").text(), schema.text());
-    if let Ok(normalized) = schema.normalized() {
+    // A descriptor keeps the entries of maps that a text loses in normalization.
+    if let (Ok(normalized), false) = (schema.normalized(), schema.is_descriptor()) {
         assert_eq!(parse(&normalized).expect("a normalized text parses").normalized(), Ok(normalized));
     }
     if let Ok(earlier) = parse(&earlier) {

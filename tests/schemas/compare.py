@@ -135,7 +135,7 @@ def protobuf(tally, ours, source, count):
         from_protoc = ask(ours, [{**base, "schema": base64.b64encode(descriptor).decode()} for descriptor in compiled])
         from_text = ask(ours, [{**base, "schema": mine["text"]} for mine in answers])
         for file, mine, first, second in zip(files, answers, from_protoc, from_text, strict=True):
-            tally.same("Protobuf texts, printed from protoc's descriptor", first.get("text", first), mine["text"], file.text)
+            tally.same("Protobuf texts, printed from protoc's descriptor", first.get("with_maps", first), mine["text"], file.text)
             tally.same("Protobuf texts, parsed and printed again", second.get("text", second), mine["text"], file.text)
         # The records are written with the normalized text, and read with the original one.
         protoc.compile([mine["normalized"] for mine in answers])

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use chronik_command::http::{HttpClient, Method, segment};
 use chronik_config::{Code, Problem};
 use chronik_schema::limits::TOTAL_BYTES_MAX;
-use chronik_schema::{Dependency, Format, Schema, SchemaId, Validation};
+use chronik_schema::{Dependency, Format, MessageIndexes, Schema, SchemaId, Validation};
 use serde_json::Value as Json;
 
 use crate::connection::Failure;
@@ -34,7 +34,7 @@ pub(crate) type Answer = Result<Json, Refusal>;
 
 /// A schema's use of a version of another subject.
 pub(crate) struct Reference {
-    name: String,
+    pub(crate) name: String,
     /// With its context.
     pub(crate) subject: String,
     /// -1 for the latest.
@@ -142,10 +142,23 @@ impl Registry {
             stack.push((Some((name, text)), references(&found, &subject).into_iter()));
         }
         let dependencies: Vec<_> = reached.iter().map(|(name, text)| Dependency { name, text }).collect();
-        let text = self.text(version)?;
-        Ok(format_name(version).parse::<Format>().map_err(|error| error.to_string()).and_then(|format| {
-            Schema::parse(format, text, &dependencies, Validation::Lenient).map_err(|error| error.to_string())
-        }))
+        self.text(version)?;
+        let schema = parse_with(version, &dependencies);
+        let is_open = message_indexes(version).is_none()
+            && schema.as_ref().is_ok_and(|schema| schema.message_indexes().is_some());
+        if is_open && self.is_chronik().await? {
+            return Ok(schema.map(|schema| schema.with_message_indexes(MessageIndexes::Descriptor)));
+        }
+        Ok(schema)
+    }
+
+    /// A version without `messageIndexes` counts in the descriptor in Chronik, and in the text in other registries.
+    pub(crate) async fn is_chronik(&self) -> Result<bool, Failure> {
+        let response = self.0.send(Method::GET, "/v1/metadata/version", None).await?;
+        if matches!(response.status, 429 | 502..=504) {
+            return Err(response.failure());
+        }
+        Ok(serde_json::from_slice::<Json>(&response.body).is_ok_and(|answer| answer["commitId"] == ""))
     }
 
     pub(crate) fn text<'a>(&self, version: &'a Json) -> Result<&'a str, Failure> {
@@ -176,6 +189,21 @@ pub(crate) fn path_of(id: SchemaId, subject: Option<&str>) -> String {
         SchemaId::Id(id) => format!("/schemas/ids/{id}{query}"),
         SchemaId::Guid(guid) => format!("/schemas/guids/{guid}"),
     }
+}
+
+/// Parses an answer of a registry.
+pub(crate) fn parse_with(version: &Json, dependencies: &[Dependency]) -> Result<Schema, String> {
+    let format = format_name(version).parse::<Format>().map_err(|error| error.to_string())?;
+    let text = version["schema"].as_str().unwrap_or_default();
+    let schema = Schema::parse(format, text, dependencies, Validation::Lenient).map_err(|error| error.to_string())?;
+    Ok(match message_indexes(version) {
+        Some(indexes) => schema.with_message_indexes(indexes),
+        None => schema,
+    })
+}
+
+pub(crate) fn message_indexes(version: &Json) -> Option<MessageIndexes> {
+    serde_json::from_value(version["messageIndexes"].clone()).ok()
 }
 
 /// Confluent's registry leaves out the type of an Avro schema.

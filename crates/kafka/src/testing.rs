@@ -93,6 +93,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
         families: ApiFamilies {
             cluster: ClusterApis {
                 links: None,
+                schema_objection: Arc::new(|| Box::pin(async { None })),
                 directory_id: base.directory_id,
                 config: Arc::clone(config),
                 metadata: Arc::clone(metadata),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_schema::{Format, Guid};
+use chronik_schema::{Format, Guid, MessageIndexes};
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +16,8 @@ use crate::subject::Subject;
 pub(crate) struct Content {
     pub(crate) format: Format,
     pub(crate) text: String,
+    /// Records count Protobuf messages in the text, and the descriptor has them at other positions. Needs level 10.
+    pub(crate) counts_in_text: bool,
     pub(crate) references: Vec<Reference>,
     pub(crate) metadata: Option<Box<Metadata>>,
     pub(crate) rule_set: Option<Box<RuleSet>>,
@@ -69,6 +71,19 @@ impl Content {
             hash.update(rule_set.enable_at.as_deref().unwrap_or_default());
         }
         Guid(hash.finalize().into())
+    }
+
+    pub(crate) fn message_indexes(&self) -> MessageIndexes {
+        if self.counts_in_text { MessageIndexes::Text } else { MessageIndexes::Descriptor }
+    }
+
+    /// Returns [`Content::message_indexes`] if it can make a difference, as far as that shows without parsing.
+    pub(crate) fn stated_indexes(&self) -> Option<MessageIndexes> {
+        let precedes_message =
+            |word: &str| self.text.split_once(word).is_some_and(|(_, rest)| rest.contains("  message "));
+        let may_differ =
+            || self.format == Format::Protobuf && (precedes_message("  map<") || precedes_message(" group "));
+        (self.counts_in_text || may_differ()).then(|| self.message_indexes())
     }
 
     pub(crate) fn property(&self, key: &str) -> Option<&str> {

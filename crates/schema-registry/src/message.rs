@@ -19,6 +19,8 @@ pub struct Request<'a> {
     pub content_type: Option<&'a str>,
     pub accept: Option<&'a str>,
     pub body: &'a [u8],
+    /// The cluster may have nodes of version 0.11, so a schema is stored as they would store it.
+    pub is_below_level_10: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

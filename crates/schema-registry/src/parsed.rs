@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use chronik_schema::{Dependency, Format, Schema, Validation};
+use chronik_schema::{Dependency, Format, MessageIndexes, Schema, Validation};
+use md5::{Digest, Md5};
 use parking_lot::Mutex;
 
 use crate::content::{Reference, VersionKey};
@@ -26,8 +27,21 @@ pub(crate) struct Parsed {
     pub(crate) bytes: usize,
 }
 
+pub(crate) type KeyDigest = [u8; 16];
+
+/// The part of a parsed version that lookups compare.
+pub(crate) struct Fingerprint {
+    pub(crate) key: KeyDigest,
+    pub(crate) positions: Vec<usize>,
+    pub(crate) indexes: Option<MessageIndexes>,
+}
+
 #[derive(Default)]
-pub(crate) struct Cache(Mutex<Cached>);
+pub(crate) struct Cache {
+    parsed: Mutex<Cached>,
+    /// These are small and stay, so that a new schema does not parse all versions of its subject again.
+    fingerprints: Mutex<HashMap<VersionKey, Option<Arc<Fingerprint>>>>,
+}
 
 #[derive(Default)]
 struct Cached {
@@ -38,17 +52,18 @@ struct Cached {
 impl Cache {
     pub(crate) fn parse(&self, state: &State, entry: Entry) -> Result<Parsed, ApiError> {
         let key = entry.key();
-        if let Some(parsed) = self.0.lock().schemas.get(&key) {
+        if let Some(parsed) = self.parsed.lock().schemas.get(&key) {
             return Ok(parsed.clone());
         }
         let content = &entry.version.content;
         let reached = reach(state, &entry.subject.context, content.format, &content.references)?;
         let dependencies = dependencies(&reached);
+        let schema = Schema::parse(content.format, &content.text, &dependencies, Validation::Lenient)?;
         let parsed = Parsed {
-            schema: Arc::new(Schema::parse(content.format, &content.text, &dependencies, Validation::Lenient)?),
+            schema: Arc::new(schema.with_message_indexes(content.message_indexes())),
             bytes: content.text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>(),
         };
-        let mut cached = self.0.lock();
+        let mut cached = self.parsed.lock();
         if cached.bytes > CACHE_BYTES_MAX {
             *cached = Cached::default();
         }
@@ -57,9 +72,27 @@ impl Cache {
         Ok(parsed)
     }
 
-    pub(crate) fn clear(&mut self) {
-        *self.0.get_mut() = Cached::default();
+    /// Returns `None` for a version that cannot be parsed.
+    pub(crate) fn fingerprint(&self, state: &State, entry: Entry) -> Option<Arc<Fingerprint>> {
+        let key = entry.key();
+        if let Some(known) = self.fingerprints.lock().get(&key) {
+            return known.clone();
+        }
+        let fingerprint = self.parse(state, entry).ok().map(|Parsed { schema, .. }| {
+            let (positions, indexes) = (schema.message_positions(false), schema.message_indexes());
+            Arc::new(Fingerprint { key: digest_of(&schema.key()), positions, indexes })
+        });
+        self.fingerprints.lock().insert(key, fingerprint.clone());
+        fingerprint
     }
+
+    pub(crate) fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
+pub(crate) fn digest_of(key: &str) -> KeyDigest {
+    Md5::digest(key).into()
 }
 
 /// A version that a schema reaches, with its name in the reference.

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use chronik_schema::{EntityTags, Format, Guid};
+use chronik_schema::{EntityTags, Format, Guid, MessageIndexes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -100,6 +100,9 @@ pub(crate) struct VersionJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rule_set: Option<Cow<'a, RuleSet>>,
     pub(crate) schema: Cow<'a, str>,
+    /// Confluent's registry lacks this key. A record without it counts in the descriptor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) message_indexes: Option<MessageIndexes>,
     /// Only in an answer.
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
     pub(crate) schema_tags: Vec<EntityTags>,
@@ -186,6 +189,7 @@ impl<'a> VersionJson<'a> {
             metadata: content.metadata.as_deref().map(Cow::Borrowed),
             rule_set: content.rule_set.as_deref().map(Cow::Borrowed),
             schema: Cow::Borrowed(&content.text),
+            message_indexes: content.stated_indexes(),
             schema_tags: Vec::new(),
             ts: version.created_ms,
             deleted: version.is_deleted,
@@ -196,6 +200,7 @@ impl<'a> VersionJson<'a> {
         let content = Content {
             format: self.schema_type.unwrap_or_default(),
             text: self.schema.into_owned(),
+            counts_in_text: self.message_indexes == Some(MessageIndexes::Text),
             references: self.references.into_owned(),
             metadata: self.metadata.map(|metadata| Box::new(metadata.into_owned())),
             rule_set: self.rule_set.map(|rule_set| Box::new(rule_set.into_owned())),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_schema::{Schema, SchemaId};
+use chronik_schema::{Format, Schema, SchemaId};
 
 use crate::api::{self, Reply};
 use crate::decide::Decider;
@@ -131,6 +131,16 @@ impl Registry {
         ids
     }
 
+    /// Returns the id of a schema whose records the nodes of level 9 would misread or not decode. Parses all Protobuf.
+    pub fn id_that_needs_level_10(&self) -> Option<i32> {
+        let subjects = self.state.all_contexts().flat_map(|context| self.state.subjects(Subject::new(context, "")));
+        let found = subjects.flat_map(|subject| self.state.versions(subject)).find(|&entry| {
+            entry.version.content.format == Format::Protobuf
+                && self.cache.parse(&self.state, entry).is_ok_and(|parsed| parsed.schema.needs_level_10())
+        });
+        found.map(|entry| entry.version.id)
+    }
+
     /// Returns whether both registries have the same subjects, versions, ids and settings.
     pub fn has_same_state(&self, other: &Self) -> bool {
         self.state == other.state
@@ -152,7 +162,8 @@ impl Registry {
     ) -> Result<(Response, Vec<Record>, bool), ApiError> {
         let content_type = request.response_type()?;
         let (state, cache, default_level) = (&self.state, &self.cache, self.options.default_level);
-        let decider = Decider { state, cache, default_level, rights, now_ms };
+        let decider =
+            Decider { state, cache, default_level, rights, now_ms, is_below_level_10: request.is_below_level_10 };
         let Reply { body, changes, is_final } = api::handle(decider, &self.options, request)?;
         let records: Vec<Record> = changes.iter().map(Change::encode).collect();
         let bytes: usize =

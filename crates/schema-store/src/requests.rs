@@ -62,6 +62,7 @@ impl OwnedRequest {
             content_type: self.content_type.as_deref(),
             accept: self.accept.as_deref(),
             body: &self.body,
+            is_below_level_10: false,
         }
     }
 }
@@ -93,6 +94,25 @@ impl SchemaStore {
         Served { response: self.count(response), effect }
     }
 
+    /// Returns the reason why the registry forbids a downgrade below level 10, with the steps to take.
+    pub async fn objection_to_level_9(self) -> Option<String> {
+        if !topic::exists(&self.0.handles.metadata.image()) {
+            return None;
+        }
+        let found = match self.catch_up(Instant::now() + REQUEST_TIMEOUT).await {
+            Ok(()) => self.with_copy(|copy| copy.registry.id_that_needs_level_10()).await,
+            Err(_) => None,
+        };
+        let Some(found) = found else {
+            return Some(
+                "The schema registry cannot be read, and its schemas may need level 10. Try again.".to_owned(),
+            );
+        };
+        found.map(|id| {
+            format!("The Protobuf schema with the id {id} needs level 10. Delete its versions permanently first.")
+        })
+    }
+
     async fn decide_and_append(
         &self,
         request: &Arc<OwnedRequest>,
@@ -105,8 +125,10 @@ impl SchemaStore {
         let mut turn = None;
         loop {
             let shared = Arc::clone(request);
+            let is_below_level_10 = !self.0.handles.metadata.image().is_level_10();
             let decide = self.with_copy(move |copy| {
-                (copy.registry.handle(&shared.borrowed(), Rights(&*shared.rights), now_ms()), copy.position)
+                let request = Request { is_below_level_10, ..shared.borrowed() };
+                (copy.registry.handle(&request, Rights(&*shared.rights), now_ms()), copy.position)
             });
             match decide.await {
                 Some((Outcome::Answer(response), _)) => return Ok(response),

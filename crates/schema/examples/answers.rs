@@ -4,7 +4,9 @@ use std::error::Error;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use chronik_schema::{CompatibilityCheck, Dependency, Format, Framed, Level, Schema, SchemaId, Validation};
+use chronik_schema::{
+    CompatibilityCheck, Dependency, Format, Framed, Level, MessageIndexes, Schema, SchemaId, Validation,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -37,9 +39,11 @@ fn answer(question: &Question) -> Result<Value, Box<dyn Error>> {
     let format: Format = question.format.parse()?;
     let dependencies: Vec<_> = question.references.iter().map(|(name, text)| Dependency { name, text }).collect();
     let parse = |text| Schema::parse(format, text, &dependencies, Validation::Strict);
-    let schema = parse(&question.schema)?;
+    // `protoc` is the reference for the order of messages.
+    let schema = parse(&question.schema)?.with_message_indexes(MessageIndexes::Descriptor);
     let mut answer =
         json!({ "text": schema.text(), "normalized": schema.normalized()?, "serialized": schema.serialized() });
+    answer["with_maps"] = schema.level_9_text(false).into();
     if let Some(writer) = &question.writer {
         let reasons = CompatibilityCheck::new(&schema, Level::Backward, false).against(&parse(writer)?)?;
         answer["reasons"] = reasons.iter().map(|reason| json!([reason.kind, reason.detail])).collect();

@@ -1,6 +1,7 @@
 //! The result and the limits of comparing a reader's schema with a writer's.
 
 use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::error::shorten;
 use crate::limits::{REASONS_MAX, RECURSION_MAX, STEPS_MAX};
@@ -116,4 +117,11 @@ impl<'a> Comparison<'a> {
 pub(crate) fn add(reasons: &mut Reasons, more: impl IntoIterator<Item = Incompatibility>) {
     let room = REASONS_MAX.saturating_sub(reasons.len());
     reasons.extend(more.into_iter().take(room));
+}
+
+/// Returns a hash that is the same on all nodes with this program. It is never stored.
+pub(crate) fn hash_of(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }

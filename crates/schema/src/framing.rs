@@ -26,6 +26,16 @@ pub enum SchemaId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Guid(pub [u8; 16]);
 
+/// The messages that the indexes of a Protobuf record count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MessageIndexes {
+    /// The `message` blocks of the text, as in Confluent's Java serializers.
+    Text,
+    /// Also the messages that maps and groups declare, as in `protoc`'s descriptor and below level 10.
+    Descriptor,
+}
+
 /// The key or value of a record, split into the name of its schema and the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Framed<'a> {

@@ -9,6 +9,9 @@ use indexmap::IndexMap;
 use crate::error::{RecordError, TextError, shorten};
 use crate::limits::RECURSION_MAX;
 
+/// The member of a record's JSON that names its type, where its fields do not.
+pub(crate) const TYPE_KEY: &str = "@type";
+
 #[derive(Clone, Debug)]
 pub(crate) struct Json {
     /// The offset of the value's first byte in its text.
@@ -158,6 +161,14 @@ pub(crate) fn separate(out: &mut String) {
     if !matches!(out.as_bytes().last(), Some(b'[' | b'{')) {
         out.push(',');
     }
+}
+
+/// Puts [`TYPE_KEY`] first in the object that begins at `start` and ends `out`.
+pub(crate) fn name_type(name: &str, start: usize, out: &mut String) {
+    let members = out.split_off(start + 1);
+    write_key(TYPE_KEY, out);
+    write_string(name, out);
+    out.extend([if members == "}" { "" } else { "," }, &members]);
 }
 
 /// Begins the next member of an object.

@@ -31,7 +31,7 @@ mod tags;
 pub use comparison::{Incompatibility, TooComplex};
 pub use compatibility::{CompatibilityCheck, Level, UnknownLevel};
 pub use error::{Place, RecordError, SchemaError};
-pub use framing::{Framed, Guid, InvalidGuid, KEY_HEADER, SchemaId, VALUE_HEADER};
+pub use framing::{Framed, Guid, InvalidGuid, KEY_HEADER, MessageIndexes, SchemaId, VALUE_HEADER};
 pub use schema::{Format, Schema, UnknownFormat};
 pub use source::{Dependency, Validation};
 pub use tags::{Entity, EntityKind, EntityTags};

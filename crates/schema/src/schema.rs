@@ -6,11 +6,11 @@ use std::str::FromStr;
 use crate::avro::{Avro, Form};
 use crate::comparison::{Budget, Comparison, Reasons, TooComplex};
 use crate::error::{RecordError, SchemaError};
-use crate::framing::{Framed, SchemaId};
+use crate::framing::{Framed, MessageIndexes, SchemaId};
 use crate::json::{Json, Style};
 use crate::json_schema::{self, JsonSchema};
 use crate::limits::{SCHEMA_BYTES_MAX, TOTAL_BYTES_MAX};
-use crate::protobuf::Protobuf;
+use crate::protobuf::{self, Protobuf};
 use crate::source::{Dependency, Validation};
 use crate::tags::{Editor, EntityTags};
 
@@ -73,8 +73,7 @@ impl Schema {
         }
     }
 
-    /// Returns the text that a registry stores and returns. Two schemas with the same references are the same schema if
-    /// their texts are equal. It has no comments, and parses to the same text again.
+    /// Returns the text that a registration stores. It has no comments, and parses to the same text again.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -87,6 +86,57 @@ impl Schema {
             Parsed::Protobuf(protobuf) => protobuf.normalized(),
         };
         check_length(&text).map(|()| text)
+    }
+
+    /// Returns the text that a registration stores below level 10; `None` if the nodes of that level cannot parse it.
+    pub fn level_9_text(&self, is_normalized: bool) -> Option<String> {
+        match &self.parsed {
+            Parsed::Protobuf(protobuf) => protobuf.level_9_text(is_normalized),
+            _ if is_normalized => self.normalized().ok(),
+            _ => Some(self.text.clone()),
+        }
+    }
+
+    /// Returns whether the nodes of level 9 would refuse the parsed text, or read its records as other messages.
+    pub fn needs_level_10(&self) -> bool {
+        self.message_indexes() == Some(MessageIndexes::Text)
+            || matches!(&self.parsed, Parsed::Protobuf(protobuf) if protobuf.was_adapted)
+    }
+
+    /// Returns a text for comparing that does not depend on the registry that has printed the schema. It is never stored.
+    pub fn key(&self) -> String {
+        self.key_of(false, false)
+    }
+
+    /// Returns the values of [`Schema::key`] that a stored version of this schema can have, the best match first.
+    pub fn lookup_keys(&self, is_normalized: bool) -> Vec<String> {
+        let forms = [(true, false), (false, false), (true, true), (false, true)].into_iter();
+        let has_losses = self.format() == Format::Protobuf;
+        let forms = forms.filter(|&(is_sorted, is_lossy)| (is_normalized || !is_sorted) && (has_losses || !is_lossy));
+        forms.map(|(is_sorted, is_lossy)| self.key_of(is_sorted, is_lossy)).collect()
+    }
+
+    /// Returns whether the schema came as a Protobuf descriptor in base64.
+    pub fn is_descriptor(&self) -> bool {
+        matches!(&self.parsed, Parsed::Protobuf(protobuf) if protobuf.is_descriptor)
+    }
+
+    /// Sets how records count Protobuf messages. By default they count in the form that was parsed.
+    pub fn with_message_indexes(mut self, indexes: MessageIndexes) -> Self {
+        if let Parsed::Protobuf(protobuf) = &mut self.parsed {
+            protobuf.set_indexes(indexes);
+        }
+        self
+    }
+
+    /// Returns how records count the messages of [`Schema::text`]; `None` if it makes no difference.
+    pub fn message_indexes(&self) -> Option<MessageIndexes> {
+        if let Parsed::Protobuf(protobuf) = &self.parsed { protobuf.indexes() } else { None }
+    }
+
+    /// Returns the last index of each Protobuf message. Schemas with one key read records alike if these are equal too.
+    pub fn message_positions(&self, is_normalized: bool) -> Vec<usize> {
+        if let Parsed::Protobuf(protobuf) = &self.parsed { protobuf.positions(is_normalized) } else { Vec::new() }
     }
 
     /// Returns [`Schema::resolved`] in normalized form. Java's serializers send a schema without its references, and
@@ -133,13 +183,13 @@ impl Schema {
 
     /// Appends the JSON of a record that was written with this schema, on one line. After an error, `out` is unchanged.
     pub fn decode(&self, record: &Framed, out: &mut String) -> Result<(), RecordError> {
-        let start = out.len();
-        let result = match &self.parsed {
-            Parsed::Avro(avro) => avro.decode(record.body, out),
-            Parsed::Json(_) => json_schema::decode(record.body, out),
-            Parsed::Protobuf(protobuf) => protobuf.decode(record, out),
-        };
-        result.inspect_err(|_| out.truncate(start))
+        self.write_json(record, false, out)
+    }
+
+    /// As [`Schema::decode`], with the additions from which [`Schema::encode`] writes the same record again: the name of
+    /// a union's branch or of a message where the value would fit an earlier one, and unknown Protobuf fields.
+    pub fn decode_exactly(&self, record: &Framed, out: &mut String) -> Result<(), RecordError> {
+        self.write_json(record, true, out)
     }
 
     /// Returns the key or value of a record, beginning with `id`. `message` names a Protobuf message other than the
@@ -181,6 +231,24 @@ impl Schema {
         }
     }
 
+    fn write_json(&self, record: &Framed, is_exact: bool, out: &mut String) -> Result<(), RecordError> {
+        let start = out.len();
+        let result = match &self.parsed {
+            Parsed::Avro(avro) => avro.decode(record.body, is_exact, out),
+            Parsed::Json(_) => json_schema::decode(record.body, out),
+            Parsed::Protobuf(protobuf) => protobuf.decode(record, is_exact, out),
+        };
+        result.inspect_err(|_| out.truncate(start))
+    }
+
+    fn key_of(&self, is_sorted: bool, is_lossy: bool) -> String {
+        match &self.parsed {
+            Parsed::Avro(avro) => avro.print(Form::Normalized).unwrap_or_else(|_| self.text.clone()),
+            Parsed::Json(json) => json.key(is_sorted),
+            Parsed::Protobuf(protobuf) => protobuf.key(is_sorted, is_lossy),
+        }
+    }
+
     fn edit_tags(&self, editor: &mut Editor) -> Result<String, SchemaError> {
         match &self.parsed {
             Parsed::Avro(_) => editor.edit_avro(&self.text),
@@ -196,6 +264,11 @@ fn check_length(text: &str) -> Result<(), SchemaError> {
 
 impl Format {
     pub const ALL: [Self; 3] = [Self::Json, Self::Protobuf, Self::Avro];
+
+    /// Returns a number that tells apart texts with one [`Schema::key`] by how they write names, whatever their layout.
+    pub fn spelling(self, text: &str) -> u64 {
+        if self == Self::Protobuf { protobuf::spelling(text) } else { 0 }
+    }
 
     /// Returns the `schemaType` of Confluent's API.
     pub fn name(self) -> &'static str {

@@ -186,7 +186,33 @@ def an_import(shell):
     rows = run(code=PARTLY)
     equal([rows[name] for name in ("shared", "user", "other")], [(0, "failed"), (0, "failed"), (1, "copied")])
     assert "yen" in shell.run("schema", "get", "--id", own["id"]).out
+    assert "READONLY" in shell.run("schema", "check", "z-money", "-", stdin=MONEY + " message More {}", code=REFUSED).error
+
+    # A dry run finds an id that another subject has, and other metadata under the same text.
+    equal(shell.register("mine", '"bytes"')["id"], source.register("theirs", '"float"')["id"])
+    for registry, owner in ((shell, "us"), (source, "them")):
+        registry.call("POST", "/subjects/owned/versions", {"schema": '"string"', "metadata": {"properties": {"owner": owner}}})
+    source.call("PUT", "/config/short", {"alias": "other"})
+    rows = run("--dry-run", code=PARTLY)
+    equal([rows[name][1] for name in ("theirs", "owned", "short")], ["failed", "failed", "settings would be copied"])
     shell.run("schema", "import", f"http://127.0.0.1:{free_port()}", code=UNREACHABLE)
+
+
+@case(fresh=True, only_chronik=True)
+def nested_messages_keep_their_indexes_across_levels(cx):
+    shell, old, new = Shell(cx), cx.topic(), cx.topic()
+    text = 'syntax = "proto3"; message M { map<int32, bool> m = 1; message A { int32 a = 1; } message B { int32 b = 1; } }'
+    commands.run(cx, "cluster", "downgrade", "--level", 9)
+    first = shell.register(f"{old}-value", text)["id"]
+    commands.run(cx, "cluster", "upgrade")
+    equal(shell.register(f"{old}-value", text)["id"], first)
+    commands.run(cx, "cluster", "downgrade", "--level", 9, "--dry-run")
+    second = shell.register(f"{new}-value", text)["id"]
+    for topic, number, value in ((old, first, {"a": 0}), (new, second, {"b": 0})):
+        data = base64.b64encode(bytes([0, 0, 0, 0, number, 4, 0, 2])).decode()
+        shell.run("produce", topic, "--json", stdin=json.dumps({"value_base64": data}))
+        equal(shell.values(topic), [value])
+    assert f"the id {second} needs level 10" in commands.run(cx, "cluster", "downgrade", "--level", 9, code=REFUSED).error
 
 
 @case(fresh=True, only_chronik=True)
@@ -220,7 +246,7 @@ def a_schema_file_is_read_however_it_was_saved(cx):
 @case(fresh=True, only_chronik=True)
 def an_older_registry_with_a_login_is_imported(cx):
     """It has no paging, contexts or modes, leaves out Avro's type, and prints schemas in its own way."""
-    edition = 'edition = "2023"; message M {}'
+    edition = 'edition = "2099"; message M {}'
     answers = {
         "/subjects": ["a", "b"],
         "/subjects/a/versions": [3],
@@ -250,6 +276,10 @@ def an_older_registry_with_a_login_is_imported(cx):
         rows = {row["subject"]: row for row in shell.document("schema", "import", url, "--password-file", password, code=PARTLY)}
         equal(rows["a"]["result"], result)
         assert "edition" in rows["b"]["error"], rows
-    equal([(row["subject"], row["version"], row["id"]) for row in shell.document("schema", "list")], [("a", 3, 41)])
+    equal([(row["subject"], row["version"], row["id"]) for row in shell.document("schema", "list")], [("a", 3, 41), ("b", 1, 42)])
+    equal([shell.call("GET", f"/schemas/ids/{number}")["schema"] for number in (41, 42)], [json.dumps(FIRST, indent=2), edition])
     equal(shell.call("GET", "/config")["compatibilityLevel"], "FULL")
-    equal(shell.register("b", MONEY)["id"], 42, "the subject that failed takes new schemas")
+    assert "cannot be compared" in shell.run("schema", "check", "b", "-", stdin=MONEY, code=REFUSED).error
+    shell.call("PUT", "/config/b", {"compatibility": "NONE"})
+    assert "was not compared" in shell.run("schema", "check", "b", "-", stdin=MONEY).out
+    equal(shell.register("b", MONEY)["id"], 43, "the subject that failed takes new schemas")

@@ -10,6 +10,7 @@ use chronik_config::{Code, Problem};
 use serde_json::{Map, Value as Json, json};
 
 use super::arguments::ImportArguments;
+use super::compare;
 use super::file::read_text;
 use super::source::{self, Scope, setting_path};
 use crate::connection::Failure;
@@ -17,7 +18,7 @@ use crate::exit::Exit;
 use crate::interrupt::interrupted;
 use crate::listing;
 use crate::print::{self, harmless};
-use crate::registry::{Registry, format_name, references};
+use crate::registry::{Registry, context_of, references};
 
 const IMPORT: &str = "IMPORT";
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,6 +32,8 @@ struct Import<'a> {
     scopes: &'a BTreeMap<String, Scope>,
     /// The versions that the target had at the start.
     present: BTreeMap<(String, i64), Json>,
+    /// By context and id: one of those versions.
+    holders: BTreeMap<(String, i64), (String, i64)>,
     is_dry_run: bool,
     progress: BTreeMap<&'a str, Progress>,
     /// The versions that the target lacks, or has with another schema.
@@ -59,10 +62,15 @@ pub(super) async fn import(arguments: &ImportArguments, target: &Registry) -> Re
     let listed = target.list("/schemas?subjectPrefix=:*:&deleted=true").await?.into_iter();
     let keyed = listed
         .filter_map(|version| Some(((version["subject"].as_str()?.to_owned(), version["version"].as_i64()?), version)));
+    let present: BTreeMap<_, _> = keyed.collect();
+    let holders = present
+        .iter()
+        .filter_map(|(key, version)| Some(((context_of(&key.0).to_owned(), version["id"].as_i64()?), key.clone())));
     let mut import = Import {
         target,
         scopes: &scopes,
-        present: keyed.collect(),
+        holders: holders.collect(),
+        present,
         is_dry_run: arguments.dry_run,
         progress: BTreeMap::new(),
         failed: BTreeSet::new(),
@@ -96,8 +104,11 @@ fn source_client(arguments: &ImportArguments) -> Result<HttpClient, Failure> {
 impl<'a> Import<'a> {
     /// Fails if the target stops answering. Other failures concern one subject, and are noted.
     async fn run(&mut self) -> Result<(), Failure> {
+        let mut flawed = Vec::new();
         for key in in_order(self.scopes) {
-            let outcome = self.copy_version(key).await;
+            let flaw = compare::parse(self.scopes, key.0, &self.scopes[key.0].versions[&key.1]).err();
+            let outcome = self.copy_version(key, flaw.is_some()).await;
+            flawed.extend(flaw.map(|cause| (key, cause)));
             if outcome.is_err() {
                 self.failed.insert(key);
             }
@@ -111,10 +122,10 @@ impl<'a> Import<'a> {
                 self.note(name, outcome)?;
             }
         }
-        Ok(())
+        flawed.into_iter().try_for_each(|(key, cause)| self.note(key.0, Err(unparsable(key, &cause))))
     }
 
-    async fn copy_version(&mut self, (subject, number): Key<'a>) -> Result<(), Failure> {
+    async fn copy_version(&mut self, (subject, number): Key<'a>, is_forced: bool) -> Result<(), Failure> {
         let body = &self.scopes[subject].versions[&number];
         // The name of a reference could mean another schema here.
         if let Some((other, number)) = targets(self.scopes, (subject, number)).find(|key| self.failed.contains(key)) {
@@ -123,35 +134,25 @@ impl<'a> Import<'a> {
                 "",
             ));
         }
-        if let Some(present) = self.present.get(&(subject.to_owned(), number)) {
-            if present["id"] != body["id"] || !self.is_same(subject, present, body).await? {
-                let fix =
-                    format!("delete it here: chronik-server schema delete {subject} --version {number} --permanent");
-                return Err(conflict(
-                    format!("this registry has another schema there, with the id {}", present["id"]),
-                    &fix,
-                ));
-            }
-            if (present["deleted"] == true) == (body["deleted"] == true) {
-                return Ok(());
-            }
+        let own = self.present.get_key_value(&(subject.to_owned(), number));
+        let holder =
+            || self.present.get_key_value(self.holders.get(&(context_of(subject).to_owned(), body["id"].as_i64()?))?);
+        if let Some(((name, number), present)) = own.or_else(holder)
+            && let Some(other) = compare::difference(self.scopes, subject, present, body)
+        {
+            return Err(conflict(
+                format!("this registry has {other} in version {number} of `{name}`, with the id {}", present["id"]),
+                &format!("delete it here: chronik-server schema delete {name} --version {number} --permanent"),
+            ));
+        }
+        if own.is_some_and(|(_, present)| (present["deleted"] == true) == (body["deleted"] == true)) {
+            return Ok(());
         }
         self.open(subject).await?;
-        self.change(Method::POST, &format!("/subjects/{}/versions", segment(subject)), Some(body)).await?;
+        self.change(Method::POST, &format!("/subjects/{}/versions?force={is_forced}", segment(subject)), Some(body))
+            .await?;
         self.progress.entry(subject).or_default().copied += 1;
         Ok(())
-    }
-
-    /// The two registries may print one schema differently. The target then decides.
-    async fn is_same(&self, subject: &str, present: &Json, body: &Json) -> Result<bool, Failure> {
-        let has_same = |key: &str| present[key] == body[key] || (present[key].is_null() && body[key] == json!([]));
-        if format_name(present) == format_name(body) && has_same("schema") && has_same("references") {
-            return Ok(true);
-        }
-        let keys = ["schema", "schemaType", "references", "metadata", "ruleSet"].into_iter();
-        let wanted: Json = keys.filter_map(|key| Some((key, body.get(key)?.clone()))).collect();
-        let path = format!("/subjects/{}?deleted=true", segment(subject));
-        Ok(self.target.ask(Method::POST, &path, Some(&wanted)).await?.is_ok_and(|found| found["id"] == body["id"]))
     }
 
     async fn copy_config(&mut self, name: &'a str, scope: &Scope) -> Result<(), Failure> {
@@ -268,6 +269,14 @@ fn about((subject, number): Key<'_>, mut failure: Failure) -> Failure {
     let cause = &failure.problem.what;
     failure.problem.what = harmless(&format!("version {number} of subject `{subject}` is not copied: {cause}"));
     failure
+}
+
+fn unparsable((subject, number): Key<'_>, cause: &str) -> Failure {
+    let what = format!("version {number} of subject `{subject}` is usable only as a text: {cause}");
+    let problem = Problem::error(Code::Data, harmless(&what))
+        .why("applications get it by its id; the nodes cannot decode or search its records, or compare a new version with it")
+        .fix("register a corrected version while the compatibility level of the subject is NONE");
+    Failure::new(problem, Exit::Failed)
 }
 
 fn conflict(what: String, fix: &str) -> Failure {

@@ -1,6 +1,7 @@
 //! `schema`: lists, prints, registers, checks, deletes and imports schemas, through the registry's REST API.
 
 pub(crate) mod arguments;
+mod compare;
 mod delete;
 mod file;
 mod import;

@@ -13,7 +13,8 @@ use crate::registry::{Registry, context_of};
 /// Subjects that are read at the same time.
 const CONCURRENCY: usize = 8;
 /// The keys of a version that an import takes.
-const KEYS: [&str; 9] = ["schema", "schemaType", "references", "metadata", "ruleSet", "id", "version", "guid", "ts"];
+const KEYS: [&str; 10] =
+    ["schema", "schemaType", "references", "metadata", "ruleSet", "id", "version", "guid", "ts", "messageIndexes"];
 /// The context whose settings apply to all contexts.
 const GLOBAL: &str = ":.__GLOBAL:";
 
@@ -45,6 +46,14 @@ pub(super) async fn read(source: &Registry) -> Result<BTreeMap<String, Scope>, F
     });
     let mut scopes: BTreeMap<String, Scope> = subjects.buffered(CONCURRENCY).try_collect().await?;
     let contexts: BTreeSet<&str> = names.iter().map(|name| context_of(name)).chain([""]).collect();
+    state_message_indexes(source, &mut scopes).await?;
+    let aliases = aliases(source).await.unwrap_or_else(|failure| {
+        crate::print::remark(&format!("warning: aliases are not copied: {}", failure.problem.what));
+        BTreeSet::new()
+    });
+    for alias in aliases.into_iter().filter(|alias| !names.contains(alias.as_str())) {
+        scopes.insert(alias.clone(), Scope { config: config(source, &alias).await?, ..Scope::default() });
+    }
     for &context in &contexts {
         scopes.insert(context.to_owned(), Scope { config: config(source, context).await?, ..Scope::default() });
     }
@@ -72,6 +81,32 @@ pub(super) async fn mode(registry: &Registry, name: &str) -> Result<Option<Strin
 
 pub(super) fn setting_path(kind: &str, name: &str) -> String {
     if name.is_empty() { format!("/{kind}") } else { format!("/{kind}/{}", segment(name)) }
+}
+
+/// Version 0.11 does not say that its records count messages in the descriptor.
+async fn state_message_indexes(source: &Registry, scopes: &mut BTreeMap<String, Scope>) -> Result<(), Failure> {
+    let versions = scopes.values_mut().flat_map(|scope| scope.versions.values_mut());
+    let unstated: Vec<_> =
+        versions.filter(|body| body["schemaType"] == "PROTOBUF" && body["messageIndexes"].is_null()).collect();
+    if !unstated.is_empty() && source.is_chronik().await? {
+        unstated.into_iter().for_each(|body| body["messageIndexes"] = "descriptor".into());
+    }
+    Ok(())
+}
+
+/// The list of subjects lacks the names that are only aliases. A registry without this route has no aliases.
+async fn aliases(source: &Registry) -> Result<BTreeSet<String>, Failure> {
+    let path = "/schemas?subjectPrefix=:*:&latestOnly=true&aliases=true";
+    if source
+        .ask(Method::GET, &format!("{path}&limit=1"), None)
+        .await?
+        .is_err_and(|refusal| matches!(refusal.status, 400 | 404 | 405 | 422 | 501))
+    {
+        return Ok(BTreeSet::new());
+    }
+    let listed = source.list(path).await?;
+    let names = listed.iter().filter_map(|version| version["aliases"].as_array()).flatten();
+    Ok(names.filter_map(Json::as_str).map(str::to_owned).collect())
 }
 
 /// Some registries do not serve modes at all.

@@ -63,10 +63,19 @@ pub(super) async fn check(arguments: &CheckArguments, file: &SchemaFile, registr
     };
     // `register` accepts a schema that the subject has, whatever the later versions are.
     let objections = if registered.is_some() && version.is_none() { None } else { submission.test(*version).await? };
+    let is_accepted = objections.is_none() && (registered.is_none() || version.is_some());
+    let is_compared = objections.is_some()
+        || (is_accepted && !is_new_subject && submission.setting("config").await?["compatibilityLevel"] != "NONE");
+    if is_accepted && version.is_none() {
+        submission.check_mode().await?;
+    }
     let (name, subject) = (&file.name, escaped(&schema.subject));
     match (schema.common.output.output, &objections) {
         (Output::Table, Some(_)) => {}
         (Output::Table, None) => print::out(&match (version, registered) {
+            _ if is_accepted && !is_new_subject && !is_compared => {
+                format!("{name} is valid, and was not compared: subject `{subject}` has the level NONE\n")
+            }
             (Some(number), _) => format!("{name} is compatible with version {number} of subject `{subject}`\n"),
             (None, Some(number)) => format!("{name} is version {number} of subject `{subject}`\n"),
             _ if is_new_subject => format!("{name} is valid; subject `{subject}` does not exist yet\n"),
@@ -78,6 +87,7 @@ pub(super) async fn check(arguments: &CheckArguments, file: &SchemaFile, registr
             let document = json!({
                 "subject": schema.subject,
                 "is_compatible": objections.is_none(),
+            "is_compared": is_compared,
                 "is_new_subject": is_new_subject,
                 "registered_version": registered,
                 "incompatible_version": old_version,
@@ -124,6 +134,29 @@ impl Submission<'_> {
                 Err(self.naming_the_file(Failure::new(Problem::error(Code::Data, harmless(message)), Exit::Failed)))
             }
             _ => Ok(Some(Objections::of(&messages))),
+        }
+    }
+
+    /// Fails if the subject takes no new version, whatever its schema.
+    async fn check_mode(&self) -> Result<(), Failure> {
+        let setting = self.setting("mode").await?;
+        let Some(mode @ ("READONLY" | "READONLY_OVERRIDE" | "IMPORT")) = setting["mode"].as_str() else {
+            return Ok(());
+        };
+        let what = format!(
+            "subject `{}` has the mode {mode}, and would refuse {}",
+            escaped(&self.arguments.subject),
+            self.file.name
+        );
+        let fix = "set the mode to READWRITE; to compare with a version in any mode, give --version";
+        Err(Failure::new(Problem::error(Code::SafetyCheck, what).fix(fix), Exit::Refused))
+    }
+
+    /// Returns the `config` or the `mode` in effect; null if the registry does not serve it.
+    async fn setting(&self, kind: &str) -> Result<Json, Failure> {
+        match self.registry.ask(Method::GET, &format!("/{kind}/{}?defaultToGlobal=true", self.subject), None).await? {
+            Err(refusal) if matches!(refusal.status, 404 | 405 | 501) => Ok(Json::Null),
+            answer => answer.map_err(|refusal| refusal.failure),
         }
     }
 

@@ -124,9 +124,9 @@ impl Part {
         }
         self.json.clear();
         Ok(match &self.known[&key] {
-            Ok(schema) => {
-                schema.decode(framed, &mut self.json).map_err(|error| format!("it does not fit schema {id}: {error}"))
-            }
+            Ok(schema) => schema
+                .decode_exactly(framed, &mut self.json)
+                .map_err(|error| format!("it does not fit schema {id}: {error}")),
             Err(cause) => Err(cause.clone()),
         })
     }

@@ -63,6 +63,10 @@ fn families(
     ApiFamilies {
         cluster: ClusterApis {
             links: Some(links.clone()),
+            schema_objection: {
+                let schemas = schemas.clone();
+                Arc::new(move || Box::pin(schemas.clone().objection_to_level_9()))
+            },
             directory_id: controller.directory_id,
             config: Arc::clone(&runtime.config),
             metadata: Arc::clone(&controller.metadata),

@@ -1,6 +1,6 @@
 //! The routes that list subjects, schemas and contexts, and those that describe the registry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_schema::Format;
 use serde::Serialize;
@@ -59,11 +59,18 @@ pub(super) fn schemas(call: &Call) -> Result<Reply, ApiError> {
         let mut rules = entry.version.content.rule_set.iter().flat_map(|rule_set| rule_set.rules());
         rule_type.is_none() || rules.any(|rule| rule.executor.as_deref() == rule_type)
     };
-    let versions = matching(call, "").flat_map(|subject| {
+    let aliases = aliases(call);
+    let subjects: Box<dyn Iterator<Item = &Subject>> = if aliases.is_empty() {
+        Box::new(matching(call, ""))
+    } else {
+        let mut all: BTreeSet<&Subject> = matching(call, "").collect();
+        all.extend(aliases.keys().filter(|target| call.may_read(target)));
+        Box::new(all.into_iter())
+    };
+    let versions = subjects.flat_map(|subject| {
         let listed = call.state().versions(subject).filter(|entry| with_deleted || !entry.is_deleted);
         listed.rev().take(count).collect::<Vec<_>>().into_iter().rev()
     });
-    let aliases = aliases(call);
     call.page(versions.filter(has_rule).map(|entry| Listed {
         version: VersionJson {
             deleted: entry.is_deleted,
@@ -85,23 +92,35 @@ pub(super) fn contexts(call: &Call) -> Result<Reply, ApiError> {
 
 /// Returns the readable subjects that begin with `subjectPrefix`.
 fn matching<'a>(call: &Call<'a>, default: &'static str) -> impl Iterator<Item = &'a Subject> {
+    let state = call.state();
+    prefixes(call, default)
+        .into_iter()
+        .flat_map(move |prefix| state.subjects(prefix))
+        .filter(|subject| call.may_read(subject))
+}
+
+/// Returns `subjectPrefix` in each context that it covers.
+fn prefixes(call: &Call, default: &'static str) -> Vec<Subject> {
     let (state, prefix) = (call.state(), call.value("subjectPrefix").unwrap_or(default));
-    let prefixes = match (prefix.strip_prefix(ALL_CONTEXTS), &call.context) {
+    match (prefix.strip_prefix(ALL_CONTEXTS), &call.context) {
         (Some(name), None) => state.all_contexts().map(|context| Subject::new(context, name)).collect(),
         (Some(name), Some(context)) => vec![Subject::new(context, name)],
         (None, _) => {
             let (context, name) = split(prefix).unwrap_or((&call.subject.context, prefix));
             vec![Subject::new(context, name)]
         }
-    };
-    prefixes.into_iter().flat_map(move |prefix| state.subjects(prefix)).filter(|subject| call.may_read(subject))
+    }
 }
 
-/// Returns the readable aliases of each subject, if the request asks for them.
+/// Returns the readable aliases that begin with `subjectPrefix`, by their subjects, if the request asks for them.
 fn aliases<'a>(call: &Call<'a>) -> BTreeMap<Subject, Vec<&'a Subject>> {
     let mut aliases = BTreeMap::<_, Vec<_>>::new();
+    let prefixes = prefixes(call, "");
+    let has_prefix = |alias: &Subject| {
+        prefixes.iter().any(|prefix| alias.context == prefix.context && alias.name.starts_with(&*prefix.name))
+    };
     for alias in call.state().configs.keys().take_while(|_| call.flag("aliases")).filter(|alias| call.may_read(alias)) {
-        if let Some(target) = alias_target(call.state(), alias) {
+        if let Some(target) = alias_target(call.state(), alias).filter(|_| has_prefix(alias)) {
             aliases.entry(target).or_default().push(alias);
         }
     }

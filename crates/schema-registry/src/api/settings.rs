@@ -51,8 +51,12 @@ pub(super) fn mode(call: &Call) -> Result<Reply, ApiError> {
     Ok(Reply::json(&json!({ "mode": mode.ok_or_else(|| Code::ModeNotSet.because(message()))? })))
 }
 
+/// The mode `null` deletes the mode.
 pub(super) fn set_mode(call: &Call) -> Result<Reply, ApiError> {
     let body: Map<String, Value> = call.body()?;
+    if body.get("mode") == Some(&Value::Null) {
+        return Ok(Reply::json(&json!({})).after(call.decider.delete_mode(&call.subject, false)));
+    }
     let name = body.get("mode").and_then(Value::as_str).unwrap_or_default().to_ascii_uppercase();
     let mode: Mode = serde_json::from_value(name.into()).map_err(|_| {
         Code::InvalidMode.because("Invalid mode: the modes are READWRITE, READONLY, READONLY_OVERRIDE, IMPORT.")

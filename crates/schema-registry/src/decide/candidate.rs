@@ -1,19 +1,16 @@
-//! Parses the schema of a request, and finds the version of a subject that already has it.
+//! Parses the schema of a request, and prints the text that a registration would store.
 
-use chronik_schema::{EntityTags, Format, Schema, Validation};
+use chronik_schema::{EntityTags, Format, MessageIndexes, Schema, Validation};
 use serde::Deserialize;
 
 use super::Decider;
 use crate::content::{Content, Reference};
-use crate::contract::{Metadata, RuleSet, VERSION_PROPERTY, or_default};
+use crate::contract::{Metadata, RuleSet, or_default};
 use crate::error::{ApiError, Code};
 use crate::parsed::{REFERENCES_MAX, Reached, dependencies, reach};
 use crate::settings::Config;
-use crate::state::{Entry, Wanted};
+use crate::state::Wanted;
 use crate::subject::Subject;
-
-/// The versions of an Avro subject that one lookup parses.
-const EXPANSIONS_MAX: usize = 200;
 
 /// The body of a request with a schema.
 #[derive(Default, Deserialize)]
@@ -33,6 +30,8 @@ pub(crate) struct Submission {
     pub(super) guid: Option<String>,
     pub(super) ts: Option<i64>,
     pub(super) deleted: Option<bool>,
+    /// From the answer of another Chronik. By default, records count in the form in which the schema is sent.
+    pub(super) message_indexes: Option<MessageIndexes>,
     #[serde(deserialize_with = "or_default")]
     pub(super) schema_tags_to_add: Vec<EntityTags>,
     #[serde(deserialize_with = "or_default")]
@@ -47,30 +46,14 @@ pub(super) struct Candidate {
     /// With the metadata and the rules of the request alone.
     pub(super) content: Content,
     pub(super) schema: Schema,
-    /// The text and the references before normalization.
-    plain: Option<(String, Vec<Reference>)>,
+    /// With the text and the references as they came. A descriptor, and a text with changed tags, are printed.
+    pub(super) sent: Content,
+    pub(super) is_normalized: bool,
     /// The reason why the schema may be looked up and imported, and not registered.
     pub(super) flaw: Option<ApiError>,
 }
 
-impl<'a> Decider<'a> {
-    /// Returns the version of the subject that has the submitted schema.
-    pub(crate) fn look_up(
-        &self,
-        subject: &Subject,
-        submission: &Submission,
-        normalize: bool,
-        with_deleted: bool,
-    ) -> Result<Entry<'a>, ApiError> {
-        if !self.state.has_subject(subject, with_deleted) {
-            return Err(ApiError::subject_not_found(subject));
-        }
-        let config = self.config(subject);
-        let candidate = self.candidate(subject, submission, &config, normalize)?;
-        let found = self.existing(subject, &candidate, &config, |entry| with_deleted || !entry.is_deleted);
-        found.ok_or_else(|| ApiError::schema_not_found(None))
-    }
-
+impl Decider<'_> {
     pub(super) fn candidate(
         &self,
         subject: &Subject,
@@ -78,12 +61,11 @@ impl<'a> Decider<'a> {
         config: &Config,
         normalize: bool,
     ) -> Result<Candidate, ApiError> {
-        let (format, text, references) = self.source(subject, submission)?;
+        let mut sent = self.as_sent(subject, submission)?;
+        let (format, references) = (sent.format, sent.references.clone());
         let reached = reach(self.state, &subject.context, format, &references)?;
-        // The printed schema and the reasons of a refusal can show parts of a reference.
-        reached.iter().try_for_each(|(_, entry)| self.rights.check_read(entry.subject))?;
         let is_strict = config.validate_new_schemas != Some(false);
-        let (mut schema, mut flaw) = parse(format, text, &reached, is_strict)?;
+        let (mut schema, mut flaw) = parse(format, &sent.text, &reached, is_strict)?;
         if submission.edits_tags() {
             let text = schema.with_tags(&submission.schema_tags_to_add, &submission.schema_tags_to_remove)?;
             (schema, flaw) = parse(format, &text, &reached, is_strict)?;
@@ -93,45 +75,48 @@ impl<'a> Decider<'a> {
             let text = schema.with_tags(&self.cache.parse(self.state, latest)?.schema.tags()?, &[])?;
             (schema, flaw) = parse(format, &text, &reached, is_strict)?;
         }
-        let mut content = Content {
-            format,
-            text: schema.text().to_owned(),
-            references: references.clone(),
-            metadata: submission.metadata.clone().map(Box::new),
-            rule_set: submission.rule_set.clone().map(Box::new),
-        };
-        let mut plain = None;
-        if normalize || config.normalize == Some(true) {
-            plain = Some((std::mem::replace(&mut content.text, schema.normalized()?), references.clone()));
+        if let Some(indexes) = submission.message_indexes.or_else(|| self.inherited_indexes(subject, submission)) {
+            schema = schema.with_message_indexes(indexes);
+        }
+        if schema.is_descriptor() || submission.edits_tags() || submission.propagate_schema_tags {
+            sent.text = schema.text().to_owned();
+        }
+        sent.counts_in_text = schema.message_indexes() == Some(MessageIndexes::Text);
+        let mut content = Content { text: schema.text().to_owned(), ..sent.clone() };
+        let is_normalized = normalize || config.normalize == Some(true);
+        if is_normalized {
+            content.text = schema.normalized()?;
+            if format == Format::Protobuf {
+                let stored =
+                    parse(format, &content.text, &reached, false)?.0.with_message_indexes(MessageIndexes::Descriptor);
+                content.counts_in_text = stored.message_positions(false) != schema.message_positions(true);
+            }
             content.references.sort();
             content.references.dedup();
             self.check_order(subject, &content, &reached)?;
         }
-        Ok(Candidate { content, schema, plain, flaw })
+        Ok(Candidate { content, schema, sent, is_normalized, flaw })
     }
 
-    /// Returns the newest version that has the candidate: as it was sent, or with the metadata and rules that it inherits.
-    pub(super) fn existing(
-        &self,
-        subject: &Subject,
-        candidate: &Candidate,
-        config: &Config,
-        is_eligible: impl Fn(&Entry) -> bool,
-    ) -> Option<Entry<'a>> {
-        let inherited = self.with_inherited(subject, &candidate.content, config);
-        let contents = [Some(&candidate.content), Some(&inherited).filter(|content| **content != candidate.content)];
-        contents.into_iter().flatten().find_map(|content| {
-            let versions = || {
-                let eligible = self.state.versions(subject).rev().filter(&is_eligible);
-                eligible.filter(|entry| has_same_contract(&entry.version.content, content))
-            };
-            let found = versions().find(|entry| candidate.is_written_as(&entry.version.content));
-            found.or_else(|| match content.format {
-                Format::Avro => self.equivalent(candidate, versions()),
-                Format::Protobuf => self.same_descriptor(candidate, versions()),
-                Format::Json => None,
-            })
-        })
+    /// Checks the references, and parses nothing.
+    pub(super) fn as_sent(&self, subject: &Subject, submission: &Submission) -> Result<Content, ApiError> {
+        let (format, text, references) = self.source(subject, submission)?;
+        // The printed schema and the reasons of a refusal can show parts of a reference.
+        let reached = reach(self.state, &subject.context, format, &references)?;
+        reached.iter().try_for_each(|(_, entry)| self.rights.check_read(entry.subject))?;
+        let (metadata, rule_set) =
+            (submission.metadata.clone().map(Box::new), submission.rule_set.clone().map(Box::new));
+        Ok(Content { format, text: text.to_owned(), counts_in_text: false, references, metadata, rule_set })
+    }
+
+    /// Returns the content that the level of the cluster allows to store for a new schema.
+    pub(super) fn storable(&self, candidate: &Candidate) -> Result<Content, ApiError> {
+        if !self.is_below_level_10 {
+            return Ok(candidate.content.clone());
+        }
+        let text =
+            candidate.schema.level_9_text(candidate.is_normalized).ok_or_else(|| needs_level_10("cannot parse it"))?;
+        Ok(Content { text, counts_in_text: false, ..candidate.content.clone() })
     }
 
     /// Adds the metadata and rules of the configuration, and those of the latest version if `content` has none.
@@ -167,6 +152,12 @@ impl<'a> Decider<'a> {
         Ok((format, text, references.collect::<Result<_, _>>()?))
     }
 
+    /// A request without a schema keeps the meaning of the latest version's text.
+    fn inherited_indexes(&self, subject: &Subject, submission: &Submission) -> Option<MessageIndexes> {
+        let has_no_text = submission.schema.as_deref().is_none_or(|text| text.trim().is_empty());
+        self.state.live_versions(subject).next_back().filter(|_| has_no_text)?.version.content.stated_indexes()
+    }
+
     /// Replaces the version -1 by the latest one, so that the meaning of an id never changes.
     fn pinned(&self, subject: &Subject, reference: &Reference) -> Result<Reference, ApiError> {
         let (target, number) = reference.target(&subject.context)?;
@@ -185,51 +176,23 @@ impl<'a> Decider<'a> {
             None => Ok(()),
         }
     }
-
-    /// Finds a Protobuf schema that is stored in normalized form, and differs only in how it writes names.
-    fn same_descriptor(
-        &self,
-        candidate: &Candidate,
-        mut versions: impl Iterator<Item = Entry<'a>>,
-    ) -> Option<Entry<'a>> {
-        let normalized = candidate.schema.normalized().ok()?;
-        versions.find(|&entry| {
-            let Content { text, references, .. } = &*entry.version.content;
-            (*text == normalized && *references == candidate.content.references)
-                && self
-                    .cache
-                    .parse(self.state, entry)
-                    .is_ok_and(|parsed| parsed.schema.text() == candidate.schema.text())
-        })
-    }
-
-    /// Finds an Avro schema whose properties have another order, or whose references the candidate has written out.
-    fn equivalent(&self, candidate: &Candidate, versions: impl Iterator<Item = Entry<'a>>) -> Option<Entry<'a>> {
-        let (expanded, own) = (candidate.schema.expanded()?, &candidate.content);
-        let checksum = |text: &str| text.bytes().map(|byte| u64::from(byte).pow(3)).sum::<u64>();
-        let own_checksum = checksum(&own.text);
-        let may_be_equivalent = |entry: &Entry| {
-            let Content { text, references, .. } = &*entry.version.content;
-            (own.references.is_empty() && !references.is_empty())
-                || (*references == own.references && text.len() == own.text.len() && checksum(text) == own_checksum)
-        };
-        versions.filter(may_be_equivalent).take(EXPANSIONS_MAX).find(|&entry| {
-            self.cache.parse(self.state, entry).is_ok_and(|parsed| parsed.schema.expanded().as_ref() == Some(&expanded))
-        })
-    }
 }
 
 impl Submission {
-    fn edits_tags(&self) -> bool {
+    /// A change of tags always states its version in the metadata, as in Confluent's registry.
+    pub(super) fn wanted_version(&self) -> i32 {
+        if self.version == 0 && self.edits_tags() { -1 } else { self.version }
+    }
+
+    pub(super) fn edits_tags(&self) -> bool {
         !self.schema_tags_to_add.is_empty() || !self.schema_tags_to_remove.is_empty()
     }
 }
 
-impl Candidate {
-    fn is_written_as(&self, stored: &Content) -> bool {
-        let is = |text: &String, references: &Vec<Reference>| stored.text == *text && stored.references == *references;
-        is(&self.content.text, &self.content.references) || self.plain.as_ref().is_some_and(|(text, all)| is(text, all))
-    }
+pub(super) fn needs_level_10(cause: &str) -> ApiError {
+    Code::NotPermitted.because(format!(
+        "The schema needs chronik.version 10, because nodes of version 0.11 {cause}; upgrade all nodes, then run chronik-server cluster upgrade."
+    ))
 }
 
 /// Returns the schema, and the reason why it may not be registered as a new one.
@@ -251,16 +214,4 @@ fn parse(
         },
         Err(error) => Err(error.into()),
     }
-}
-
-/// A request that does not state the number of its version matches a version that does.
-fn has_same_contract(stored: &Content, wanted: &Content) -> bool {
-    let without_number = || {
-        let mut metadata = stored.metadata.clone().unwrap_or_default();
-        let had_number = metadata.properties.remove(VERSION_PROPERTY).is_some();
-        had_number && metadata == wanted.metadata.clone().unwrap_or_default()
-    };
-    stored.format == wanted.format
-        && stored.rule_set == wanted.rule_set
-        && (stored.metadata == wanted.metadata || without_number())
 }

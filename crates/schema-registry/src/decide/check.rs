@@ -24,10 +24,10 @@ impl Decider<'_> {
     ) -> Result<Vec<String>, ApiError> {
         let config = self.config(subject);
         let candidate = self.candidate(subject, submission, &config, normalize)?;
+        let content = self.with_inherited(subject, &self.storable(&candidate)?, &config);
         if let Some(flaw) = candidate.flaw {
             return Err(flaw);
         }
-        let content = self.with_inherited(subject, &candidate.content, &config);
         match only {
             Some(entry) => self.objections(&candidate.schema, &content, &config, &mut [entry].into_iter()),
             None => self.objections(&candidate.schema, &content, &config, &mut self.state.live_versions(subject).rev()),
@@ -51,7 +51,15 @@ impl Decider<'_> {
             |entry: &Entry| group.is_none_or(|key| entry.version.content.property(key) == content.property(key));
         let mut check = CompatibilityCheck::new(schema, level, config.compatibility_policy == Some(Policy::Lenient));
         for entry in versions.filter(in_group).take(level.versions_compared()) {
-            let old = self.cache.parse(self.state, entry)?;
+            let old = match self.cache.parse(self.state, entry) {
+                Ok(old) => old,
+                Err(error) => {
+                    let description = format!("The old schema cannot be compared. {}", error.message);
+                    messages.push(format!("{{errorType:'OLD_SCHEMA_UNREADABLE', description:'{description}'}}"));
+                    messages.push(format!("{{oldSchemaVersion: {}}}", entry.number));
+                    break;
+                }
+            };
             match check.count_parsing(old.bytes).and_then(|()| check.against(&old.schema)) {
                 Ok(reasons) if reasons.is_empty() => continue,
                 Ok(reasons) => messages.extend(reasons.iter().map(ToString::to_string)),

@@ -4,6 +4,7 @@ mod candidate;
 mod check;
 mod configure;
 mod delete;
+mod lookup;
 mod register;
 mod tags;
 
@@ -26,6 +27,7 @@ pub(crate) struct Decider<'a> {
     pub(crate) default_level: Level,
     pub(crate) rights: Rights<'a>,
     pub(crate) now_ms: i64,
+    pub(crate) is_below_level_10: bool,
 }
 
 impl Decider<'_> {

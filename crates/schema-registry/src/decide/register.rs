@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chronik_schema::{Guid, Level};
 
-use super::candidate::Candidate;
+use super::candidate::{Candidate, needs_level_10};
 use super::{Decider, Submission};
 use crate::content::{Content, Version};
 use crate::contract::VERSION_PROPERTY;
@@ -23,7 +23,7 @@ pub(crate) struct Registration {
 }
 
 impl Decider<'_> {
-    /// With `is_forced`, the schema is not compared with earlier versions.
+    /// With `is_forced`, the schema is not compared with earlier versions, and an import need not be parsable.
     pub(crate) fn register(
         &self,
         subject: &Subject,
@@ -43,20 +43,41 @@ impl Decider<'_> {
         let id = submission.id.filter(|&id| id > 0 || (id == 0 && is_import && submission.version > 0));
         // An import keeps the text of its source, whatever the subject does with new schemas.
         let config = Config { normalize: config.normalize.filter(|_| id.is_none()), ..config };
-        let candidate = self.candidate(subject, submission, &config, normalize)?;
+        let candidate = self.candidate(subject, submission, &config, normalize);
         if let Some(id) = id.filter(|_| is_import) {
-            return self.import(subject, submission, id, candidate.content);
+            let content = match candidate {
+                Ok(candidate) => self.imported_content(subject, id, candidate)?,
+                // Clients parse the text themselves, so their records stay readable.
+                Err(error) if is_forced && error.is(Code::InvalidSchema) && !submission.edits_tags() => {
+                    self.as_sent(subject, submission)?
+                }
+                Err(error) => return Err(error),
+            };
+            return self.import(subject, submission, id, content);
         }
         let latest = self.state.live_versions(subject).next_back().map(|entry| entry.number);
-        let wanted =
-            if submission.version == -1 { latest } else { Some(submission.version).filter(|&number| number != 0) };
+        let wanted = if submission.wanted_version() == -1 {
+            latest
+        } else {
+            Some(submission.version).filter(|&number| number != 0)
+        };
         let is_eligible = |entry: &Entry| {
             !entry.is_deleted
                 && wanted.is_none_or(|number| number == entry.number)
                 && id.is_none_or(|id| id == entry.version.id)
         };
+        let candidate = match candidate {
+            Ok(candidate) => candidate,
+            Err(error) => {
+                return self
+                    .existing_unparsed(subject, submission, is_eligible)
+                    .map(Registration::unchanged)
+                    .ok_or(error);
+            }
+        };
+        let may_add = !is_import && self.check_writable(subject).is_ok();
         // A serializer that registers its schema at each start keeps working in every mode.
-        if let Some(entry) = self.existing(subject, &candidate, &config, is_eligible) {
+        if let Some(entry) = self.existing(subject, &candidate, &config, may_add, is_eligible) {
             return Ok(Registration::unchanged(entry));
         }
         self.check_writable(subject)?;
@@ -79,14 +100,13 @@ impl Decider<'_> {
             return Err(flaw);
         }
         let number = self.next_number(subject)?;
-        let stated = candidate.content.property(VERSION_PROPERTY).and_then(|text| text.parse().ok());
-        if let Some(stated) = [Some(submission.version), stated].into_iter().flatten().find(|&n| n > 0 && n != number) {
+        if let Some(stated) = Some(submission.version).filter(|&stated| stated > 0 && stated != number) {
             return Err(ApiError::invalid_schema(format!(
                 "it is sent as version {stated}, and the next version is {number}"
             )));
         }
-        let mut content = self.with_inherited(subject, &candidate.content, config);
-        if submission.version != 0 || content.property(VERSION_PROPERTY).is_some() {
+        let mut content = self.with_inherited(subject, &self.storable(&candidate)?, config);
+        if submission.wanted_version() != 0 || content.property(VERSION_PROPERTY).is_some() {
             content.metadata.get_or_insert_default().properties.insert(VERSION_PROPERTY.to_owned(), number.to_string());
         }
         let objections =
@@ -97,7 +117,11 @@ impl Decider<'_> {
                 objections.join(", ")
             )));
         }
-        let version = self.version_of(subject, content)?;
+        // Another subject may have imported this very text, and then shares its id.
+        let sent = Content { text: candidate.sent.text, ..content.clone() };
+        let is_imported =
+            !candidate.is_normalized && self.twin(subject, &content).is_none() && self.twin(subject, &sent).is_some();
+        let version = self.version_of(subject, if is_imported { sent } else { content })?;
         let mut changes = self.add(subject, number, &version);
         // The new version takes the place of soft-deleted ones with its id, as in Confluent's registry.
         let replaced = self.state.versions(subject).filter(|entry| entry.is_deleted && entry.version.id == version.id);
@@ -108,8 +132,7 @@ impl Decider<'_> {
 
     /// Returns a version with the id that the content has in the context, or with a new id.
     fn version_of(&self, subject: &Subject, content: Content) -> Result<Version, ApiError> {
-        let twin = self.state.with_content(&content).find(|entry| entry.subject.context == subject.context);
-        let (id, guid) = match twin {
+        let (id, guid) = match self.twin(subject, &content) {
             Some(entry) => (entry.version.id, entry.version.guid),
             None => {
                 let id = self.state.highest_id(&subject.context).checked_add(1);
@@ -117,6 +140,26 @@ impl Decider<'_> {
             }
         };
         Ok(Version { id, guid, content: Arc::new(content), created_ms: self.now_ms, is_deleted: false })
+    }
+
+    fn twin<'c>(&'c self, subject: &Subject, content: &'c Content) -> Option<Entry<'c>> {
+        self.state.with_content(content).find(|entry| entry.subject.context == subject.context)
+    }
+
+    /// An import keeps its text. If the id has another print of the same schema, that print stays.
+    fn imported_content(&self, subject: &Subject, id: i32, candidate: Candidate) -> Result<Content, ApiError> {
+        let (schema, printed) = (&candidate.schema, self.storable(&candidate)?);
+        if printed != candidate.content {
+            return Err(needs_level_10("would give its nested messages other indexes"));
+        }
+        let content = if candidate.is_normalized || self.is_below_level_10 { printed } else { candidate.sent };
+        let is_same = |holder: &Entry| {
+            let stored = &*holder.version.content;
+            *stored == Content { text: stored.text.clone(), ..content.clone() }
+                && self.cache.parse(self.state, *holder).is_ok_and(|parsed| parsed.schema.text() == schema.text())
+        };
+        let holder = self.state.with_id(&subject.context, id).next().filter(is_same);
+        Ok(holder.map_or(content, |holder| (*holder.version.content).clone()))
     }
 
     fn import(

@@ -39,7 +39,8 @@ impl Decider<'_> {
             references: content.references.clone(),
             metadata,
             rule_set,
-            version: tagging.new_version,
+            version: if tagging.new_version == 0 { -1 } else { tagging.new_version },
+            message_indexes: content.stated_indexes(),
             schema_tags_to_add: tagging.tags_to_add,
             schema_tags_to_remove: tagging.tags_to_remove,
             ..Submission::default()

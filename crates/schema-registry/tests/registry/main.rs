@@ -4,6 +4,7 @@ mod contexts;
 mod contracts;
 mod deletion;
 mod modes;
+mod moves;
 mod references;
 mod requests;
 mod rights;
@@ -18,17 +19,22 @@ use serde_json::{Value, json};
 struct Node {
     registry: Registry,
     log: Vec<Record>,
+    is_below_level_10: bool,
 }
 
 impl Node {
     fn new() -> Self {
-        Self { registry: Registry::new(Options::default()), log: Vec::new() }
+        Self { registry: Registry::new(Options::default()), log: Vec::new(), is_below_level_10: false }
     }
 
     /// Sends a line such as `GET /subjects?deleted=true`, and commits its records.
     fn send(&mut self, rights: Rights, line: &str, body: &Value) -> Response {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        match self.registry.handle(&request(line, &body), rights, 1000) {
+        match self.registry.handle(
+            &Request { is_below_level_10: self.is_below_level_10, ..request(line, &body) },
+            rights,
+            1000,
+        ) {
             Outcome::Answer(response) => response,
             Outcome::Append { end_offset, records, response } => {
                 assert_eq!(end_offset, self.log.len() as i64);

@@ -13,7 +13,10 @@ fn tagged(format: &str, schema: &str, changes: Value, found: Value) -> String {
     assert_eq!(node.ok("POST /subjects/a/versions/1/tags", json!({ "tagsToAdd": changes }))["version"], 2);
     let latest = node.get("/subjects/a/versions/latest?findTags=*");
     assert_eq!(latest["schemaTags"], found);
-    assert_eq!(node.ok("POST /subjects/a/versions/2/tags", json!({ "tagsToRemove": found }))["id"], 1);
+    assert_eq!(
+        node.ok("POST /subjects/a/versions/2/tags", json!({ "tagsToRemove": found }))["schema"],
+        node.get("/schemas/ids/1")["schema"]
+    );
     let absent = json!({ "tagsToAdd": [tags("field", "absent.field", &["PII"])] });
     assert_eq!(node.refused("POST /subjects/a/versions/latest/tags", absent), 42201);
     latest["schema"].as_str().unwrap().to_owned()

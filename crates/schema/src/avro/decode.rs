@@ -1,17 +1,21 @@
 //! Converts Avro's binary encoding to JSON in one pass.
 //!
-//! Unlike in Avro's own JSON encoding, a union is its bare value, and decimals, dates and times are readable.
+//! Unlike in Avro's own JSON encoding, a union is its bare value, and decimals, dates and times are readable. A branch
+//! is named only if its value could be taken for that of another branch.
 
+use indexmap::IndexMap;
+
+use super::encode::chosen_branch;
 use super::logical::Logical;
-use super::model::{Avro, Kind, Node, NodeId};
+use super::model::{Avro, Field, Kind, Node, NodeId};
 use crate::binary::{Input, check_decoded_length, decoded_length_max};
 use crate::error::RecordError;
 use crate::framing::Guid;
-use crate::json::{separate, write_display, write_float, write_key, write_string};
+use crate::json::{name_type, separate, write_display, write_float, write_key, write_string};
 use crate::limits::RECURSION_MAX;
 
 impl Avro {
-    pub(crate) fn decode(&self, payload: &[u8], out: &mut String) -> Result<(), RecordError> {
+    pub(crate) fn decode(&self, payload: &[u8], is_exact: bool, out: &mut String) -> Result<(), RecordError> {
         let root = &self.nodes[self.root];
         // Confluent's serializers write a record of the type `bytes` without its length.
         if matches!(root.kind, Kind::Bytes) {
@@ -19,6 +23,7 @@ impl Avro {
         }
         let mut decoder = Decoder {
             nodes: &self.nodes,
+            is_exact,
             input: Input(payload),
             start: out.len(),
             bytes_max: decoded_length_max(payload),
@@ -34,6 +39,8 @@ impl Avro {
 
 struct Decoder<'a> {
     nodes: &'a [Node],
+    /// Also wraps values that are no records, as in `{"long":1}`. That changes their paths, so a search does without it.
+    is_exact: bool,
     input: Input<'a>,
     start: usize,
     bytes_max: usize,
@@ -50,10 +57,7 @@ impl<'a> Decoder<'a> {
         match &node.kind {
             Kind::Array(item) => self.blocks(*item, false, depth),
             Kind::Map(value) => self.blocks(*value, true, depth),
-            Kind::Union(branches) => {
-                let index = self.index(branches.len(), "union")?;
-                self.value(branches[index], depth + 1)
-            }
+            Kind::Union(branches) => self.union(branches, depth),
             Kind::Record { fields, .. } => {
                 self.out.push('{');
                 for (name, field) in fields {
@@ -65,6 +69,35 @@ impl<'a> Decoder<'a> {
             }
             _ => self.scalar(node),
         }
+    }
+
+    fn union(&mut self, branches: &[NodeId], depth: usize) -> Result<(), RecordError> {
+        let (index, start, nodes) = (self.index(branches.len(), "union")?, self.out.len(), self.nodes);
+        self.value(branches[index], depth + 1)?;
+        let node = &nodes[branches[index]];
+        let has_rivals =
+            || branches.iter().filter(|&&branch| !matches!(nodes[branch].kind, Kind::Null)).nth(1).is_some();
+        match &node.kind {
+            Kind::Record { fields, .. } => {
+                let looks_wrapped = fields.len() == 1
+                    && branches.iter().any(|&branch| fields.contains_key(nodes[branch].branch_name()));
+                if looks_wrapped || branches[..index].iter().any(|&earlier| takes_fields(&nodes[earlier], fields)) {
+                    name_type(node.branch_name(), start, self.out);
+                }
+            }
+            Kind::Null | Kind::Boolean | Kind::Array(_) => {}
+            kind if self.is_exact
+                && (matches!(kind, Kind::Map(_)) || has_rivals())
+                && chosen_branch(nodes, branches, &self.out[start..]) != Some(index) =>
+            {
+                let value = self.out.split_off(start);
+                self.out.push('{');
+                write_key(node.branch_name(), self.out);
+                self.out.extend([&value, "}"]);
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     fn scalar(&mut self, node: &Node) -> Result<(), RecordError> {
@@ -136,6 +169,13 @@ impl<'a> Decoder<'a> {
         let length = self.input.zigzag()?;
         self.input.bytes(length as u64)
     }
+}
+
+/// Returns whether an object with the names of `written` can be a value of `node`.
+fn takes_fields(node: &Node, written: &IndexMap<String, Field>) -> bool {
+    let Kind::Record { fields, .. } = &node.kind else { return matches!(node.kind, Kind::Map(_)) };
+    written.keys().rev().all(|name| fields.contains_key(name))
+        && fields.iter().all(|(name, field)| field.default.is_some() || written.contains_key(name))
 }
 
 /// Plain bytes are the characters U+0000 to U+00FF, as in Avro's JSON encoding.

@@ -4,11 +4,11 @@ use indexmap::IndexMap;
 
 use super::logical::Logical;
 use super::model::{Avro, Field, Kind, Node, NodeId};
-use crate::binary::write_zigzag;
+use crate::binary::{Input, write_zigzag};
 use crate::comparison::Budget;
 use crate::error::{RecordError, shorten};
 use crate::framing::Guid;
-use crate::json::{Json, Object, Value};
+use crate::json::{Json, Object, TYPE_KEY, Value};
 use crate::limits::{DECODED_BYTES_MAX, RECURSION_MAX};
 
 impl Avro {
@@ -21,6 +21,13 @@ impl Avro {
         }
         Encoder { nodes: &self.nodes, budget, is_default: false, out }.value(self.root, json, 0)
     }
+}
+
+/// Returns the position of the branch that a value is encoded by.
+pub(super) fn chosen_branch(nodes: &[Node], branches: &[NodeId], json: &str) -> Option<usize> {
+    let (budget, mut out) = (Budget::for_input(json.len()), Vec::new());
+    Encoder { nodes, budget, is_default: false, out: &mut out }.union(branches, &Json::parse(json).ok()?, 0).ok()?;
+    Input(&out).zigzag().ok()?.try_into().ok()
 }
 
 struct Encoder<'a> {
@@ -46,7 +53,9 @@ impl Encoder<'_> {
         }
         match (&node.kind, &json.value) {
             (Kind::Union(branches), _) => self.union(branches, json, depth),
-            (Kind::Record { fields, .. }, Value::Object(object)) => self.record(fields, object, depth),
+            (Kind::Record { fields, .. }, Value::Object(object)) => {
+                self.record(node.branch_name(), fields, object, depth)
+            }
             (Kind::Array(item), Value::Array(items)) => self.block(items.len(), |encoder, index| {
                 encoder.value(*item, &items[index], depth + 1).map_err(|error| error.within(index))
             }),
@@ -80,8 +89,16 @@ impl Encoder<'_> {
         Some(())
     }
 
-    fn record(&mut self, fields: &IndexMap<String, Field>, object: &Object, depth: usize) -> Result<(), RecordError> {
-        if let Some(unknown) = object.keys().find(|key| !self.is_default && !fields.contains_key(*key)) {
+    fn record(
+        &mut self,
+        type_name: &str,
+        fields: &IndexMap<String, Field>,
+        object: &Object,
+        depth: usize,
+    ) -> Result<(), RecordError> {
+        let is_known =
+            |key: &str| fields.contains_key(key) || (key == TYPE_KEY && object[key].as_str() == Some(type_name));
+        if let Some(unknown) = object.keys().find(|key| !self.is_default && !is_known(key)) {
             return Err(RecordError::new("the schema has no such field").within(unknown));
         }
         for (name, field) in fields {
@@ -97,7 +114,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// Takes the branch that an object with one key names, otherwise the first branch that fits.
+    /// Takes the branch that an object names by its only key or by [`TYPE_KEY`], otherwise the first branch that fits.
     fn union(&mut self, branches: &[NodeId], json: &Json, depth: usize) -> Result<(), RecordError> {
         let nodes = self.nodes;
         let wrapped = json.as_object().filter(|object| object.len() == 1 && !self.is_default).and_then(|object| {
@@ -107,6 +124,9 @@ impl Encoder<'_> {
         let mut order: Vec<usize> = (0..branches.len()).collect();
         // A float would round a number that another branch keeps.
         order.sort_by_key(|&index| !self.is_default && matches!(nodes[branches[index]].kind, Kind::Float));
+        if let Some(name) = json.get(TYPE_KEY).and_then(Json::as_str) {
+            order.sort_by_key(|&index| nodes[branches[index]].branch_name() != name);
+        }
         let start = self.out.len();
         let mut deepest: Option<RecordError> = None;
         for (index, json) in wrapped.into_iter().chain(order.into_iter().map(|index| (index, json))) {

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use indexmap::IndexSet;
 
-use super::matching::count_pairs;
+use super::matching::{count_pairs, signatures};
 use super::model::{Combinator, JsonSchema, NEVER, NodeId, Rule, Shape, Typed, is_multiple};
 use crate::comparison::{Comparison, Reasons, TooComplex, add};
 use crate::error::shorten;
@@ -138,7 +138,9 @@ impl Checker<'_> {
         let counts = (members.len().to_string(), others.len().to_string());
         let subject = format!("The number of schemas in {keyword}");
         let mut reasons = change.map_or_else(Vec::new, |kind| self.differs(kind, "", &subject, &counts.0, &counts.1));
-        let pairs = count_pairs(members.len(), others.len(), |member, other| {
+        let lefts = signatures(self.reader, members, self.comparison.budget)?;
+        let rights = signatures(self.writer, others, self.comparison.budget)?;
+        let pairs = count_pairs(&lefts, &rights, &mut |member, other| {
             Ok(self.pair(&format!("{keyword}/{member}"), members[member], others[other])?.is_empty())
         })?;
         if pairs < members.len().min(others.len()) {

@@ -72,7 +72,10 @@ impl Checker<'_> {
             reasons =
                 self.differs("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", step, &subject, "required", "missing");
         }
-        if !self.is_lenient && !self.covers(writer, name, |checker, written| checker.fits(node, written))? {
+        // The lenient policy excuses a property where the writer allows any value, and not where it declares a type.
+        if !self.covers(writer, name, |checker, written| {
+            Ok((checker.is_lenient && written == ANY) || checker.fits(node, written)?)
+        })? {
             let kind = "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL";
             reasons.extend(self.differs(kind, step, &subject, "listed with a narrower schema", "not listed"));
         }
@@ -80,12 +83,13 @@ impl Checker<'_> {
     }
 
     fn removed_property(&mut self, name: &str, written: NodeId, reader: &ObjectRules) -> Verdict {
-        if self.is_lenient || self.covers(reader, name, |checker, node| checker.fits(node, written))? {
+        if self.covers(reader, name, |checker, node| checker.fits(node, written))? {
             return Ok(Vec::new());
         }
         let is_closed = is_never(self.reader, reader.rest.node)
             && reader.patterns.iter().all(|(pattern, _)| pattern.matches(name) == Some(false));
         let (kind, in_reader) = match is_closed {
+            true if self.is_lenient => return Ok(Vec::new()),
             true => ("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL", "forbidden"),
             false => ("PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", "left to a narrower schema"),
         };

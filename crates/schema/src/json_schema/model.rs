@@ -146,6 +146,20 @@ impl JsonSchema {
         self.document.print(Style { sorts_keys, ..Style::AS_WRITTEN })
     }
 
+    /// Numbers are equal as Java's `BigDecimal` has them: `1e-05` is `0.00001`, and `1.0` is not `1`.
+    pub(crate) fn key(&self, sorts_keys: bool) -> String {
+        let number = |text: &str, out: &mut String| {
+            let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+            let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+            let Ok(exponent) = exponent.parse::<i32>() else { return out.push_str(text) };
+            let digits = [whole, fraction].concat();
+            let digits = digits.trim_start_matches(['-', '0']);
+            let sign = if whole.starts_with('-') && !digits.is_empty() { "-" } else { "" };
+            write_display(format_args!("{sign}{digits}e{}", i64::from(exponent) - fraction.len() as i64), out);
+        };
+        self.document.print(Style { sorts_keys, number })
+    }
+
     pub(crate) fn has_top_level_field(&self, name: &str) -> bool {
         self.document.get("properties").is_some_and(|properties| properties.get(name).is_some())
     }

@@ -98,3 +98,8 @@ pub(super) fn source(name: &str) -> Option<String> {
     let package = name.rsplit_once('/')?.0.replace('/', ".");
     Some(format!("syntax = 'proto3'; package {package}; {declarations}"))
 }
+
+/// Returns whether [`CONFLUENT_META`] defines an option. Confluent's converters use these without the import.
+pub(super) fn is_confluent_option(name: &str) -> bool {
+    name.starts_with("confluent.") && name.ends_with("_meta")
+}

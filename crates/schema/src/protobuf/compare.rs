@@ -6,6 +6,9 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 
 use prost_reflect::{Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax};
 
+use super::conflicts::declared;
+use super::layout::is_group;
+use super::positions::declaring_file;
 use super::symbols::join;
 use crate::comparison::{Comparison, Reasons, TooComplex, add};
 
@@ -20,8 +23,14 @@ pub(super) fn compare(
     if package != written {
         checker.differs("PACKAGE_CHANGED", "", "The package", &format!("'{package}'"), &format!("'{written}'"));
     }
-    checker.declarations(reader, writer.messages());
+    // Confluent's registry refuses to move the messages of a file into an import.
+    let written = declaring_file(writer);
+    let own = if written == *writer { reader.clone() } else { declaring_file(reader) };
+    checker.declarations(&own, written.messages());
     while let Some((reader, writer)) = checker.pending.pop_front() {
+        if writer.parent_file() != written && !writer.is_map_entry() {
+            checker.declarations(&reader.parent_file(), writer.child_messages());
+        }
         checker.message(&reader, &writer)?;
     }
     Ok(checker.reasons)
@@ -63,7 +72,7 @@ impl Checker<'_> {
         let mut kept: HashSet<_> = writer.oneofs().filter(is_kept).map(|oneof| oneof.name().to_owned()).collect();
         kept.extend(reader.oneofs().map(|oneof| oneof.name().to_owned()));
         for written in writer.fields() {
-            let (step, subject) = (written.number().to_string(), format!("The field '{}'", written.name()));
+            let (step, subject) = (written.number().to_string(), format!("The field '{}'", declared(written.name())));
             match reader.get_field(written.number()) {
                 Some(field) => self.field(&step, &subject, &field, &written),
                 None if written.is_required() => {
@@ -92,14 +101,14 @@ impl Checker<'_> {
         let oneofs: BTreeSet<_> = origins.iter().flatten().map(OneofDescriptor::name).collect();
         if alone + oneofs.len() > 1 {
             let kind = if alone > 1 { "MULTIPLE_FIELDS_MOVED_TO_ONEOF" } else { "FIELD_MOVED_TO_EXISTING_ONEOF" };
-            self.differs(kind, oneof.name(), "A set of fields", "one oneof", "not");
+            self.differs(kind, declared(oneof.name()), "A set of fields", "one oneof", "not");
         }
     }
 
     fn field(&mut self, step: &str, subject: &str, field: &FieldDescriptor, written: &FieldDescriptor) {
         let (kind, written_kind) = (field.kind(), written.kind());
         let change = match (&kind, &written_kind) {
-            _ if field.is_map() != written.is_map() || field.is_group() != written.is_group() => "FIELD_KIND_CHANGED",
+            _ if field.is_map() != written.is_map() || is_group(field) != is_group(written) => "FIELD_KIND_CHANGED",
             (Kind::Message(reader), Kind::Message(writer)) => {
                 if field.is_map() || local_name(reader) == local_name(writer) {
                     return self.schedule(reader.clone(), writer.clone());

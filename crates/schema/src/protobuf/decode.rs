@@ -1,7 +1,7 @@
 //! Converts Protobuf's wire format to JSON, without building the messages.
 //!
 //! The result is Protobuf's JSON mapping with the field names of the schema, with defaults for fields that cannot be
-//! unset, and with 64-bit integers as numbers. Unknown fields and extensions are left out.
+//! unset, and with 64-bit integers as numbers.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,10 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use prost_reflect::Kind;
 
+use super::conflicts::declared;
 use super::layout::{
-    DELIMITED, FIXED32, FIXED64, Field, Form, GROUP_END, GROUP_START, Layout, Message, MessageId, Shape, VARINT,
-    is_null_value,
+    DELIMITED, FIXED32, FIXED64, Field, Form, GROUP_END, GROUP_START, Layout, Message, MessageId, Shape, UNKNOWN_KEY,
+    VARINT, is_null_value,
 };
 use crate::binary::{Input, check_decoded_length, decoded_length_max, from_zigzag};
 use crate::calendar::{NANOS_PER_SECOND, Notation, write_fraction};
@@ -19,12 +20,25 @@ use crate::error::RecordError;
 use crate::json::{separate, write_display, write_float, write_key, write_string};
 use crate::limits::RECURSION_MAX;
 
-pub(super) fn decode(layout: &Layout, id: MessageId, payload: &[u8], out: &mut String) -> Result<(), RecordError> {
-    Decoder { layout, start: out.len(), bytes_max: decoded_length_max(payload), out }.message(id, payload, 0)
+/// Without `is_exact`, unknown fields and extensions are left out.
+pub(super) fn decode(
+    layout: &Layout,
+    id: MessageId,
+    payload: &[u8],
+    is_exact: bool,
+    out: &mut String,
+) -> Result<(), RecordError> {
+    Decoder { layout, is_exact, start: out.len(), bytes_max: decoded_length_max(payload), out }.message(id, payload, 0)
+}
+
+/// Returns whether the bytes are whole fields, none of which the message declares.
+pub(super) fn are_unknown_fields(message: &Message, bytes: &[u8]) -> bool {
+    scan(message, bytes, None).is_ok_and(|known| known.is_empty())
 }
 
 struct Decoder<'a> {
     layout: &'a Layout,
+    is_exact: bool,
     start: usize,
     bytes_max: usize,
     out: &'a mut String,
@@ -46,7 +60,8 @@ impl Decoder<'_> {
             return Err(RecordError::too_deep());
         }
         let message = &self.layout.messages[id];
-        let entries = scan(message, bytes)?;
+        let mut unknown = Vec::new();
+        let entries = scan(message, bytes, self.is_exact.then_some(&mut unknown))?;
         match (message.form, entries.last()) {
             (Form::Timestamp | Form::Duration, _) if write_time(message.form, &entries, self.out) => Ok(()),
             (Form::OnlyField, _) => self.field(&message.fields[0], &entries, depth),
@@ -55,12 +70,18 @@ impl Decoder<'_> {
                 self.out.push_str("null");
                 Ok(())
             }
-            _ => self.object(message, &entries, depth),
+            _ => self.object(message, &entries, &unknown, depth),
         }
     }
 
     /// Takes no time for the unset fields that are left out, however many the message has.
-    fn object(&mut self, message: &Message, mut entries: &[Entry], depth: usize) -> Result<(), RecordError> {
+    fn object(
+        &mut self,
+        message: &Message,
+        mut entries: &[Entry],
+        unknown: &[u8],
+        depth: usize,
+    ) -> Result<(), RecordError> {
         self.out.push('{');
         let mut shown = message.always_shown.iter().copied().peekable();
         while let Some(position) =
@@ -72,6 +93,10 @@ impl Decoder<'_> {
             let field = &message.fields[position];
             write_key(&field.name, self.out);
             self.field(field, own, depth).map_err(|error| error.within(&field.name))?;
+        }
+        if !unknown.is_empty() {
+            write_key(UNKNOWN_KEY, self.out);
+            write_string(&BASE64_STANDARD.encode(unknown), self.out);
         }
         self.out.push('}');
         Ok(())
@@ -114,7 +139,7 @@ impl Decoder<'_> {
         let quote = if matches!(key.kind, Kind::String | Kind::Bytes) { "" } else { "\"" };
         self.out.push('{');
         for entry in entries {
-            let parts = scan(pair, entry.bytes)?;
+            let parts = scan(pair, entry.bytes, None)?;
             separate(self.out);
             self.out.push_str(quote);
             write_scalar(&key.kind, of(&parts, 0).last().copied().unwrap_or_default(), self.out);
@@ -135,19 +160,26 @@ impl Decoder<'_> {
 }
 
 /// Returns the values of the known fields, sorted by field. A value of another wire type counts as unknown.
-fn scan<'a>(message: &Message, bytes: &'a [u8]) -> Result<Vec<Entry<'a>>, RecordError> {
+fn scan<'a>(
+    message: &Message,
+    bytes: &'a [u8],
+    mut unknown: Option<&mut Vec<u8>>,
+) -> Result<Vec<Entry<'a>>, RecordError> {
     let mut input = Input(bytes);
     let mut entries = Vec::with_capacity(message.fields.len().min(bytes.len() / 2));
     while !input.0.is_empty() {
+        let start = input.0;
         let tag = input.varint()?;
         let entry = if tag & 7 == GROUP_START { read_group(&mut input)? } else { read(&mut input, tag & 7)? };
         if tag >> 3 == 0 {
             return Err(RecordError::new("a field has the number 0"));
         }
-        let Some(position) = message.position(tag >> 3) else { continue };
-        let field = &message.fields[position];
-        if entry.wire_type == field.wire_type || (entry.wire_type == DELIMITED && field.is_packable()) {
+        let fits =
+            |field: &Field| entry.wire_type == field.wire_type || (entry.wire_type == DELIMITED && field.is_packable());
+        if let Some(position) = message.position(tag >> 3).filter(|&position| fits(&message.fields[position])) {
             entries.push(Entry { position, ..entry });
+        } else if let Some(unknown) = &mut unknown {
+            unknown.extend(&start[..start.len() - input.0.len()]);
         }
     }
     if entries.iter().filter(|entry| message.fields[entry.position].oneof.is_some()).nth(1).is_some() {
@@ -215,10 +247,12 @@ fn write_scalar(kind: &Kind, Entry { number, bytes, .. }: Entry, out: &mut Strin
         Kind::String => write_string(&String::from_utf8_lossy(bytes), out),
         Kind::Bytes | Kind::Message(_) => write_string(&BASE64_STANDARD.encode(bytes), out),
         Kind::Enum(enumeration) if is_null_value(enumeration) => out.push_str("null"),
-        Kind::Enum(enumeration) => match enumeration.get_value(number as i32) {
-            Some(value) => write_string(value.name(), out),
-            None => write_display(number as i32, out),
-        },
+        Kind::Enum(enumeration) => {
+            match enumeration.get_value(number as i32).as_ref().map(|value| declared(value.name())) {
+                None | Some("") => write_display(number as i32, out),
+                Some(name) => write_string(name, out),
+            }
+        }
     }
 }
 

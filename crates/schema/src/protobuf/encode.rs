@@ -3,14 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine;
-use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
+use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
 use prost_reflect::Kind;
 
-use super::layout::{DELIMITED, Field, Form, GROUP_END, GROUP_START, Layout, Message, MessageId, Shape, is_null_value};
+use super::conflicts::declared;
+use super::decode::are_unknown_fields;
+use super::layout::{
+    DELIMITED, Field, Form, GROUP_END, GROUP_START, Layout, Message, MessageId, Shape, UNKNOWN_KEY, is_null_value,
+};
 use crate::binary::{write_varint, write_zigzag};
 use crate::calendar::{NANOS_PER_SECOND, Notation, parse_seconds};
 use crate::error::RecordError;
-use crate::json::{Json, Object, Value};
+use crate::json::{Json, Object, TYPE_KEY, Value};
 use crate::limits::RECURSION_MAX;
 
 pub(super) fn encode(layout: &Layout, id: MessageId, json: &Json, out: &mut Vec<u8>) -> Result<(), RecordError> {
@@ -41,12 +45,19 @@ impl Encoder<'_> {
     }
 
     fn object(&mut self, message: &Message, object: &Object, depth: usize) -> Result<(), RecordError> {
-        let (mut values, mut set_oneofs) = (BTreeMap::new(), BTreeSet::new());
+        let (mut values, mut set_oneofs, mut unknown) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
         for (key, json) in object {
             let error = |cause| Err(RecordError::new(cause).within(key));
-            let known =
-                message.descriptor.get_field_by_name(key).or_else(|| message.descriptor.get_field_by_json_name(key));
-            let Some(position) = known.and_then(|field| message.position(field.number().into())) else {
+            let Some(&position) = message.by_name.get(key) else {
+                if key == UNKNOWN_KEY {
+                    let bytes = json.as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
+                    let bytes = bytes.filter(|bytes| are_unknown_fields(message, bytes));
+                    unknown = bytes.ok_or_else(|| json.mismatch("undeclared fields in base64").within(key))?;
+                    continue;
+                }
+                if key == TYPE_KEY && depth == 0 {
+                    continue;
+                }
                 return error("the schema has no such field");
             };
             let field = &message.fields[position];
@@ -67,6 +78,7 @@ impl Encoder<'_> {
             let field = &message.fields[position];
             self.field(field, json, depth).map_err(|error| error.within(&field.name))?;
         }
+        self.out.extend(unknown);
         Ok(())
     }
 
@@ -218,7 +230,11 @@ fn write_scalar(kind: &Kind, json: &Json, out: &mut Vec<u8>) -> Option<()> {
         }
         Kind::Enum(enumeration) if json.is_null() && is_null_value(enumeration) => out.push(0),
         Kind::Enum(enumeration) => {
-            let by_name = || Some(enumeration.get_value_by_name(json.as_str()?)?.number());
+            let by_name = || {
+                let name = json.as_str().filter(|name| !name.is_empty())?;
+                let renamed = || enumeration.values().find(|value| declared(value.name()) == name);
+                Some(enumeration.get_value_by_name(name).or_else(renamed)?.number())
+            };
             write_varint(json.as_number::<i32>().or_else(by_name)? as u64, out);
         }
         Kind::Message(_) => return None,

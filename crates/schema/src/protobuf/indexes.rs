@@ -8,14 +8,18 @@ use crate::error::{RecordError, shorten};
 
 pub(super) fn read(layout: &Layout, input: &mut Input) -> Result<MessageId, RecordError> {
     let count = input.zigzag()?;
-    let mut found = layout.top_level.first().copied().filter(|_| count == 0);
+    let mut found = counted(layout, &layout.top_level).next().copied().filter(|_| count == 0);
     for _ in 0..count {
         let index = input.zigzag()?;
         let siblings = found.map_or(&layout.top_level, |outer| &layout.messages[outer].nested);
         let is_declared = |id: &&MessageId| !layout.messages[**id].descriptor.is_map_entry();
-        // A serializer that counts in the text of the schema does not see the entries of maps.
+        // An index that names no record's type comes from a serializer that counts in the other way.
         let message = usize::try_from(index).ok().and_then(|index| {
-            siblings.get(index).filter(is_declared).or_else(|| siblings.iter().filter(is_declared).nth(index))
+            counted(layout, siblings)
+                .nth(index)
+                .filter(is_declared)
+                .or_else(|| siblings.get(index).filter(is_declared))
+                .or_else(|| siblings.iter().filter(is_declared).nth(index))
         });
         found = Some(*message.ok_or_else(|| RecordError::new(format!("the schema has no message at index {index}")))?);
     }
@@ -31,7 +35,7 @@ pub(super) fn write(
 ) -> Result<MessageId, RecordError> {
     let mut path = Vec::new();
     let message = match name {
-        None => layout.top_level.first().copied(),
+        None => counted(layout, &layout.top_level).next().copied(),
         Some(name) => find(layout, &layout.top_level, &[name, &join(package, name)], &mut path),
     };
     if path == [0] {
@@ -47,11 +51,15 @@ pub(super) fn write(
 
 /// Fills `path` from the innermost index outwards.
 fn find(layout: &Layout, siblings: &[MessageId], names: &[&str], path: &mut Vec<usize>) -> Option<MessageId> {
-    siblings.iter().enumerate().find_map(|(index, &id)| {
+    counted(layout, siblings).enumerate().find_map(|(index, &id)| {
         let message = &layout.messages[id];
         let is_wanted = names.contains(&message.descriptor.full_name()) && !message.descriptor.is_map_entry();
         let found = if is_wanted { id } else { find(layout, &message.nested, names, path)? };
         path.push(index);
         Some(found)
     })
+}
+
+fn counted<'a>(layout: &'a Layout, siblings: &'a [MessageId]) -> impl Iterator<Item = &'a MessageId> {
+    siblings.iter().filter(|id| layout.messages[**id].is_counted)
 }

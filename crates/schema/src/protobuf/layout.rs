@@ -2,9 +2,14 @@
 
 use std::collections::HashMap;
 
-use prost_reflect::{EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, Syntax};
+use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, Syntax};
+
+use super::conflicts::declared;
 
 pub(super) type MessageId = usize;
+
+/// The member of a message's JSON that has the fields which the message does not declare, in base64.
+pub(super) const UNKNOWN_KEY: &str = "@unknown";
 
 pub(super) const VARINT: u64 = 0;
 pub(super) const FIXED64: u64 = 1;
@@ -26,6 +31,10 @@ pub(super) struct Message {
     /// Sorted by number.
     pub(super) fields: Vec<Field>,
     pub(super) nested: Vec<MessageId>,
+    /// Whether the message indexes of a record count this message.
+    pub(super) is_counted: bool,
+    /// The positions of the fields by their names and JSON names.
+    pub(super) by_name: HashMap<String, usize>,
     /// The positions of the fields that the JSON has even if a record lacks them.
     pub(super) always_shown: Vec<usize>,
     pub(super) required: Vec<usize>,
@@ -69,7 +78,7 @@ pub(super) enum Shape {
 }
 
 impl Layout {
-    pub(super) fn of(file: &FileDescriptor) -> Self {
+    pub(super) fn of(file: &FileDescriptor, is_counted: impl Fn(&MessageDescriptor) -> bool) -> Self {
         let all: Vec<_> = file.parent_pool().all_messages().collect();
         let ids: HashMap<&str, MessageId> = all.iter().map(MessageDescriptor::full_name).zip(0..).collect();
         let id = |message: MessageDescriptor| ids[message.full_name()];
@@ -77,13 +86,15 @@ impl Layout {
             let fields: Vec<_> = descriptor.fields().map(|field| Field::of(&field, &ids)).collect();
             let positions =
                 |has: fn(Shape) -> bool| (0..fields.len()).filter(|&index| has(fields[index].shape)).collect();
+            let json_names = descriptor.fields().map(|field| field.json_name().to_owned()).zip(0..);
             Message {
+                by_name: json_names.chain(fields.iter().map(|field| field.name.clone()).zip(0..)).collect(),
                 form: form_of(descriptor, &fields),
                 always_shown: positions(|shape| !matches!(shape, Shape::Optional | Shape::Required)),
                 required: positions(|shape| shape == Shape::Required),
                 fields,
                 nested: descriptor.child_messages().map(id).collect(),
-
+                is_counted: is_counted(descriptor),
                 descriptor: descriptor.clone(),
             }
         });
@@ -119,8 +130,8 @@ impl Field {
         let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic());
         Self {
             number: field.number().into(),
-            name: field.name().to_owned(),
-            wire_type: if field.is_group() { GROUP_START } else { kind.wire_type() as u64 },
+            name: declared(field.name()).to_owned(),
+            wire_type: if is_group(field) { GROUP_START } else { kind.wire_type() as u64 },
             message: kind.as_message().map(|message| ids[message.full_name()]),
             shape,
             oneof: oneof.and(field.field_descriptor_proto().oneof_index).map(|index| index as usize),
@@ -138,6 +149,26 @@ impl Field {
 fn is_packed(field: &FieldDescriptor) -> bool {
     let option = field.field_descriptor_proto().options.as_ref().and_then(|options| options.packed);
     option.unwrap_or(field.parent_file().syntax() == Syntax::Proto3)
+}
+
+pub(super) fn is_group(field: &FieldDescriptor) -> bool {
+    field.is_group() || is_delimited(field)
+}
+
+/// In an edition, a feature of the field or of its file gives a message the encoding of a group.
+fn is_delimited(field: &FieldDescriptor) -> bool {
+    const FEATURE_DELIMITED: i32 = 2;
+    let encoding = |options: DynamicMessage| {
+        let number = options
+            .get_field_by_name("features")?
+            .as_message()?
+            .get_field_by_name("message_encoding")?
+            .as_enum_number();
+        number.filter(|&number| number != 0)
+    };
+    let (file, is_in_map) = (field.parent_file(), field.is_map() || field.parent_message().is_map_entry());
+    (file.syntax() == Syntax::Proto2 && field.kind().as_message().is_some() && !is_in_map)
+        && encoding(field.options()).or_else(|| encoding(file.options())) == Some(FEATURE_DELIMITED)
 }
 
 pub(super) fn is_null_value(enumeration: &EnumDescriptor) -> bool {

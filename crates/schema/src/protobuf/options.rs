@@ -2,6 +2,7 @@
 
 use prost_reflect::{DynamicMessage, Kind, MapKey, Value};
 
+use super::conflicts::declared;
 use super::symbols::Symbols;
 use crate::json::write_display;
 
@@ -54,8 +55,8 @@ fn print(value: &Value, kind: &Kind) -> String {
         Value::String(text) => quoted(text.as_bytes()),
         Value::Bytes(bytes) => quoted(bytes),
         Value::EnumNumber(number) => match kind.as_enum().and_then(|enumeration| enumeration.get_value(*number)) {
-            Some(value) => value.name().to_owned(),
-            None => number.to_string(),
+            Some(value) if !declared(value.name()).is_empty() => declared(value.name()).to_owned(),
+            _ => number.to_string(),
         },
         Value::Message(message) => print_message(message),
         Value::List(items) => bracketed('[', &items.iter().map(|item| print(item, kind)).collect::<Vec<_>>(), ']'),
@@ -77,7 +78,7 @@ fn print_entry(key: &MapKey, value: &Value, kind: &Kind) -> String {
 fn print_message(message: &DynamicMessage) -> String {
     let fields = message.fields().map(|(field, value)| {
         let kind = field.kind();
-        let name = kind.as_message().filter(|_| field.is_group()).map_or(field.name(), |group| group.name());
+        let name = kind.as_message().filter(|_| field.is_group()).map_or(declared(field.name()), |group| group.name());
         format!("{name}: {}", print(value, &kind))
     });
     let extensions =

@@ -1,7 +1,8 @@
 //! Prints a descriptor as a `.proto` file, in the layout of Confluent's registry.
 //!
 //! A record names its message by position. Maps and groups declare messages too, so the printer moves other messages
-//! between them where that is needed to keep every position.
+//! between them where that is needed to keep every position. The entry of a map stays a `message` block if the
+//! schema came with that block, and the position of another message depends on it.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -12,9 +13,13 @@ use prost_reflect::{
     OneofDescriptor, ServiceDescriptor, Syntax,
 };
 
+use super::assignment::Assignment;
+use super::builtin::CONFLUENT_META;
+use super::compile::Compiled;
+use super::conflicts::declared;
 use super::options::{assignments, bracketed, quoted};
-use super::symbols::Symbols;
-use super::undefined::UndefinedOptions;
+use super::symbols::{Symbols, camel_case};
+use super::tokens::Tokens;
 
 const FIELD_NUMBER_MAX: i64 = (1 << 29) - 1;
 
@@ -25,17 +30,57 @@ pub(super) enum Form {
     Normalized,
     /// Leaves out extensions, their ranges, and the custom options that are not Confluent's.
     WithoutExtensions,
+    /// A text for comparing, which need not compile. It is the same for a file and for any registry's print of it.
+    Key {
+        /// Sorts imports, fields and enum values. Everything else without a meaningful order is always sorted.
+        is_sorted: bool,
+        loss: Loss,
+    },
 }
 
-pub(super) fn print(file: &FileDescriptor, undefined: &UndefinedOptions, form: Form) -> String {
-    let (is_normalized, has_extensions) = (form == Form::Normalized, form != Form::WithoutExtensions);
-    Printer { file, undefined, symbols: Symbols::of(file.parent_pool()), is_normalized, has_extensions }.file()
+/// The parts of a schema that Confluent's registry does not store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loss {
+    None,
+    /// Weak imports, and when it normalizes, all but three digits of a fraction.
+    OfText,
+    /// Also the custom options that are not Confluent's.
+    OfDescriptor,
+}
+
+/// How the entry of a map is printed if the schema has it as a message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Entries {
+    /// As a block, if another message follows.
+    Counted,
+    /// As `map<…>`. One with an unusual name stays a block, behind the other messages.
+    Uncounted,
+    /// As `map<…>`. One with an unusual name stays where it is.
+    AsLevel9,
+}
+
+/// `file` is that of `compiled`, or a copy with other options.
+pub(super) fn print(file: &FileDescriptor, compiled: &Compiled, form: Form, entries: Entries) -> String {
+    let (is_key, is_sorted, loss) = match form {
+        Form::Key { is_sorted, loss } => (true, is_sorted, loss),
+        _ => (false, form == Form::Normalized, Loss::None),
+    };
+    let (is_normalized, has_extensions) = (is_sorted || is_key, form != Form::WithoutExtensions);
+    let blocks = if entries == Entries::Counted { counted_entries(compiled) } else { HashSet::new() };
+    let symbols = Symbols::of(file.parent_pool());
+    Printer { file, compiled, symbols, entries, blocks, loss, is_key, is_sorted, is_normalized, has_extensions }.file()
 }
 
 struct Printer<'a> {
     file: &'a FileDescriptor,
-    undefined: &'a UndefinedOptions,
+    compiled: &'a Compiled,
     symbols: Symbols,
+    entries: Entries,
+    /// The full names of the entries that stay blocks.
+    blocks: HashSet<String>,
+    loss: Loss,
+    is_key: bool,
+    is_sorted: bool,
     is_normalized: bool,
     has_extensions: bool,
 }
@@ -68,7 +113,7 @@ impl Printer<'_> {
             out += &format!("package {package};\n");
         }
         let extensions: Vec<_> = file.extensions().filter(|_| self.has_extensions).collect();
-        let mut scope = Scope::new(package, file.messages(), extensions.iter().map(Member::extension));
+        let mut scope = self.scope(package, file.messages(), extensions.iter().map(Member::extension));
         let has_groups = !scope.implicit.is_empty();
         let extends = self.extends(&extensions, &mut scope);
         let types = self.types(&mut scope, file.enums());
@@ -77,6 +122,30 @@ impl Printer<'_> {
         let options =
             self.statements(file.file_descriptor_proto().options.as_ref().map(|_| file.options()), package, &[]);
         out + &sections([self.imports(), options, first, second, services], "")
+    }
+
+    fn scope<'m>(
+        &self,
+        name: &str,
+        messages: impl Iterator<Item = MessageDescriptor>,
+        members: impl Iterator<Item = Member<'m>>,
+    ) -> Scope {
+        let implicit = members.filter_map(|member| Some(self.declared(&member, name)?.full_name().to_owned()));
+        let (mut messages, implicit): (Vec<_>, HashSet<_>) = (messages.collect(), implicit.collect());
+        if self.is_key {
+            messages.retain(|message| !implicit.contains(message.full_name()));
+        } else if self.entries == Entries::Uncounted {
+            messages.sort_by_key(|message| message.is_map_entry() && !implicit.contains(message.full_name()));
+        }
+        Scope { name: name.to_owned(), messages: messages.into(), implicit }
+    }
+
+    /// Returns the message that is printed as a part of this map or group.
+    fn declared<'m>(&self, member: &'m Member, scope: &str) -> Option<&'m MessageDescriptor> {
+        let any_entry = member.kind.as_message().filter(|message| self.is_key && message.is_map_entry());
+        any_entry
+            .filter(|_| member.proto.r#type() != Type::Group)
+            .or_else(|| member.declared(scope).filter(|message| !self.blocks.contains(message.full_name())))
     }
 
     fn imports(&self) -> String {
@@ -88,7 +157,10 @@ impl Printer<'_> {
             _ => "",
         };
         let mut imports: Vec<_> = (0..).zip(&proto.dependency).map(|(index, name)| (modifier(index), name)).collect();
-        imports.sort_by_key(|&(modifier, name)| (modifier, Some(name).filter(|_| self.is_normalized)));
+        imports.sort_by_key(|&(modifier, name)| (modifier, Some(name).filter(|_| self.is_sorted)));
+        imports.retain(|&(modifier, _)| self.loss == Loss::None || modifier != "weak ");
+        // The compiler adds this import where it is missing.
+        imports.retain(|&(_, name)| !self.is_key || name != CONFLUENT_META);
         imports.iter().map(|(modifier, name)| format!("import {modifier}{};\n", quoted(name.as_bytes()))).collect()
     }
 
@@ -113,20 +185,23 @@ impl Printer<'_> {
     fn body(&self, message: &MessageDescriptor) -> String {
         let (proto, name) = (message.descriptor_proto(), message.full_name());
         let mut fields: Vec<FieldDescriptor> = message.fields().collect();
-        if !self.is_normalized {
+        if !self.is_sorted {
             fields.sort_by_key(|field| field.path().last().copied());
         }
         let extensions: Vec<_> = message.child_extensions().filter(|_| self.has_extensions).collect();
         let members = fields.iter().map(Member::field).chain(extensions.iter().map(Member::extension));
-        let mut scope = Scope::new(name, message.child_messages(), members);
+        let mut scope = self.scope(name, message.child_messages(), members);
         let plain = fields.iter().filter(|field| field.containing_oneof().is_none_or(|oneof| oneof.is_synthetic()));
         let plain = plain.map(|field| self.member(&Member::field(field), &mut scope)).collect();
         let mut oneofs: Vec<_> = message.oneofs().filter(|oneof| !oneof.is_synthetic()).collect();
-        if self.is_normalized {
+        if self.is_sorted {
             oneofs.sort_by_key(|oneof| oneof.fields().map(|field| field.number()).min());
         }
         let oneofs = oneofs.iter().map(|oneof| self.oneof(oneof, &mut scope)).collect();
-        let reserved = proto.reserved_range.iter().map(|range| (range.start().into(), i64::from(range.end()) - 1));
+        let reserved = proto.reserved_range.iter().map(|range| (i64::from(range.start()), i64::from(range.end())));
+        let is_adapted = self.compiled.is_adapted;
+        let reserved =
+            reserved.map(|(start, end)| if is_adapted && start > end { (end, start - 1) } else { (start, end - 1) });
         let reserved = self.reserved(reserved.collect(), &proto.reserved_name, FIELD_NUMBER_MAX);
         let ranges = proto.extension_range.iter().map(|range| (range.start().into(), i64::from(range.end()) - 1));
         let ranges = self.ranges("extensions", ranges.filter(|_| self.has_extensions).collect(), FIELD_NUMBER_MAX);
@@ -137,18 +212,21 @@ impl Printer<'_> {
 
     fn oneof(&self, oneof: &OneofDescriptor, scope: &mut Scope) -> String {
         let mut fields: Vec<_> = oneof.fields().collect();
-        if self.is_normalized {
+        if self.is_sorted {
             fields.sort_by_key(FieldDescriptor::number);
         }
         let members: Vec<_> = fields.iter().map(Member::field).collect();
         let options = oneof.oneof_descriptor_proto().options.as_ref().map(|_| oneof.options());
         let options = self.statements(options, &scope.name, oneof.path());
         let (before, fields) = self.enclosed(&members, scope);
-        format!("{before}oneof {} {}\n", oneof.name(), block([options, fields]))
+        format!("{before}oneof {} {}\n", declared(oneof.name()), block([options, fields]))
     }
 
     fn extends(&self, extensions: &[ExtensionDescriptor], scope: &mut Scope) -> String {
-        let mut out = String::new();
+        let (mut out, mut extensions) = (String::new(), extensions.to_vec());
+        if self.is_key {
+            extensions.sort_by_key(|field| (field.containing_message().full_name().to_owned(), field.number()));
+        }
         for run in extensions.chunk_by(|a, b| a.containing_message() == b.containing_message()) {
             let extended = self.type_name(&Kind::Message(run[0].containing_message()), &scope.name);
             // Each group has a block of its own, because other messages may stand between two groups.
@@ -162,7 +240,8 @@ impl Printer<'_> {
 
     /// Returns the messages that must stand before a block, and the fields of the block.
     fn enclosed(&self, members: &[Member], scope: &mut Scope) -> (String, String) {
-        let implicit = members.iter().filter(|member| member.declared(&scope.name).is_some()).count();
+        let implicit =
+            members.iter().filter(|member| !self.is_key && self.declared(member, &scope.name).is_some()).count();
         let before = (0..implicit).map(|_| self.messages_before_implicit(scope)).collect();
         (before, members.iter().map(|member| self.field(member, &scope.name)).collect())
     }
@@ -181,8 +260,9 @@ impl Printer<'_> {
             _ if self.file.syntax() == Syntax::Proto2 && proto.oneof_index.is_none() => "optional ",
             _ => "",
         };
-        let (name, tail) = (proto.name(), format!("= {}{}", proto.number(), self.field_options(member, scope)));
-        match member.declared(scope) {
+        let (name, tail) =
+            (declared(proto.name()), format!("= {}{}", proto.number(), self.field_options(member, scope)));
+        match self.declared(member, scope) {
             Some(group) if proto.r#type() == Type::Group => {
                 format!("{label}group {} {tail} {}\n", group.name(), self.body(group))
             }
@@ -202,7 +282,8 @@ impl Printer<'_> {
             Kind::Bytes => format!("default = \"{default}\""),
             _ => format!("default = {default}"),
         });
-        let json_name = proto.json_name.as_ref().filter(|name| **name != camel_case(proto.name()));
+        let json_name =
+            proto.json_name.as_deref().map(declared).filter(|name| *name != camel_case(declared(proto.name())));
         let json_name = json_name.map(|name| format!("json_name = {}", quoted(name.as_bytes())));
         let mut all: Vec<_> = default.into_iter().chain(json_name).collect();
         all.extend(self.assignments(member.options.clone(), scope, member.path));
@@ -213,19 +294,20 @@ impl Printer<'_> {
         let (proto, scope) = (enumeration.enum_descriptor_proto(), enumeration.full_name());
         let mut values: Vec<_> = enumeration.values().collect();
         values.sort_by_key(|value| value.path().last().copied());
-        if self.is_normalized {
-            // The first value is the default, and stays in front.
-            let default = proto.value.first().map(|value| value.number());
+        if self.is_sorted {
+            // The first value is the default, and stays in front. Confluent's registry moves it in proto2.
+            let stays = !self.is_key || self.loss == Loss::None || self.file.syntax() == Syntax::Proto3;
+            let default = proto.value.first().map(|value| value.number()).filter(|_| stays);
             values.sort_by_key(|value| (Some(value.number()) != default, value.number(), value.name().to_owned()));
         }
         let reserved = proto.reserved_range.iter().map(|range| (range.start().into(), range.end().into()));
         let mut out = self.reserved(reserved.collect(), &proto.reserved_name, i32::MAX.into());
         out += &self.statements(proto.options.as_ref().map(|_| enumeration.options()), scope, enumeration.path());
-        for value in values {
+        for value in values.iter().filter(|value| !declared(value.name()).is_empty()) {
             let options = value.enum_value_descriptor_proto().options.as_ref().map(|_| value.options());
             out += &format!(
                 "{} = {}{};\n",
-                value.name(),
+                declared(value.name()),
                 value.number(),
                 self.in_brackets(self.assignments(options, scope, value.path()))
             );
@@ -297,13 +379,23 @@ impl Printer<'_> {
 
     fn assignments(&self, options: Option<DynamicMessage>, scope: &str, path: &[i32]) -> Vec<String> {
         let mut all = options.map_or_else(Vec::new, |options| assignments(&options, &self.symbols, scope));
-        all.extend(self.undefined.get(path).into_iter().flatten().cloned());
-        all.retain(|option| self.has_extensions || !option.starts_with('(') || option.starts_with("(confluent."));
+        all.extend(self.compiled.undefined.get(path).into_iter().flatten().cloned());
+        let has_custom = self.has_extensions && self.loss != Loss::OfDescriptor;
+        let is_custom = |name: &str| !name.trim_start_matches('.').starts_with("confluent.");
+        all.retain(|option| has_custom || !option.strip_prefix('(').is_some_and(is_custom));
         all
     }
 
     /// Sorts by name alone: the values of a repeated option keep their order.
     fn sorted(&self, mut assignments: Vec<String>) -> Vec<String> {
+        if self.is_key {
+            for text in std::mem::take(&mut assignments) {
+                match Assignment::parse(&mut Tokens(&text)) {
+                    Some(option) => option.flatten(self.is_sorted && self.loss != Loss::None, &mut assignments),
+                    None => assignments.push(text),
+                }
+            }
+        }
         if self.is_normalized {
             assignments.sort_by(|a, b| a.split(' ').next().cmp(&b.split(' ').next()));
         }
@@ -324,17 +416,6 @@ impl Printer<'_> {
     }
 }
 
-impl Scope {
-    fn new<'a>(
-        name: &str,
-        messages: impl Iterator<Item = MessageDescriptor>,
-        members: impl Iterator<Item = Member<'a>>,
-    ) -> Self {
-        let implicit = members.filter_map(|member| Some(member.declared(name)?.full_name().to_owned()));
-        Self { name: name.to_owned(), messages: messages.collect(), implicit: implicit.collect() }
-    }
-}
-
 impl<'a> Member<'a> {
     fn field(field: &'a FieldDescriptor) -> Self {
         let proto = field.field_descriptor_proto();
@@ -349,7 +430,7 @@ impl<'a> Member<'a> {
     /// Returns the message that this group or map declares in `scope`. Its name follows from the field's, so no other
     /// field declares the same one.
     fn declared(&self, scope: &str) -> Option<&MessageDescriptor> {
-        let (message, name) = (self.kind.as_message()?, self.proto.name());
+        let (message, name) = (self.kind.as_message()?, declared(self.proto.name()));
         let is_group = self.proto.r#type() == Type::Group && message.name().to_ascii_lowercase() == name;
         let is_map = message.is_map_entry()
             && self.proto.label() == Label::Repeated
@@ -357,6 +438,18 @@ impl<'a> Member<'a> {
         let parent = message.full_name().rsplit_once('.').map_or("", |(parent, _)| parent);
         ((is_group || is_map) && parent == scope).then_some(message)
     }
+}
+
+/// Returns the entries that the schema has as blocks, and that another block follows.
+fn counted_entries(compiled: &Compiled) -> HashSet<String> {
+    let (mut names, mut parents) = (HashSet::new(), compiled.file.messages().collect::<Vec<_>>());
+    while let Some(parent) = parents.pop() {
+        let blocks: Vec<_> = parent.child_messages().filter(|message| !compiled.is_implicit(message)).collect();
+        let counted = blocks.iter().rev().skip_while(|message| message.is_map_entry());
+        names.extend(counted.filter(|message| message.is_map_entry()).map(|entry| entry.full_name().to_owned()));
+        parents.extend(parent.child_messages());
+    }
+    names
 }
 
 /// Returns the sections that are not empty, each after a line break and indented.
@@ -371,14 +464,4 @@ fn sections<const N: usize>(sections: [String; N], indent: &str) -> String {
 
 fn block<const N: usize>(parts: [String; N]) -> String {
     format!("{{{}}}", sections(parts, "  "))
-}
-
-/// Returns the JSON name that `protoc` derives from the name of a field.
-fn camel_case(name: &str) -> String {
-    let mut words = name.split('_');
-    let mut out = words.next().unwrap_or_default().to_owned();
-    for mut characters in words.map(str::chars) {
-        out.extend(characters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(characters));
-    }
-    out
 }

@@ -4,6 +4,7 @@ use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, UninterpretedOption,
 };
 
+use super::builtin::is_confluent_option;
 use crate::error::SchemaError;
 use crate::limits::{DEPTH_MAX, NAME_BYTES_MAX};
 
@@ -57,7 +58,7 @@ pub(super) fn screen(file: &FileDescriptorProto) -> Result<bool, SchemaError> {
         return Err(SchemaError::new(format!("an option is nested deeper than {} levels", DEPTH_MAX / 2)));
     }
     let mut names = found.options.iter().filter_map(|option| option.name.first());
-    Ok(names.any(|name| name.name_part.starts_with("confluent.") && name.name_part.ends_with("_meta")))
+    Ok(names.any(|name| is_confluent_option(&name.name_part)))
 }
 
 #[derive(Default)]

@@ -55,10 +55,20 @@ impl Symbols {
 }
 
 /// Returns `a.b.c`, `a.b` and `a`.
-fn scopes(name: &str) -> impl Iterator<Item = &str> {
+pub(super) fn scopes(name: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(name), |name| Some(name.rsplit_once('.')?.0))
 }
 
 pub(super) fn join(scope: &str, name: &str) -> String {
     if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
+}
+
+/// Returns the JSON name that `protoc` derives from the name of a field.
+pub(super) fn camel_case(name: &str) -> String {
+    let mut words = name.split('_');
+    let mut out = words.next().unwrap_or_default().to_owned();
+    for mut characters in words.map(str::chars) {
+        out.extend(characters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(characters));
+    }
+    out
 }

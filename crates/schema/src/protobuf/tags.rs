@@ -5,6 +5,8 @@ use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, ReflectMessa
 
 use super::builtin::CONFLUENT_META;
 use super::compile::add_builtin;
+use super::conflicts::declared;
+use super::elements::{children, text_of};
 use super::symbols::join;
 use crate::error::SchemaError;
 use crate::tags::{Editor, EntityKind};
@@ -92,16 +94,8 @@ fn child(message: &DynamicMessage, field: &str) -> Option<DynamicMessage> {
     message.get_field_by_name(field)?.as_message().cloned()
 }
 
-fn children<'a>(
-    message: &'a mut DynamicMessage,
-    field: &str,
-) -> impl Iterator<Item = &'a mut DynamicMessage> + use<'a> {
-    let list = message.get_field_by_name_mut(field).and_then(Value::as_list_mut);
-    list.into_iter().flatten().filter_map(Value::as_message_mut)
-}
-
 fn name_of(element: &DynamicMessage) -> String {
-    element.get_field_by_name("name").and_then(|name| name.as_str().map(str::to_owned)).unwrap_or_default()
+    declared(&text_of(element, "name")).to_owned()
 }
 
 fn unusable(cause: impl std::fmt::Display) -> SchemaError {

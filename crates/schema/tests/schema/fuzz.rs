@@ -4,6 +4,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chronik_schema::Format::{self, Avro, Json, Protobuf};
+use chronik_schema::MessageIndexes::Descriptor;
 use chronik_schema::{CompatibilityCheck, Level, Schema};
 use fastrand::Rng;
 
@@ -97,6 +98,7 @@ fn check_schema(schema: &Schema, original: &Schema, json: &str) {
     let (format, text) = (schema.format(), schema.text());
     assert_eq!(parse(format, text).text(), text);
     let normalized = parse(format, &schema.normalized().unwrap());
+    let normalized = if schema.is_descriptor() { normalized.with_message_indexes(Descriptor) } else { normalized };
     assert_eq!(normalized.normalized(), schema.normalized());
     assert_eq!(kinds(schema, &normalized) + &kinds(&normalized, schema), "", "{text}");
     CompatibilityCheck::new(schema, Level::Full, false).against(original).unwrap();

@@ -240,3 +240,46 @@ fn random_value(random: &mut Rng, depth: usize) -> Value {
             .collect(),
     }
 }
+
+#[test]
+fn the_lenient_policy_refuses_a_property_against_a_declared_type() {
+    let passes = |old: &Value, new: &Value| {
+        let [old, new] = [old, new].map(|schema| parse(Json, &schema.to_string()));
+        CompatibilityCheck::new(&new, Level::Backward, true).against(&old).unwrap().is_empty()
+    };
+    let text = json!({ "type": "string" });
+    for without in [
+        json!({ "additionalProperties": text }),
+        json!({ "unevaluatedProperties": text }),
+        json!({ "patternProperties": { "^n": text } }),
+    ] {
+        for (kind, expected) in [("string", true), ("number", false)] {
+            let mut with = without.clone();
+            with["properties"] = json!({ "note": { "type": kind } });
+            assert_eq!([passes(&without, &with), passes(&with, &without)], [expected; 2], "{with}");
+        }
+    }
+    let patterns = json!({ "^x": text });
+    assert!(passes(
+        &json!({ "patternProperties": patterns }),
+        &json!({ "patternProperties": patterns, "properties": { "a": text } })
+    ));
+}
+
+#[test]
+fn the_work_for_event_types_grows_with_their_number_in_any_order() {
+    let events = |numbers: Vec<usize>, fields: usize, has_constant: bool| {
+        let event = |number: &usize| {
+            let mut properties: Value =
+                (0..fields).map(|field| (format!("f{number}_{field}"), json!({ "type": "string" }))).collect();
+            properties["kind"] = if has_constant { json!({ "type": "integer", "enum": [number] }) } else { json!({}) };
+            json!({ "type": "object", "additionalProperties": false, "properties": properties })
+        };
+        parse(Json, &json!({ "oneOf": numbers.iter().map(event).collect::<Vec<_>>() }).to_string())
+    };
+    for has_constant in [true, false] {
+        let old = events((1..300).collect(), 8, has_constant);
+        assert_eq!(kinds(&old, &events((0..300).collect(), 9, has_constant)), "");
+        assert_eq!(kinds(&old, &events((0..300).rev().collect(), 8 + usize::from(has_constant), has_constant)), "");
+    }
+}

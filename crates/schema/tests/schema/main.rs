@@ -1,6 +1,8 @@
 //! Tests of the crate through its public items. `tests/schemas/compare.py` adds the comparison with Java Avro and protoc.
 
 mod avro;
+mod dialects;
+mod exact;
 mod fuzz;
 mod json_schema;
 mod limits;

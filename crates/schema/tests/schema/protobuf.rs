@@ -44,7 +44,10 @@ fn a_schema_has_one_text_however_it_is_sent() {
     assert_eq!(schema.text(), ORDER);
     let reworded = ORDER.replace("Kind company", "/* Why. */ .shop.Kind company").replace('\n', " ");
     assert_eq!(parse(Protobuf, &reworded).text(), ORDER);
-    assert_eq!(parse(Protobuf, &schema.serialized().unwrap()).text(), ORDER);
+    let described = parse(Protobuf, &schema.serialized().unwrap());
+    assert_eq!((described.key(), described.message_positions(false)), (schema.key(), schema.message_positions(false)));
+    let flat = parse(Protobuf, &(ORDER.replace("message Line {}", "") + "message Line {}"));
+    assert_eq!(parse(Protobuf, &flat.serialized().unwrap()).text(), flat.text());
     assert_eq!(parse(Protobuf, &ORDER.replace("import \"confluent/meta.proto\";", "")).text(), ORDER);
 }
 
@@ -156,6 +159,13 @@ fn a_change_in_an_imported_message_counts_where_it_is_used() {
     let old = with("message Used { int32 a = 1; } message Unused {}");
     assert_eq!(kinds(&old, &with("message Used { int64 a = 1; }")), "");
     assert_eq!(kinds(&old, &with("message Used { string a = 1; }")), "FIELD_SCALAR_KIND_CHANGED");
+    assert_eq!(kinds(&with("message Used { message Inner {} }"), &old), "MESSAGE_REMOVED");
+    let wrapper =
+        |imported: &str| try_parse(Protobuf, &proto3("import public 'o';"), &[("o", &proto3(imported))]).unwrap();
+    assert_eq!(
+        kinds(&wrapper("message A { int32 a = 1; }"), &wrapper("message A { string a = 1; }")),
+        "FIELD_SCALAR_KIND_CHANGED"
+    );
 }
 
 /// Confluent's registry prints a descriptor in this way, so imported schemas have it.
@@ -193,7 +203,7 @@ fn options_that_no_import_defines_are_kept_as_text() {
         assert!(options.iter().all(|option| text.contains(option)) && text.contains("int32 a = 1;"), "{text}");
     }
     assert_eq!(parse(Protobuf, schema.text()).text(), schema.text());
-    assert!(refusal(Protobuf, &proto3("option (confluent.file_meta).absent = 1;")).contains("absent"));
+    assert!(parse(Protobuf, &proto3("option (confluent.file_meta).absent = 1;")).text().contains(".absent = 1;"));
 }
 
 #[test]

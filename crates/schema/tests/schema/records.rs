@@ -114,7 +114,7 @@ fn repeated_parts_of_a_protobuf_record_are_merged() {
 fn message_indexes_choose_a_nested_message() {
     let schema = parse(Protobuf, SHOP);
     let record = schema.encode(SchemaId::Id(1), &quotes("{'b':true}"), Some("Order.Line")).unwrap();
-    assert_eq!(record, [0, 0, 0, 0, 1, 4, 0, 2, 16, 1]);
+    assert_eq!(record, [0, 0, 0, 0, 1, 4, 0, 0, 16, 1]);
     for counted_with_and_without_the_map in [[4, 0, 2, 16, 1], [4, 0, 0, 16, 1]] {
         assert_eq!(decode(&schema, &counted_with_and_without_the_map), Ok(quotes("{'a':false,'b':true}")));
     }

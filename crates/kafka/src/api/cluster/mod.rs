@@ -8,6 +8,7 @@ pub(crate) mod telemetry;
 pub(crate) mod unregister_broker;
 pub(crate) mod update_features;
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use chronik_controller::client::ClusterClient;
@@ -23,6 +24,8 @@ use crate::listeners::ClientListeners;
 pub struct ClusterApis {
     /// Answers the requests of `chronik-server link`.
     pub links: Option<Arc<dyn crate::links::LinkService>>,
+    /// Asks the schema registry for its objection to a downgrade below level 10.
+    pub schema_objection: Arc<dyn Fn() -> Objection + Send + Sync>,
     /// The id of the data directory (KIP-858).
     pub directory_id: [u8; 16],
     /// The configuration at the start.
@@ -40,3 +43,6 @@ pub struct ClusterApis {
     /// The advertised addresses and SASL mechanisms.
     pub listeners: Arc<ClientListeners>,
 }
+
+/// The reason to refuse a change, if there is one.
+type Objection = Pin<Box<dyn Future<Output = Option<String>>>>;

@@ -1,7 +1,7 @@
 //! UpdateFeatures (key 57): an operator raises or lowers what the cluster has agreed upon. Versions 0 to 2.
 //!
 //! All features of a request move, or none. `metadata.version` moves in both directions without a loss; `chronik.version` goes up once every
-//! registered broker understands the level, and down as long as neither metadata nor groups need the higher one. Error, for the whole request:
+//! registered broker understands the level, and down as long as no metadata, groups or schemas need the higher one. Error, for the whole request:
 //! INVALID_UPDATE_VERSION (a level or a feature that is not supported, here or by a broker; a direction that does not fit).
 //!
 //! KIP-584, KIP-778 (directions; version 0 has a flag for the second).
@@ -45,6 +45,12 @@ async fn handle(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> 
     let result: Result<(), Failure> = async {
         if body.feature_updates.iter().any(|update| update.feature.as_str() == CHRONIK_VERSION && update.max_version_level < 4) {
             check_only_classic_groups(&request).await?;
+        }
+        let is_below_10 = |update: &FeatureUpdateKey| update.feature.as_str() == CHRONIK_VERSION && update.max_version_level < 10;
+        let leaves_level_10 = apis.metadata.image().is_level_10() && body.feature_updates.iter().any(is_below_10);
+        if leaves_level_10 && let Some(why) = (apis.schema_objection)().await {
+            let message = Some(format!("Refusing to perform the requested downgrade. {why}"));
+            return Err(Failure { code: ErrorCode::InvalidUpdateVersion, message });
         }
         Ok(apis.metadata.submit(request.thread(), decide).await??)
     }

@@ -1,0 +1,103 @@
+//! Protobuf that `protoc` or Confluent's registry accepts, and the libraries alone do not.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use chronik_schema::Format::Protobuf;
+use chronik_schema::Schema;
+
+use crate::{decode, encode, kinds, parse, quotes, refusal, try_parse};
+
+fn proto3(declarations: &str) -> String {
+    format!("syntax = 'proto3'; {declarations}")
+}
+
+#[track_caller]
+fn stable(text: &str) -> Schema {
+    let schema = parse(Protobuf, text);
+    assert_eq!(parse(Protobuf, schema.text()).text(), schema.text());
+    assert_eq!(kinds(&schema, &parse(Protobuf, &schema.normalized().unwrap())), "");
+    schema.tags().unwrap();
+    schema
+}
+
+#[track_caller]
+fn converts(schema: &Schema, json: &str, payload: &[u8]) {
+    assert_eq!(decode(schema, payload), Ok(quotes(json)), "{}", schema.text());
+    assert_eq!(encode(schema, &quotes(json)).unwrap(), payload);
+}
+
+#[test]
+fn conflicting_names_and_numbers_keep_their_meaning() {
+    for (declarations, json) in [
+        ("message M { int32 op = 1; int32 __op = 2; }", "{'op':1,'__op':2}"),
+        ("message M { int32 zip_4 = 1; int32 zip4 = 2; }", "{'zip_4':1,'zip4':2}"),
+        ("message M { optional int32 a = 1; optional int32 _a = 2; }", "{'a':1,'_a':2}"),
+        ("message M { int32 a = 1; oneof b { int32 b = 2; } oneof none {} reserved 1; }", "{'a':1,'b':2}"),
+        (
+            "message M { E e = 1; F f = 2; } enum E { NO = 0; ON = 1; } enum F { NO = 0; ON = 2; }",
+            "{'e':'ON','f':'ON'}",
+        ),
+        (
+            "message M { E e = 1; F f = 2; F g = 3; } enum E { L = -1; Z = 0; Y = 0; M = 1; } enum F { B = 2; }",
+            "{'e':'M','f':'B','g':0}",
+        ),
+    ] {
+        let schema = stable(&proto3(declarations));
+        converts(&schema, json, &[0, 8, 1, 16, 2]);
+        assert_eq!(parse(Protobuf, &schema.serialized().unwrap()).text(), schema.text());
+    }
+    assert!(
+        stable("enum E { U = 0; } enum F { U = 1; } message M { optional F f = 1 [default = U]; }")
+            .text()
+            .contains("[default = U]")
+    );
+    assert!(refusal(Protobuf, &proto3("message M { int32 a = 1; int32 a = 2; }")).contains("'a'"));
+    assert!(refusal(Protobuf, &proto3("option (a) = [1,\n2];\nmessage M { N n = 1; }")).starts_with("line 3"));
+}
+
+#[test]
+fn options_may_be_lists_in_parts_or_unknown() {
+    let with = |options: &str| {
+        stable(&proto3(&format!(
+            "package a.confluent; import 'google/protobuf/descriptor.proto'; message M {{ int32 n = 1 [{options}]; }}
+             message Check {{ Check inner = 1; double low = 2; double high = 3; }}
+             extend google.protobuf.FieldOptions {{ Check check = 7000; }}"
+        )))
+    };
+    assert_eq!(with("(confluent.field_meta).tags = ['X', 'Y']").tags().unwrap()[0].tags, ["X", "Y"]);
+    assert_eq!(
+        with("(check) = { inner: [{ low: -inf }, { high: 2 }] }").text(),
+        with("(check).inner.high = 2, (check).inner.low = -inf").text()
+    );
+    assert!(stable("message M { optional bytes b = 1 [default = ab]; }").text().contains("default = \"ab\""));
+    for option in ["default = 5", "future_option = a.B", "(other) = [1, 2]", "(check).absent = 1"] {
+        assert!(with(option).text().contains(option), "{option}");
+    }
+}
+
+#[test]
+fn imports_may_be_unused_repeated_relative_or_passed_on() {
+    stable(&proto3("import 'style.proto'; import 'style.proto'; /* a /* b */ message M { option (style) = 'a\\.b'; }"));
+    let [a, b, c] = ["message A { int32 n = 1; }", "import public '../a';", "import public 'b';"].map(proto3);
+    let references = [("../a", &*a), ("b", &*b), ("c", &*c)];
+    converts(
+        &try_parse(Protobuf, &proto3("import 'c'; message M { A a = 1; }"), &references).unwrap(),
+        "{'a':{'n':1}}",
+        &[0, 10, 2, 8, 1],
+    );
+    converts(&try_parse(Protobuf, &b, &references[..1]).unwrap(), "{'n':1}", &[0, 8, 1]);
+}
+
+#[test]
+fn an_edition_is_read_as_text_and_as_descriptor() {
+    let schema = stable(
+        "edition = '2024'; export message M { int32 n = 1; M m = 2 [features.message_encoding = DELIMITED]; reserved old; oneof o { bool b = 3; } }",
+    );
+    converts(&schema, "{'n':0,'m':{'b':true}}", &[0, 8, 0, 19, 24, 1, 20]);
+    let plain = stable("edition = '2023'; message M { int32 n = 1; }");
+    let descriptor = BASE64_STANDARD.decode(plain.serialized().unwrap()).unwrap();
+    let with = |tail: &[u8]| BASE64_STANDARD.encode([&descriptor, tail].concat());
+    assert_eq!(stable(&with(b"\x62\x08editions\x70\xe8\x07")).text(), plain.text());
+    assert!(refusal(Protobuf, &with(b"\x62\x06proto4")).contains("syntax"));
+    assert!(refusal(Protobuf, "edition = '2099';").contains("the editions are"));
+}
