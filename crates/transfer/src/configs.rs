@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chronik_client::messages::DescribeConfigsRequest;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::{Cluster, To, Versions, message};
-use chronik_state::metadata::configs::{ConfigMap, ConfigSource};
+use chronik_state::metadata::configs::{ConfigMap, ConfigSource, STATE_CONFIGS};
 
 use crate::requests::{TransferError, check, not_yet};
 
@@ -59,7 +59,8 @@ pub async fn describe_at(
             let (name, mut found) = (result.resource_name.to_string(), Described::default());
             for config in result.configs {
                 let entry = || Some((config.name.to_string(), config.value.as_ref()?.to_string()));
-                let is_own = config.config_source == source.code() && !config.name.contains(".replication.throttled.");
+                let is_set = config.config_source == source.code() || STATE_CONFIGS.contains(&config.name.as_str());
+                let is_own = is_set && !config.name.contains(".replication.throttled.");
                 found.own.extend(entry().filter(|_| is_own));
                 found.effective.extend(entry());
             }

@@ -12,7 +12,7 @@ use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
 use crate::metadata::commit_config::{COMMIT_CONFIG, commit_of};
 use crate::metadata::configs::{
-    ConfigType, DynamicSettings, SyncPolicy, broker_config, items_of, needs_level_6, topic_config, validate_client_metrics,
+    ConfigType, DynamicSettings, STATE_CONFIGS, SyncPolicy, broker_config, items_of, needs_level_6, topic_config, validate_client_metrics,
     validate_dynamic_broker_configs, validate_group_configs, validate_topic_configs,
 };
 use crate::metadata::elect::Edit;
@@ -115,7 +115,7 @@ impl Controller {
 
     /// Replaces configs as a whole, at `next_offset` of the metadata log. Answers stand in the order of the request.
     pub fn alter_configs(&self, command: &AlterConfigs, next_offset: Offset) -> Decision<Vec<Result<(), MetadataError>>> {
-        let altered = command.resources.iter().map(|item| (&item.resource, replaced_configs(item)));
+        let altered = command.resources.iter().map(|item| (&item.resource, replaced_configs(item, self.current_configs(&item.resource))));
         self.alter(altered.collect(), command.validate_only, next_offset)
     }
 
@@ -311,10 +311,14 @@ fn is_sync_of(record: &Record, broker: &str) -> bool {
     config.name == SYNC_CONFIG && config.resource.kind == ConfigResourceKind::Broker && config.resource.name == broker
 }
 
-fn replaced_configs(item: &ResourceConfigs) -> Result<ConfigMap, MetadataError> {
+/// A state of the server stays unless the request names it.
+fn replaced_configs(item: &ResourceConfigs, current: &ConfigMap) -> Result<ConfigMap, MetadataError> {
     refuse_duplicate_keys(item.configs.iter().map(|(name, _)| name.as_str()))?;
     refuse_null_values(item.configs.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name.as_str()))?;
-    Ok(item.configs.iter().cloned().filter_map(|(name, value)| Some((name, value?))).collect())
+    let mut configs = current.clone();
+    configs.retain(|name, _| STATE_CONFIGS.contains(&name.as_str()));
+    configs.extend(item.configs.iter().cloned().filter_map(|(name, value)| Some((name, value?))));
+    Ok(configs)
 }
 
 fn apply_change(

@@ -37,6 +37,10 @@ use crate::request::{Request, serves};
 
 serves!(DescribeConfigs, ConfigApis, InHandler);
 
+/// The client ids of links, the commands and the console. Up to version 0.11, these recognise a mirror, a closed source and an
+/// unfinished restore only by a config that is set on the topic.
+const OWN_CLIENTS: [&str; 3] = ["chronik-link", "chronik-server", "chronik-http"];
+
 async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: DescribeConfigsRequest = request.decode()?;
     let image = request.apis.metadata.image();
@@ -55,6 +59,9 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
             let allowed = request.check(operation, protected).map_err(Failure::from);
             results.push(match allowed.and_then(|()| configs(request.apis, &image, resource)) {
                 Ok(mut configs) => {
+                    if !OWN_CLIENTS.contains(&request.client_id()) {
+                        configs.iter_mut().for_each(ConfigDescription::hide_state_from_tools);
+                    }
                     configs.extend(disk_reserve(&request.apis.config, resource));
                     configs.extend(wal_disk_free(&request.apis.storage, resource));
                     configs.extend(super::describe_open_ports::configs(request.apis, resource));

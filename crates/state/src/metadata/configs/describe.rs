@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::broker::{BROKER_CONFIGS, BrokerConfig};
 use super::rule::ConfigType;
 use super::settings::{Found, effective, in_topic_unit, inherited};
-use super::topic::{TOPIC_CONFIGS, TopicConfig};
+use super::topic::{STATE_CONFIGS, TOPIC_CONFIGS, TopicConfig};
 use super::{BrokerLayers, ConfigMap};
 
 /// One config of a resource.
@@ -29,6 +29,16 @@ pub struct ConfigDescription {
     pub read_only: bool,
     /// True if the value is a secret; none is, so far.
     pub sensitive: bool,
+}
+
+impl ConfigDescription {
+    /// Describes one of the [`STATE_CONFIGS`] as a default. Tools copy and delete the configs that are set on a topic, and some
+    /// ignore `read_only`.
+    pub fn hide_state_from_tools(&mut self) {
+        if STATE_CONFIGS.contains(&self.name) {
+            (self.source, self.synonyms) = (ConfigSource::Default, Vec::new());
+        }
+    }
 }
 
 /// One voice on a config.
@@ -106,7 +116,7 @@ fn describe_topic_config(key: &'static TopicConfig, topic: &ConfigMap, brokers: 
         synonyms: synonyms.into_iter().map(ConfigSynonym::from).collect(),
         config_type: key.config_type,
         documentation: key.documentation,
-        read_only: false,
+        read_only: STATE_CONFIGS.contains(&key.name),
         sensitive: false,
     }
 }

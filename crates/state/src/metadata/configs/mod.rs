@@ -37,7 +37,7 @@ pub use settings::{
     CompressionType, SyncPolicy, ThrottledLeaders, TimestampType, TopicSettings, allows_unclean_elections,
     commits_by_quorum, min_in_sync_replicas,
 };
-pub use topic::{BrokerName, TOPIC_CONFIGS, TopicConfig, Unit, topic_config};
+pub use topic::{BrokerName, STATE_CONFIGS, TOPIC_CONFIGS, TopicConfig, Unit, topic_config};
 
 use crate::metadata::MetadataError;
 use suggest::nearest;

@@ -99,6 +99,15 @@ pub(super) const COMMIT_KINDS: &[&str] = &["in-sync", "quorum"];
 /// The largest array a Java client can be given.
 const ARRAY_BYTES_MAX: i64 = 2_147_483_639;
 
+/// The configs that store a state of the server. Tools that copy or replace the configs of a topic must leave them alone.
+pub const STATE_CONFIGS: [&str; 5] = [
+    crate::link::MIRROR_CONFIG,
+    crate::link::ORIGIN_CONFIG,
+    crate::link::READ_ONLY_CONFIG,
+    crate::backup::RESTORE_CONFIG,
+    crate::metadata::schemas::REGISTRY_CONFIG,
+];
+
 /// By ascending name.
 pub static TOPIC_CONFIGS: &[TopicConfig] = &[
     key("chronik.commit", String, "in-sync", OneOf(COMMIT_KINDS))
