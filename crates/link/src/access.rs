@@ -1,38 +1,45 @@
 //! Copies the ACLs and quotas of the source.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use chronik_client::{Cluster, To};
+use chronik_state::access::acl::Permission;
 use chronik_state::access::quota::Alteration;
-use chronik_state::link::SourceAccess;
+use chronik_state::link::{SourceAccess, is_fence};
+use chronik_state::metadata::record::Record;
+use chronik_state::metadata::{Controller, Decision};
 use chronik_transfer::TransferError;
 use chronik_transfer::access::{Quota, known_acl, read_enforced_acls, read_quotas};
 use chronik_wire::links::LinkQuery;
+use tokio::time::Instant;
 
 use crate::link::Link;
+use crate::status::CopiedAccess;
 
-/// The result of a round.
-#[derive(Default)]
-pub(crate) struct Copied {
-    /// A sentence for each part that it has left out.
-    pub(crate) notes: Vec<String>,
-    /// The reason why the source's ACLs are unknown. A new mirror could then show records that the source denies.
-    pub(crate) acls_missing: Option<String>,
-}
+/// A promotion names the rights that were taken away within this time.
+const RECENT: Duration = Duration::from_secs(3600);
+const WITHDRAWALS_MAX: usize = 20;
 
 /// Runs one round, on the metadata leader.
-pub(crate) async fn copy(link: &Link, source: &Cluster, cluster_id: &str) -> Copied {
+pub(crate) async fn copy(link: &Link, source: &Cluster, cluster_id: &str) -> CopiedAccess {
     let config = link.config();
-    if !(config.has_acls || config.has_quotas) || !link.image().copies_access(&config.name) {
-        return Copied::default();
+    if !(config.has_acls || config.has_quotas) {
+        return CopiedAccess::default();
     }
-    copy_all(link, source, cluster_id).await.unwrap_or_else(|error| Copied {
+    let mut copied = copy_all(link, source, cluster_id).await.unwrap_or_else(|error| CopiedAccess {
         notes: vec![format!("ACLs and quotas are not copied: {error}")],
         acls_missing: config.has_acls.then(|| error.to_string()),
-    })
+        ..CopiedAccess::default()
+    });
+    // After the last opening a round only records that the copies have moved here.
+    if !link.image().copies_access(&config.name) {
+        copied.notes.clear();
+    }
+    copied
 }
 
-async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Copied, TransferError> {
+async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<CopiedAccess, TransferError> {
     // One broker answers all requests: the keys that it has copied then belong to the ACLs that it lists.
     let settings = source.open(To::Any).await.map(|node| chronik_client::Settings {
         bootstrap_servers: vec![node.address().to_owned()],
@@ -65,12 +72,36 @@ async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Cop
         quotas: quotas.as_ref().map(|quotas| quotas.iter().map(alteration).collect()),
         copied,
     };
-    let decide = |controller: &chronik_state::metadata::Controller| {
-        controller.sync_access(&config.name, &config.selection.prefix, &access)
+    let decide = |controller: &Controller| {
+        let Decision { records, reply } = controller.sync_access(&config.name, &config.selection.prefix, &access);
+        // The denials of the first round are no change.
+        let has_mirrors = controller.image().mirrors_of(&config.name).next().is_some();
+        let withdrawals: Vec<String> = records.iter().filter(|_| has_mirrors).filter_map(withdrawal).collect();
+        Decision { records, reply: (reply, withdrawals) }
     };
     let stored = link.links.metadata.submit(link.appender.reactor(), decide).await;
-    notes.extend(stored.map_err(|error| TransferError::NotYet(error.to_string()))?);
-    Ok(Copied { notes, acls_missing })
+    let (left_out, withdrawals) = stored.map_err(|error| TransferError::NotYet(error.to_string()))?;
+    notes.extend(left_out);
+    let fences = access.acls.iter().flatten().filter(|acl| is_fence(acl)).map(ToString::to_string).collect();
+    Ok(CopiedAccess { notes, acls_missing, fences, withdrawals: remember(link, withdrawals) })
+}
+
+fn withdrawal(record: &Record) -> Option<String> {
+    let (verb, acl) = match record {
+        Record::RemoveAcl(acl) if acl.permission == Permission::Allow => ("removed", acl),
+        Record::Acl(acl) if acl.permission == Permission::Deny => ("added", acl),
+        _ => return None,
+    };
+    Some(format!("the source has {verb} the ACL `{acl}` in the last hour, and so has the link here"))
+}
+
+/// Adds the withdrawals of a round, and returns the recent ones, the latest first.
+fn remember(link: &Link, withdrawals: Vec<String>) -> Vec<String> {
+    let mut recent = link.withdrawals.borrow_mut();
+    recent.retain(|(time, text)| time.elapsed() < RECENT && !withdrawals.contains(text));
+    recent.splice(..0, withdrawals.into_iter().map(|text| (Instant::now(), text)));
+    recent.truncate(WITHDRAWALS_MAX);
+    recent.iter().map(|(_, text)| text.clone()).collect()
 }
 
 async fn copied_keys(source: &Cluster) -> Result<BTreeSet<String>, TransferError> {

@@ -2,6 +2,7 @@
 
 use chronik_metadata_raft::codec;
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::links::LinkConfig;
 use chronik_runtime::ids::random_id;
 use chronik_state::ids::TopicId;
 use chronik_state::link::{Command, Kept, LinkRecord, Report, Reversal, Source, Successor};
@@ -10,7 +11,11 @@ use chronik_state::metadata::{Controller, Decision, MetadataError};
 use chronik_wire::links::{Action, LinkCommand, PartitionReport, TopicCommand};
 
 /// Decides each topic of a command on those before it.
-pub(crate) fn decide(controller: &Controller, command: &LinkCommand) -> Decision<Vec<Result<bool, MetadataError>>> {
+pub(crate) fn decide(
+    controller: &Controller,
+    links: &[LinkConfig],
+    command: &LinkCommand,
+) -> Decision<Vec<Result<bool, MetadataError>>> {
     if command.action() == Action::Report {
         let Decision { records, .. } =
             controller.report_mirrors(command.reports.iter().filter_map(decode_report).collect());
@@ -22,7 +27,11 @@ pub(crate) fn decide(controller: &Controller, command: &LinkCommand) -> Decision
         if controller.image().topic(&topic.name).is_none_or(|found| found.id != id) {
             return Err(MetadataError::UnknownTopicId("The topic was deleted or replaced meanwhile.".into()));
         }
-        let records = controller.change_mirror(id, &parse(command.action(), topic)?, now_ms())?;
+        let parsed = parse(command.action(), topic)?;
+        controller.admit_mirror(id, &parsed, |name| {
+            links.iter().find(|link| link.name == name).map(|link| &link.selection)
+        })?;
+        let records = controller.change_mirror(id, &parsed, now_ms())?;
         records.iter().for_each(|record| controller.apply(record));
         let has_changed = !records.is_empty();
         all.extend(records);
@@ -85,6 +94,7 @@ fn parse(action: Action, topic: &TopicCommand) -> Result<Command, MetadataError>
                 source_partitions: source.partitions,
                 source: Source { link: source.link, cluster_id: source.cluster_id, topic: source.name, topic_id },
                 opened_ms: topic.opened_ms,
+                leader_epochs: (!topic.leader_epochs.is_empty()).then(|| topic.leader_epochs.clone()),
                 kept: (!topic.kept.is_empty()).then(|| kept.collect()),
                 new_id,
             })

@@ -12,7 +12,9 @@ use chronik_replica::partition::append::ProduceError;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Position;
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
-use chronik_state::link::{Copier, Fetched, LocalLog, Mirror, MirrorPartition, Plan, Report, Source, Step, Write};
+use chronik_state::link::{
+    Copier, Fetched, LocalLog, Mirror, MirrorPartition, Plan, Report, Source, Step, Write, missing_head,
+};
 use chronik_state::metadata::Image;
 use chronik_state::partition::epochs::EpochEnd;
 use chronik_wire::links::{Cause, Trouble};
@@ -184,6 +186,7 @@ impl PartitionCopy {
         let is_held = (0..offsets.high_watermark).contains(&stable) && self.partition.log.log_end_offset() >= stable;
         let held = observation.held.filter(|(offset, _)| *offset == stable).unwrap_or((stable, now_ms));
         (observation.held, observation.failure) = (is_held.then_some(held), failure);
+        observation.missing_head = missing_head(self.partition.start_offset(), offsets.log_start_offset);
         observation.source_end = Some((offsets.high_watermark, now_ms));
         (observation.complete_ms, observation.checked_epoch) = (copier.complete_ms(stored), copier.checked_epoch());
         report

@@ -11,8 +11,9 @@
 //! - `clients`
 //! - `link`
 //! - `access`, `copy`, `offsets`
-//! - `fetcher`, `promotion`
+//! - `fetcher`
 //! - `supervisor`, `sync`
+//! - `promotion`
 //! - `thread`
 
 mod access;

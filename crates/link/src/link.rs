@@ -1,7 +1,7 @@
 //! The parts that the tasks of one link share.
 
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use chronik_runtime::config::links::LinkConfig;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::catch_panic;
-use chronik_state::ids::LogId;
+use chronik_state::ids::{LogId, TopicId};
 use chronik_state::link::Report;
 use chronik_state::metadata::Image;
 use chronik_transfer::TransferError;
@@ -48,6 +48,12 @@ pub(crate) struct Link {
     pub(crate) throttled_until: Cell<Instant>,
     /// Held while group offsets are read and written, so that older ones never replace those of a promotion.
     pub(crate) written: tokio::sync::Mutex<Written>,
+    /// Held during a round for topics, ACLs and quotas, for the same reason.
+    pub(crate) syncing: tokio::sync::Mutex<()>,
+    /// The failures of the last round for groups.
+    pub(crate) group_notes: RefCell<Vec<String>>,
+    /// The latest changes of ACLs by which the source has taken a right away here, each with its time.
+    pub(crate) withdrawals: RefCell<Vec<(Instant, String)>>,
 }
 
 /// The offset of a group, with its metadata, for each partition.
@@ -57,6 +63,8 @@ pub(crate) type GroupOffsets = BTreeMap<LogId, (i64, String)>;
 #[derive(Default)]
 pub(crate) struct Written {
     pub(crate) offsets: BTreeMap<String, GroupOffsets>,
+    /// The mirrors whose offsets it has read since it became the metadata leader.
+    pub(crate) mirrors: BTreeSet<TopicId>,
     /// The last time at which it committed all of them.
     pub(crate) renewed: Option<Instant>,
 }

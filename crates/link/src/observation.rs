@@ -1,5 +1,7 @@
 //! The results of the last requests for one mirror partition, and the status that follows from them.
 
+use std::ops::Range;
+
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
 use chronik_state::link::MirrorPartition;
 use chronik_wire::links::{Cause, PartitionState, Trouble};
@@ -22,6 +24,8 @@ pub(crate) struct Observation {
     pub(crate) checked_epoch: Option<LeaderEpoch>,
     /// The source's last stable offset while the copy waits there, and the start of that wait.
     pub(crate) held: Option<(Offset, TimestampMs)>,
+    /// The offsets that the source has, and the mirror has deleted.
+    pub(crate) missing_head: Option<Range<Offset>>,
     /// The failure of the last request or append.
     pub(crate) failure: Option<Trouble>,
 }
@@ -86,6 +90,11 @@ pub(crate) fn stored_trouble(stored: &MirrorPartition, index: i32) -> Option<Tro
     Some(trouble(cause, format_args!("partition {index}: {detail}")))
 }
 
+/// Describes a [`Cause::Shortened`].
+pub(crate) fn lacks_head(offsets: &Range<Offset>) -> String {
+    format!("the mirror has deleted offsets {} to {}, which the source still has", offsets.start, offsets.end - 1)
+}
+
 impl Observation {
     fn trouble(&self, index: i32, now_ms: TimestampMs) -> Option<Trouble> {
         let silence_ms = now_ms - self.source_end.map_or(self.began_ms, |(_, answered_ms)| answered_ms);
@@ -102,7 +111,7 @@ impl Observation {
                     format!("a transaction of the source has held the copy at offset {offset} for {seconds} s"),
                 )
             }
-            _ => return None,
+            _ => (Cause::Shortened, lacks_head(self.missing_head.as_ref()?)),
         };
         Some(trouble(cause, format_args!("partition {index}: {detail}")))
     }

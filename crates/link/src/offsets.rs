@@ -5,22 +5,43 @@ use std::time::Duration;
 
 use chronik_client::{Cluster, To, Topics};
 use chronik_state::ids::{LogId, TopicId};
-use chronik_state::link::copied_group_offset;
-use chronik_state::metadata::{Image, Topic};
+use chronik_state::link::{GroupPosition, GroupStep};
 use chronik_transfer::TransferError;
-use chronik_transfer::groups::{self, Group, GroupOffset, Wanted};
-use chronik_wire::links::{LinkQuery, PartitionState};
+use chronik_transfer::groups::{self, Group, GroupOffset, Members, Survey, Wanted};
+use chronik_wire::links::{LinkQuery, PartitionState, Remarks};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, timeout};
 
 use crate::link::{GroupOffsets, Link, Written};
+use crate::observation::printable;
 
 /// Unchanged offsets are committed again at this interval, so that they do not expire here.
 const RENEW_EVERY: Duration = Duration::from_secs(3600);
 /// A node that is slower has no leader whose partitions count.
 const REPORT_WITHIN: Duration = Duration::from_secs(2);
 const PARALLEL_GROUPS: usize = 8;
+/// The groups that the remarks of a topic name.
+const NAMED_MAX: usize = 20;
+
+/// The result of a round.
+#[derive(Default)]
+pub(crate) struct Copied {
+    /// An entry for each mirror of the round.
+    pub(crate) remarks: BTreeMap<TopicId, Remarks>,
+    /// One for each group whose offsets were not committed.
+    pub(crate) failures: Vec<TransferError>,
+}
+
+/// One group in both clusters.
+#[derive(Default)]
+struct Sides {
+    is_share_group: bool,
+    source: GroupOffsets,
+    here: GroupOffsets,
+    /// In this cluster.
+    members: Option<Members>,
+}
 
 /// Returns the state of the mirror partitions, from their leaders.
 pub(crate) async fn leaders_view(link: &Link) -> Result<BTreeMap<LogId, PartitionState>, TransferError> {
@@ -45,91 +66,172 @@ pub(crate) async fn leaders_view(link: &Link) -> Result<BTreeMap<LogId, Partitio
 }
 
 /// Copies the offsets that have changed, on these mirrors. With `is_final` it copies all, and fails unless each group has one.
-/// Returns a sentence for each group that keeps its own offsets.
 pub(crate) async fn copy(
     link: &Link,
     source: &Cluster,
     topics: &BTreeSet<TopicId>,
     written: &mut Written,
     is_final: bool,
-) -> Result<Vec<String>, TransferError> {
+) -> Result<Copied, TransferError> {
     let (image, config) = (link.image(), link.config());
-    let mirrors = image.mirrors_of(&config.name).filter(|(topic, _)| topics.contains(&topic.id));
-    let mirrors: BTreeMap<&str, &Topic> =
-        mirrors.map(|(topic, mirror)| (mirror.source.topic.as_str(), topic)).collect();
-    if !config.has_groups || mirrors.is_empty() {
-        return Ok(Vec::new());
+    written.mirrors.retain(|id| image.links().mirror(*id).is_some_and(|mirror| !mirror.phase.is_open()));
+    let mirrors = || image.mirrors_of(&config.name).filter(|(topic, _)| topics.contains(&topic.id));
+    let source_ids: Ids<'_> = mirrors().map(|(topic, mirror)| (mirror.source.topic.as_str(), topic.id)).collect();
+    let own_ids: Ids<'_> = mirrors().map(|(topic, _)| (&*topic.name, topic.id)).collect();
+    let mut remarks: BTreeMap<TopicId, Remarks> = topics.iter().map(|id| (*id, Remarks::default())).collect();
+    if !config.has_groups || own_ids.is_empty() {
+        return Ok(Copied { remarks, failures: Vec::new() });
     }
-    let renews = written.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
-    let wanted = Wanted { topic: &|name| mirrors.contains_key(name), is_stable: is_final, skips_denied: true };
-    let (read, view) = (groups::read(source, wanted).await?, leaders_view(link).await?);
-    let names: BTreeSet<&String> = read.iter().map(|group| &group.name).collect();
-    written.offsets.retain(|name, _| names.contains(name));
+    let local = link.local.cluster().await?;
+    let theirs =
+        groups::survey(source, Wanted { topic: &|name| source_ids.contains_key(name), is_stable: is_final }).await?;
+    let ours = groups::survey(&local, Wanted { topic: &|name| own_ids.contains_key(name), is_stable: false }).await?;
+    let unread = unread_groups(&theirs, is_final && groups::may_hide_groups(source).await?);
+    remarks.values_mut().for_each(|remarks| remarks.group_conflicts.extend(unread.clone()));
+    let (groups, mut view) = (join((&theirs, &source_ids), (&ours, &own_ids)), leaders_view(link).await?);
+    view.retain(|log, _| image.links().partition(*log).diverged_at.is_none());
+    adopt(written, &groups, topics);
+    let renews = is_final || written.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
     let mut changed = Vec::new();
-    for group in &read {
-        let mut offsets = within_copy(group, &mirrors, &view, &image, is_final)?;
-        let known = written.offsets.get(&group.name).filter(|_| !renews && !is_final);
-        offsets.retain(|log, offset| known.and_then(|known| known.get(log)) != Some(offset));
-        changed.extend((!offsets.is_empty()).then_some((group, offsets)));
+    for (name, sides) in groups.iter().filter(|(name, _)| !theirs.denied.contains_key(**name)) {
+        if is_final {
+            check_complete(name, sides, &view)?;
+        }
+        let known = written.offsets.get(*name);
+        let mut offsets = decide(name, sides, known, &view, &mut remarks);
+        offsets.retain(|log, offset| {
+            renews || !sides.here.contains_key(log) || known.and_then(|known| known.get(log)) != Some(offset)
+        });
+        changed.extend((!offsets.is_empty()).then_some((*name, sides.is_share_group, offsets)));
     }
-    let notes = if changed.is_empty() { Vec::new() } else { write_all(link, changed, written, is_final).await? };
+    let mut failures = write_all(link, &local, changed, written).await;
+    if let Some(failure) = failures.pop_if(|_| is_final) {
+        return Err(failure);
+    }
     if renews && !is_final {
         written.renewed = Some(Instant::now());
     }
-    Ok(notes)
+    remarks.values_mut().flat_map(|remarks| [&mut remarks.group_conflicts, &mut remarks.notes]).for_each(shorten);
+    Ok(Copied { remarks, failures })
 }
 
-/// Returns the offsets that a group of the source gets here.
-fn within_copy(
-    group: &Group,
-    mirrors: &BTreeMap<&str, &Topic>,
-    view: &BTreeMap<LogId, PartitionState>,
-    image: &Image,
-    is_final: bool,
-) -> Result<GroupOffsets, TransferError> {
+/// The id of each mirror, by its name in one of the clusters.
+type Ids<'a> = BTreeMap<&'a str, TopicId>;
+
+fn join<'a>(
+    (theirs, source_ids): (&'a Survey, &Ids<'_>),
+    (ours, own_ids): (&'a Survey, &Ids<'_>),
+) -> BTreeMap<&'a str, Sides> {
+    let by_log = |group: &Group, ids: &Ids<'_>| -> GroupOffsets {
+        let log = |found: &GroupOffset| LogId { topic: ids[found.topic.as_str()], partition: found.partition };
+        group.offsets.iter().map(|found| (log(found), (found.offset, found.metadata.clone()))).collect()
+    };
+    let mut groups = BTreeMap::<&str, Sides>::new();
+    for group in &theirs.groups {
+        let sides = groups.entry(&group.name).or_default();
+        (sides.source, sides.is_share_group) = (by_log(group, source_ids), group.is_share_group);
+    }
+    for group in &ours.groups {
+        let sides = groups.entry(&group.name).or_default();
+        (sides.here, sides.members) = (by_log(group, own_ids), ours.members.get(&group.name).copied());
+    }
+    groups
+}
+
+fn unread_groups(source: &Survey, may_hide: bool) -> Option<String> {
+    let groups = match (source.denied.keys().next(), source.denied.len()) {
+        (Some(first), 1) => format!("group `{first}`"),
+        (Some(first), count) => format!("{count} groups, such as `{first}`"),
+        (None, _) if may_hide => "any group that the source hides".to_owned(),
+        (None, _) => return None,
+    };
+    Some(printable(format_args!(
+        "the link's user lacks Describe at the source, and does not copy the offsets of {groups}"
+    )))
+}
+
+/// Recovers the offsets that an earlier metadata leader has copied: those of the groups that have never had a member here.
+fn adopt(written: &mut Written, groups: &BTreeMap<&str, Sides>, topics: &BTreeSet<TopicId>) {
+    written.offsets.retain(|name, _| groups.contains_key(name.as_str()));
+    for (name, sides) in groups.iter().filter(|(_, sides)| sides.members == Some(Members::Never)) {
+        for (log, offset) in sides.here.iter().filter(|(log, _)| !written.mirrors.contains(&log.topic)) {
+            written.offsets.entry((*name).to_owned()).or_default().insert(*log, offset.clone());
+        }
+    }
+    written.mirrors.extend(topics);
+}
+
+/// Checks that a promotion leaves the group with an offset for each partition that it has read at the source.
+fn check_complete(name: &str, sides: &Sides, view: &BTreeMap<LogId, PartitionState>) -> Result<(), TransferError> {
     // The high watermark of a new leader may be below that of its predecessor.
     let is_settled = |state: &PartitionState| state.source_end_offset.is_some_and(|end| end <= state.high_watermark);
-    let mut offsets = GroupOffsets::new();
-    for found in &group.offsets {
-        let log = LogId { topic: mirrors[found.topic.as_str()].id, partition: found.partition };
-        let state = view.get(&log).filter(|_| image.links().partition(log).diverged_at.is_none());
-        if is_final && !state.is_some_and(is_settled) {
-            return Err(TransferError::NotYet(format!(
-                "partition {} has no leader here with all records",
-                log.partition
-            )));
-        }
-        offsets.extend(
-            state.map(|state| (log, (copied_group_offset(found.offset, state.high_watermark), found.metadata.clone()))),
-        );
+    if let Some(log) = sides.source.keys().find(|log| !view.get(log).is_some_and(is_settled)) {
+        return Err(TransferError::NotYet(format!("partition {} has no leader here with all records", log.partition)));
     }
-    Ok(offsets)
+    if sides.members == Some(Members::Present) && sides.source.keys().any(|log| !sides.here.contains_key(log)) {
+        return Err(TransferError::NotYet(format!(
+            "group `{name}` has members here and no offsets for the topic; stop them for the promotion"
+        )));
+    }
+    Ok(())
 }
 
+/// Returns the offsets to commit for a group. Adds a remark on the first partition of each topic in which it keeps another.
+fn decide(
+    name: &str,
+    sides: &Sides,
+    known: Option<&GroupOffsets>,
+    view: &BTreeMap<LogId, PartitionState>,
+    remarks: &mut BTreeMap<TopicId, Remarks>,
+) -> GroupOffsets {
+    let (mut offsets, mut conflicts, mut notes) = (GroupOffsets::new(), BTreeMap::new(), BTreeMap::new());
+    for log in sides.source.keys().chain(sides.here.keys().filter(|log| !sides.source.contains_key(log))) {
+        let Some(state) = view.get(log) else { continue };
+        let offset = |offsets: &GroupOffsets| offsets.get(log).map(|(offset, _)| *offset);
+        let position = GroupPosition {
+            source: offset(&sides.source),
+            here: offset(&sides.here),
+            copied: known.and_then(offset),
+            high_watermark: state.high_watermark,
+            has_members: sides.members == Some(Members::Present),
+        };
+        let describe = || describe(name, log.partition, position);
+        match position.step() {
+            GroupStep::Keep => {}
+            GroupStep::Commit(offset) => _ = offsets.insert(*log, (offset, sides.source[log].1.clone())),
+            GroupStep::ReadsHere => _ = notes.entry(log.topic).or_insert_with(describe),
+            GroupStep::Conflict => _ = conflicts.entry(log.topic).or_insert_with(describe),
+        }
+    }
+    conflicts.into_iter().for_each(|(topic, text)| remarks.entry(topic).or_default().group_conflicts.push(text));
+    notes.into_iter().for_each(|(topic, text)| remarks.entry(topic).or_default().notes.push(text));
+    offsets
+}
+
+fn describe(group: &str, partition: i32, position: GroupPosition) -> String {
+    let [here, source] = [position.here, position.source]
+        .map(|offset| offset.map_or("no offset".to_owned(), |offset| format!("offset {offset}")));
+    let members = if position.has_members { "members and " } else { "" };
+    printable(format_args!(
+        "partition {partition}: group `{group}` has {members}{here} here, and {source} at the source"
+    ))
+}
+
+fn shorten(sentences: &mut Vec<String>) {
+    if sentences.len() > NAMED_MAX + 1 {
+        let more = sentences.split_off(NAMED_MAX).len();
+        sentences.push(format!("the offsets of {more} more groups differ"));
+    }
+}
+
+/// Takes the name of each group, whether it is a share group, and its offsets. Returns the failures.
 async fn write_all(
     link: &Link,
-    mut changed: Vec<(&Group, GroupOffsets)>,
+    local: &Cluster,
+    changed: Vec<(&str, bool, GroupOffsets)>,
     written: &mut Written,
-    is_final: bool,
-) -> Result<Vec<String>, TransferError> {
-    let (local, image, mut own) = (link.local.cluster().await?, link.image(), BTreeMap::new());
-    let is_mirror = |name: &str| image.topic(name).is_some_and(|topic| topic.mirror_link().is_some());
-    for group in groups::read(&local, Wanted { topic: &is_mirror, ..Wanted::ALL }).await? {
-        let offsets = group.offsets.iter().filter_map(|found| {
-            Some((LogId { topic: image.topic(&found.topic)?.id, partition: found.partition }, found.offset))
-        });
-        own.insert(group.name.clone(), offsets.collect::<BTreeMap<_, _>>());
-    }
-    let own_offset = |name: &str, log: &LogId| own.get(name).and_then(|offsets| offsets.get(log)).copied();
-    // A group that has read further here than at the source is not set back.
-    for (group, offsets) in &mut changed {
-        let copied =
-            |log: &LogId| written.offsets.get(&group.name).and_then(|known| known.get(log)).map(|(offset, _)| *offset);
-        offsets.retain(|log, (offset, _)| {
-            own_offset(&group.name, log).is_none_or(|own| own <= *offset || Some(own) == copied(log))
-        });
-    }
-    let write = async |(group, offsets): (&Group, GroupOffsets)| {
+) -> Vec<TransferError> {
+    let write = async |(name, is_share_group, offsets): (&str, bool, GroupOffsets)| {
         // A topic that has opened meanwhile belongs to its own consumers.
         let image = link.image();
         let closed = offsets.iter().filter_map(|(log, (offset, metadata))| {
@@ -141,30 +243,16 @@ async fn write_all(
                 metadata: metadata.clone(),
             })
         });
-        let copy = Group { name: group.name.clone(), is_share_group: group.is_share_group, offsets: closed.collect() };
-        let result = groups::restore(&local, std::slice::from_ref(&copy)).await;
-        (copy.name, offsets, result)
+        let copy = Group { name: name.to_owned(), is_share_group, offsets: closed.collect() };
+        let result = groups::restore(local, std::slice::from_ref(&copy)).await;
+        result.map(|()| (copy.name, offsets))
     };
-    let (mut notes, mut failure) = (Vec::new(), None);
-    for (name, offsets, result) in
-        stream::iter(changed).map(write).buffer_unordered(PARALLEL_GROUPS).collect::<Vec<_>>().await
-    {
+    let mut failures = Vec::new();
+    for result in stream::iter(changed).map(write).buffer_unordered(PARALLEL_GROUPS).collect::<Vec<_>>().await {
         match result {
-            Ok(()) => written.offsets.entry(name).or_default().extend(offsets),
-            Err(TransferError::HasMembers(_))
-                if is_final && offsets.keys().any(|log| own_offset(&name, log).is_none()) =>
-            {
-                let what = format!(
-                    "group `{name}` has members here and no offsets for the topic; stop them for the promotion"
-                );
-                failure = Some(TransferError::NotYet(what));
-            }
-            Err(TransferError::HasMembers(_)) => {
-                notes.push(format!("group `{name}` keeps its own offsets, because it has members here"))
-            }
-            Err(error) if is_final => failure = Some(error),
-            Err(error) => notes.push(error.to_string()),
+            Ok((name, offsets)) => written.offsets.entry(name).or_default().extend(offsets),
+            Err(error) => failures.push(error),
         }
     }
-    failure.map_or(Ok(notes), Err)
+    failures
 }

@@ -4,25 +4,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use chronik_client::{Cluster, To, Topic as SourceTopic, Topics};
+use chronik_client::{Cluster, OffsetQuery, To, Topic as SourceTopic, Topics};
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use chronik_state::link::{
-    Command, Fence, MIRROR_CONFIG, Mirror, Next, PartitionEnds, Phase, Promotion, READ_ONLY_CONFIG,
+    Command, Fence, Finding, MIRROR_CONFIG, Mirror, Next, PartitionEnds, Phase, Promotion, READ_ONLY_CONFIG,
+    missing_head,
 };
 use chronik_state::metadata::configs::is_true;
 use chronik_state::metadata::{Controller, Decision};
 use chronik_transfer::configs::{self, Described, TOPIC};
 use chronik_transfer::epochs::{self, Question};
 use chronik_transfer::{TransferError, check};
+use chronik_wire::links::Remarks;
 use chronik_wire::messages::IncrementalAlterConfigsRequest;
 use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_wire::{ErrorCode, Versions, message};
 use tokio::time::sleep;
 
 use crate::link::Link;
-use crate::observation::printable;
-use crate::offsets;
+use crate::observation::{lacks_head, printable};
+use crate::status::{CopiedAccess, trouble_of};
+use crate::{offsets, sync};
 
 const ROUND_EVERY: Duration = Duration::from_millis(250);
 /// Only Chronik describes this config.
@@ -90,7 +93,7 @@ async fn round(
     });
     let mut ends = epochs::ask(&source, &questions.collect::<Vec<_>>()).await.into_iter();
     let (view, image, now_ms) = (offsets::leaders_view(link).await?, link.image(), steady_ms());
-    let (mut need_offsets, mut ready) = (BTreeSet::new(), Vec::new());
+    let (mut complete, mut ready) = (BTreeMap::new(), Vec::new());
     for ((id, mirror, topic), fence) in found.into_iter().zip(fences) {
         let count = now
             .get(&topic.name)
@@ -112,22 +115,93 @@ async fn round(
         match fence.map(|fence| promotion.on_ends(fence, &partitions.collect::<Vec<_>>(), now_ms)) {
             Err(error) => _ = obstacles.insert(id, printable(format_args!("{error}; the link's user needs AlterConfigs there, or set {READ_ONLY_CONFIG}=true on the source's topic"))),
             Ok(Next::Wait(obstacle)) => _ = obstacles.insert(id, obstacle.to_string()),
-            Ok(Next::CopyOffsets) => _ = need_offsets.insert(id),
+            Ok(Next::CopyOffsets) => _ = complete.insert(id, topic.clone()),
             Ok(Next::Open) => ready.push((id, mirror.since_ms)),
         }
     }
     open(link, &ready).await?;
-    if !need_offsets.is_empty() {
-        let mut written = link.written.lock().await;
-        for note in offsets::copy(link, &source, &need_offsets, &mut written, true).await? {
-            tracing::warn!(link = link.config().name, "promoting: {}", printable(note));
-        }
-        promotions
-            .iter_mut()
-            .filter(|((id, _), _)| need_offsets.contains(id))
-            .for_each(|(_, promotion)| promotion.on_offsets_copied());
+    if !complete.is_empty() {
+        obstacles.extend(shortened(link, &source, &complete).await?);
+    }
+    let whole: BTreeSet<TopicId> = complete.into_keys().filter(|id| !obstacles.contains_key(id)).collect();
+    if !whole.is_empty() {
+        let copied = copy_the_rest(link, &source, whole, obstacles).await?;
+        let finished = promotions.iter_mut().filter(|((id, _), _)| copied.contains(id));
+        finished.for_each(|(_, promotion)| promotion.on_offsets_copied());
     }
     Ok(())
+}
+
+/// Returns an obstacle for each mirror that starts later than its source.
+async fn shortened(
+    link: &Link,
+    source: &Cluster,
+    topics: &BTreeMap<TopicId, SourceTopic>,
+) -> Result<Obstacles, TransferError> {
+    let (image, local) = (link.image(), link.local.cluster().await?);
+    let names: Vec<&str> = topics.keys().filter_map(|id| Some(&*image.topic_by_id(*id)?.name)).collect();
+    let mirrors = Vec::from_iter(local.metadata(Topics::Named(&names)).await?.topics.into_values());
+    let ours = chronik_transfer::offsets(&local, &mirrors, OffsetQuery::EARLIEST).await?;
+    let theirs =
+        chronik_transfer::offsets(source, &Vec::from_iter(topics.values().cloned()), OffsetQuery::EARLIEST).await?;
+    let obstacle = |((name, index), start): ((String, i32), i64)| {
+        let id = image.topic(&name)?.id;
+        let missing = missing_head(start, *theirs.get(&(topics.get(&id)?.name.clone(), index))?)?;
+        Some((id, format!("partition {index}: {}", lacks_head(&missing))))
+    };
+    Ok(ours.into_iter().filter_map(obstacle).collect())
+}
+
+/// Copies the configs, ACLs, quotas and group offsets for the last time. Returns the topics that have no obstacle.
+async fn copy_the_rest(
+    link: &Link,
+    source: &Cluster,
+    mut topics: BTreeSet<TopicId>,
+    obstacles: &mut Obstacles,
+) -> Result<BTreeSet<TopicId>, TransferError> {
+    let round = sync::run_round(link).await;
+    let round = round.ok_or_else(|| TransferError::NotYet("the metadata leader is changing".to_owned()))?;
+    let acls_missing = round
+        .access
+        .acls_missing
+        .as_ref()
+        .map(|why| format!("the source's ACLs have to be copied, unless the link has skip = [\"acls\"]: {why}"));
+    if let Some(why) = round.trouble.map(|trouble| trouble.detail).or(acls_missing) {
+        return Err(TransferError::NotYet(why));
+    }
+    // These two concern another topic of the source, whose mirror would have the same name.
+    for (id, finding) in
+        round.findings.values().filter(|(_, found)| !matches!(found, Finding::NameTaken | Finding::Reversible))
+    {
+        obstacles.extend(id.filter(|id| topics.remove(id)).map(|id| (id, trouble_of(finding).detail)));
+    }
+    let mut written = link.written.lock().await;
+    for (id, remarks) in offsets::copy(link, source, &topics, &mut written, true).await?.remarks {
+        publish(link, id, remarks, &round.access);
+    }
+    Ok(topics)
+}
+
+/// Logs the remarks on a topic, and keeps them for `link promote`.
+fn publish(link: &Link, id: TopicId, mut remarks: Remarks, access: &CopiedAccess) {
+    let (image, config) = (link.image(), link.config());
+    let Some(topic) = image.topic_by_id(id) else { return };
+    remarks.omissions.extend(access.notes.iter().take(sync::NOTES_MAX).map(printable));
+    let fence = |acl| printable(format_args!("the ACL `{acl}` closes only the source, and is not copied"));
+    remarks.notes.extend(access.fences.iter().take(sync::NOTES_MAX).map(fence));
+    remarks.notes.extend(access.withdrawals.iter().map(printable));
+    if link.live.checks_acls() && !topic.is_internal() && !image.has_writer(&topic.name) {
+        let text = "no ACL allows a producer here; to allow one, run chronik-server acl add --producer".to_owned();
+        if !access.withdrawals.is_empty() {
+            remarks.omissions.push(text);
+        } else if !image.acls().is_empty() {
+            remarks.notes.push(text);
+        }
+    }
+    for text in remarks.group_conflicts.iter().chain(&remarks.omissions) {
+        tracing::warn!(link = config.name, topic = &*topic.name, "promoting: {text}");
+    }
+    link.progress().remarks.lock().insert(id, remarks);
 }
 
 /// Makes the topics of a Chronik source read-only. Returns for each topic how far that is.

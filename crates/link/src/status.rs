@@ -9,12 +9,13 @@ use chronik_kafka::links::LinkService;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
+use chronik_runtime::config::links::LinkConfig;
 use chronik_state::ids::{LogId, TopicId};
-use chronik_state::link::{Finding, Mirror, Phase};
+use chronik_state::link::{Finding, Mirror, Phase, Selection};
 use chronik_state::metadata::{Controller, Decision, Image, MetadataError, Topic};
 use chronik_wire::links::{
-    self as wire, Cause, LinkCommand, LinkQuery, LinkReport, LinkState, PartitionState, SourceTopic, TopicState,
-    Trouble,
+    self as wire, Cause, LinkCommand, LinkQuery, LinkReport, LinkScope, LinkState, PartitionState, Remarks,
+    SourceTopic, TopicState, Trouble,
 };
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
@@ -42,6 +43,7 @@ pub(crate) struct Progress {
     /// The groups, ACLs and quotas that were left out.
     pub(crate) notes: Mutex<Vec<String>>,
     pub(crate) obstacles: Mutex<BTreeMap<TopicId, String>>,
+    pub(crate) remarks: Mutex<BTreeMap<TopicId, Remarks>>,
 }
 
 /// The result of the last round for the topics of a link.
@@ -51,6 +53,20 @@ pub(crate) struct Round {
     pub(crate) trouble: Option<Trouble>,
     /// By local name, with the id that the topic of this name had then.
     pub(crate) findings: BTreeMap<String, (Option<TopicId>, Finding)>,
+    pub(crate) access: CopiedAccess,
+}
+
+/// The result of a round for ACLs and quotas.
+#[derive(Clone, Default)]
+pub(crate) struct CopiedAccess {
+    /// A sentence for each part that it has left out.
+    pub(crate) notes: Vec<String>,
+    /// The reason why the source's ACLs are unknown. A new mirror could then show records that the source denies.
+    pub(crate) acls_missing: Option<String>,
+    /// The ACLs that close topics of the source, and are not copied.
+    pub(crate) fences: Vec<String>,
+    /// A sentence for each right that the source has taken away recently, perhaps only to stop its clients.
+    pub(crate) withdrawals: Vec<String>,
 }
 
 impl Links {
@@ -77,6 +93,7 @@ impl Links {
                 source_cluster_id: round.iter().map(|round| round.source_cluster_id.as_str()).collect(),
                 trouble: round.as_ref().and_then(|round| round.trouble.clone()),
                 notes: if round.is_some() { progress.notes.lock().clone() } else { Vec::new() },
+                scope: Some(scope_of(link)),
             });
             for (name, (id, finding)) in
                 round.iter().flat_map(|round| &round.findings).filter(|(name, _)| sees_topic(name))
@@ -116,6 +133,7 @@ impl Links {
             phase: phase_of(mirror.phase).into(),
             since_ms: mirror.since_ms,
             partition_count: topic.partitions.len() as i32,
+            remarks: self.progress.iter().find_map(|progress| progress.remarks.lock().get(&topic.id).cloned()),
             ..TopicState::default()
         };
         let logs = || topic.partitions.iter().map(|(index, _)| LogId { topic: topic.id, partition: *index });
@@ -188,7 +206,22 @@ impl LinkService for Links {
     }
 
     fn decide(&self, controller: &Controller, command: &LinkCommand) -> Decision<Vec<Result<bool, MetadataError>>> {
-        commands::decide(controller, command)
+        commands::decide(controller, &self.config.links, command)
+    }
+}
+
+fn scope_of(link: &LinkConfig) -> LinkScope {
+    let Selection { topics, exclude, prefix, has_schemas, partitions_max } = link.selection.clone();
+    let LinkConfig { has_groups, has_acls, has_quotas, .. } = *link;
+    LinkScope {
+        topics,
+        exclude,
+        prefix,
+        partitions_max: partitions_max as u64,
+        has_schemas,
+        has_groups,
+        has_acls,
+        has_quotas,
     }
 }
 

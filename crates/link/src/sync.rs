@@ -1,7 +1,6 @@
 //! The rounds of a link on the metadata leader: topics, configs, ACLs and quotas, and beside them the offsets of groups.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,51 +12,59 @@ use chronik_state::link::{self, Finding, OtherCluster, Phase, Selection, SourceC
 use chronik_state::metadata::record::Record;
 use chronik_transfer::TransferError;
 use chronik_transfer::configs::{self, TOPIC};
-use chronik_wire::links::{Cause, Trouble};
+use chronik_wire::links::{Cause, Remarks, Trouble};
 use chronik_wire::{ApiKey, ErrorCode};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::access;
 use crate::fetcher::FETCH;
-use crate::link::{Link, source_trouble};
+use crate::link::{Link, Written, source_trouble};
 use crate::observation::{printable, trouble};
 use crate::offsets;
 use crate::status::{Round, trouble_of};
 
 /// A node looks at this interval whether it has become the metadata leader, and repeats a round that has failed.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
-const NOTES_MAX: usize = 20;
+pub(crate) const NOTES_MAX: usize = 20;
 /// The longest cluster id. Kafka's have 22 characters.
 const CLUSTER_ID_BYTES_MAX: usize = 255;
 
 /// Runs for as long as the node does.
 pub(crate) async fn run(link: Rc<Link>) {
-    let group_notes = RefCell::default();
-    tokio::join!(sync_topics(&link, &group_notes), sync_groups(&link, &group_notes));
+    tokio::join!(sync_topics(&link), sync_groups(&link));
 }
 
-async fn sync_topics(link: &Link, group_notes: &RefCell<Vec<String>>) {
+/// Copies topics, configs, ACLs and quotas once. Returns `None` unless this node is the metadata leader.
+pub(crate) async fn run_round(link: &Link) -> Option<Round> {
+    let _alone = link.syncing.lock().await;
+    let before = link.progress().round.lock().clone().unwrap_or_default();
+    let after = match link.is_metadata_leader() {
+        true => round(link).await.unwrap_or_else(|failure| Some(Round { trouble: Some(failure), ..before.clone() })),
+        false => None,
+    };
+    after.iter().for_each(|after| log_changes(&link.config().name, &before, after));
+    link.progress().round.lock().clone_from(&after);
+    after
+}
+
+async fn sync_topics(link: &Link) {
     let interval = link.config().sync_interval;
     loop {
-        let before = link.progress().round.lock().clone().unwrap_or_default();
-        let after = match link.is_metadata_leader() {
-            true => round(link, group_notes)
-                .await
-                .unwrap_or_else(|failure| Some(Round { trouble: Some(failure), ..before.clone() })),
-            false => None,
-        };
-        after.iter().for_each(|after| log_changes(&link.config().name, &before, after));
-        let is_retried = after
-            .as_ref()
-            .is_none_or(|round| round.trouble.as_ref().is_some_and(|trouble| trouble.cause() == Cause::Unreachable));
-        *link.progress().round.lock() = after;
+        let round = run_round(link).await;
+        if round.is_none() {
+            // Another node commits the offsets meanwhile.
+            *link.written.lock().await = Written::default();
+            link.progress().remarks.lock().clear();
+        }
+        let is_retried =
+            round.is_none_or(|round| round.trouble.is_some_and(|trouble| trouble.cause() == Cause::Unreachable));
         sleep(if is_retried { interval.min(RETRY_EVERY) } else { interval }).await;
     }
 }
 
 /// Returns `None` if this node cannot commit metadata.
-async fn round(link: &Link, group_notes: &RefCell<Vec<String>>) -> Result<Option<Round>, Trouble> {
+async fn round(link: &Link) -> Result<Option<Round>, Trouble> {
     let (config, level) = (link.config(), link.image().chronik_version());
     if level < link::LEVEL {
         let detail = format!(
@@ -76,8 +83,9 @@ async fn round(link: &Link, group_notes: &RefCell<Vec<String>>) -> Result<Option
         ));
     }
     // Denials have to hold before a new mirror shows its records.
-    let access::Copied { notes, acls_missing } = access::copy(link, &cluster, &source.cluster_id).await;
-    *link.progress().notes.lock() = notes.iter().chain(&*group_notes.borrow()).take(NOTES_MAX).map(printable).collect();
+    let access = access::copy(link, &cluster, &source.cluster_id).await;
+    *link.progress().notes.lock() =
+        access.notes.iter().chain(&*link.group_notes.borrow()).take(NOTES_MAX).map(printable).collect();
     let decided = link.links.metadata.submit_at(link.appender.reactor(), |controller, offset| {
         let decide = |selection| {
             controller.sync_topics(&config.name, selection, &source, &mut || TopicId(random_id()), (offset, now_ms()))
@@ -86,7 +94,7 @@ async fn round(link: &Link, group_notes: &RefCell<Vec<String>>) -> Result<Option
             Selection { partitions_max: config.selection.partitions_max, ..Selection::default() },
             decide(&config.selection),
         );
-        if let Some(why) = &acls_missing {
+        if let Some(why) = &access.acls_missing {
             let refusal = Finding::Refused(format!(
                 "the source's ACLs have to be copied first, unless the link has skip = [\"acls\"]: {why}"
             ));
@@ -113,7 +121,12 @@ async fn round(link: &Link, group_notes: &RefCell<Vec<String>>) -> Result<Option
                 ),
             }
         });
-        let round = Round { source_cluster_id: source.cluster_id.clone(), trouble, findings: findings.collect() };
+        let round = Round {
+            source_cluster_id: source.cluster_id.clone(),
+            trouble,
+            findings: findings.collect(),
+            access: access.clone(),
+        };
         chronik_state::metadata::Decision { records: decision.records, reply: round }
     });
     match decided.await {
@@ -151,6 +164,7 @@ async fn read_source(link: &Link) -> Result<(Cluster, SourceCluster), TransferEr
     for (topic, described) in metadata.topics.values().zip(configs::describe(&cluster, TOPIC, &names).await?) {
         match described {
             Ok(mut described) => {
+                link::modernize_configs(&mut described.own, &mut described.effective);
                 described.effective.retain(|name, _| link::INHERITED_CONFIGS.contains(&name.as_str()));
                 source.topics.push(SourceTopic {
                     name: topic.name.clone(),
@@ -169,16 +183,28 @@ async fn read_source(link: &Link) -> Result<(Cluster, SourceCluster), TransferEr
     Ok((cluster, source))
 }
 
-async fn sync_groups(link: &Link, notes: &RefCell<Vec<String>>) {
+async fn sync_groups(link: &Link) {
     loop {
         sleep(link.config().sync_interval).await;
         let Some(topics) = sound_mirrors(link) else { continue };
         let mut written = link.written.lock().await;
         let copied = async { offsets::copy(link, &link.source.cluster().await?, &topics, &mut written, false).await };
-        notes.replace(
-            copied.await.unwrap_or_else(|error| vec![format!("the offsets of groups are not copied: {error}")]),
-        );
+        match copied.await {
+            Ok(offsets::Copied { remarks, failures }) => {
+                publish(link, remarks);
+                link.group_notes.replace(failures.iter().map(ToString::to_string).collect());
+            }
+            Err(error) => _ = link.group_notes.replace(vec![format!("the offsets of groups are not copied: {error}")]),
+        }
     }
+}
+
+/// Replaces the remarks of the last round. Those of promotions stay.
+fn publish(link: &Link, remarks: BTreeMap<TopicId, Remarks>) {
+    let (image, mut published) = (link.image(), link.progress().remarks.lock());
+    let phase = |id: &TopicId| image.links().mirror(*id).map(|mirror| mirror.phase);
+    published.retain(|id, _| matches!(phase(id), Some(Phase::Promoting | Phase::Promoted)));
+    published.extend(remarks.into_iter().filter(|(id, _)| phase(id) == Some(Phase::Copying)));
 }
 
 /// Returns the mirrors whose source the last round has found; `None` if it has failed, or this node runs none.

@@ -74,6 +74,9 @@ async fn run(handles: LinkHandles, reactor_index: usize) {
             leaders_changed: Default::default(),
             throttled_until: Cell::new(Instant::now()),
             written: Default::default(),
+            syncing: Default::default(),
+            group_notes: Default::default(),
+            withdrawals: Default::default(),
         });
         spawn_local(or_stop(Arc::clone(&shutdown), supervisor::run(Rc::clone(&link))));
         spawn_local(or_stop(Arc::clone(&shutdown), sync::run(Rc::clone(&link))));

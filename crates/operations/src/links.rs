@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use chronik_client::links::{Cause, LinkQuery, LinkReport, LinkState, PartitionState, Phase, TopicState, Trouble};
+use chronik_client::links::{
+    Cause, LinkQuery, LinkReport, LinkScope, LinkState, PartitionState, Phase, TopicState, Trouble,
+};
 use chronik_client::{Cluster, ErrorCode, To, Topics};
 use chronik_transfer::TransferError;
 use chronik_transfer::links::report;
@@ -36,6 +38,8 @@ pub struct LinkStatus {
     pub source_cluster_id: String,
     pub copied_bytes: u64,
     pub notes: Vec<String>,
+    /// None from nodes of version 0.11.
+    pub scope: Option<LinkScope>,
 }
 
 /// One topic of a link. The figures are `None` unless it is a mirror and all of its partitions have them.
@@ -125,6 +129,7 @@ fn merge_link(name: String, views: &[LinkState]) -> LinkStatus {
         source_cluster_id: leader.map(|view| view.source_cluster_id.clone()).unwrap_or_default(),
         copied_bytes: views.iter().map(|view| view.copied_bytes).fold(0, u64::saturating_add),
         notes: leader.map(|view| view.notes.clone()).unwrap_or_default(),
+        scope: leader.into_iter().chain(views).find_map(|view| view.scope.clone()),
     }
 }
 
@@ -235,6 +240,11 @@ impl LinkStatus {
 }
 
 impl MirrorStatus {
+    /// Returns a sentence for each group that may skip or repeat records when it moves here.
+    pub fn group_conflicts(&self) -> &[String] {
+        self.topic.remarks.as_ref().map_or(&[], |remarks| &remarks.group_conflicts)
+    }
+
     /// Returns whether the topic has a trouble other than [`Cause::Reversible`].
     pub fn is_problem(&self) -> bool {
         self.trouble.as_ref().is_some_and(|trouble| trouble.cause() != Cause::Reversible)
@@ -256,6 +266,7 @@ impl MirrorStatus {
             "lag_seconds": self.behind_ms.map(seconds),
             "silence_seconds": self.silence_ms.map(seconds),
             "missed_offsets": self.missed_offsets,
+            "group_conflicts": self.group_conflicts(),
         })
     }
 }
@@ -319,6 +330,9 @@ pub fn way_out(cause: Cause, topic: &str) -> String {
         Cause::Overtaken => format!(
             "{resume} accepts the gap, and {resync} copies the topic again; a longer retention at the source prevents it"
         ),
+        Cause::Shortened => {
+            format!("{resync} copies the topic again. If the records are not needed, delete them at the source")
+        }
         Cause::OpenTransaction => {
             "commit or abort the transaction at the source; `chronik-server transaction list` finds \
                                    it there"

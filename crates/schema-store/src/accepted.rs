@@ -45,7 +45,10 @@ impl Accepted {
                 continue;
             };
             let ids = registry.map(|registry| {
-                let of = |part: &str| ids_of(registry, &format!("{}-{part}", topic.name));
+                let of = |part: &str| {
+                    let names = [&*topic.name].into_iter().chain(image.subject_alias(&topic.name));
+                    ids_of(registry, names.map(|name| format!("{name}-{part}")))
+                };
                 Arc::new(AcceptedIds { keys: keys.then(|| of("key")), values: values.then(|| of("value")) })
             });
             self.0.write().insert(demand, ids);
@@ -53,13 +56,13 @@ impl Accepted {
     }
 }
 
-fn ids_of(registry: &Registry, subject: &str) -> Vec<SchemaId> {
-    let ids = Subject::parse(subject).map(|subject| registry.ids(&subject)).unwrap_or_default();
+fn ids_of(registry: &Registry, subjects: impl Iterator<Item = String>) -> Vec<SchemaId> {
+    let ids = subjects.filter_map(|name| Subject::parse(&name).ok()).flat_map(|subject| registry.ids(&subject));
     let convert = |id| match id {
         chronik_schema::SchemaId::Id(id) => SchemaId::Id(id),
         chronik_schema::SchemaId::Guid(guid) => SchemaId::Guid(guid.0),
     };
-    let mut ids: Vec<SchemaId> = ids.into_iter().map(convert).collect();
+    let mut ids: Vec<SchemaId> = ids.map(convert).collect();
     ids.sort_unstable();
     ids
 }

@@ -106,7 +106,14 @@ impl SchemaStore {
         subject: &str,
         may_read: &dyn Fn(&str) -> bool,
     ) -> Option<Arc<Schema>> {
-        self.0.follower.copy.read().as_ref()?.registry.schema(id, &Subject::parse(subject).ok()?, may_read).ok()
+        let find = |subject: &str| {
+            self.0.follower.copy.read().as_ref()?.registry.schema(id, &Subject::parse(subject).ok()?, may_read).ok()
+        };
+        // A mirror with a prefix also has the schemas of its source.
+        find(subject).or_else(|| {
+            let ((topic, part), image) = (subject.rsplit_once('-')?, self.0.handles.metadata.image());
+            find(&format!("{}-{part}", image.subject_alias(topic)?))
+        })
     }
 }
 

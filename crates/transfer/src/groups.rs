@@ -1,22 +1,28 @@
 //! Reads and writes the committed offsets of groups, and the start offsets of share groups.
 
+use std::collections::BTreeMap;
+
 use chronik_client::messages::alter_share_group_offsets_request as alter;
 use chronik_client::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use chronik_client::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use chronik_client::messages::{
-    AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, ListGroupsRequest, OffsetCommitRequest,
-    OffsetCommitResponse, OffsetFetchRequest,
+    AlterShareGroupOffsetsRequest, DescribeClusterRequest, DescribeShareGroupOffsetsRequest, ListGroupsRequest,
+    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
 };
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
 pub use chronik_tier::backup::{Group, GroupOffset};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::requests::{TransferError, ask_coordinators, check, patiently};
+use crate::requests::{TransferError, ask_coordinators, check, if_served, patiently};
 
 const PARALLEL_GROUPS: usize = 8;
 /// So many offsets with the longest metadata fit into one batch of the coordinator.
 const OFFSETS_PER_REQUEST: usize = 200;
+/// The bit of Describe in authorized operations (KIP-430).
+const DESCRIBE: i32 = 1 << 8;
+/// A name that only an ACL for all groups matches.
+const ANY_GROUP: &str = "~any-group";
 
 /// The offsets that [`read`] returns.
 #[derive(Clone, Copy)]
@@ -25,35 +31,81 @@ pub struct Wanted<'a> {
     pub topic: &'a dyn Fn(&str) -> bool,
     /// Fails while a transaction has an undecided offset for a chosen topic (KIP-447).
     pub is_stable: bool,
-    /// Leaves out the groups that the client may list, and may not describe.
-    pub skips_denied: bool,
 }
 
 impl Wanted<'_> {
     /// The last committed offsets of all topics.
-    pub const ALL: Wanted<'static> = Wanted { topic: &|_| true, is_stable: false, skips_denied: false };
+    pub const ALL: Wanted<'static> = Wanted { topic: &|_| true, is_stable: false };
 }
 
-/// Returns all groups that the client may describe, also those without a wanted offset.
+/// The members of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Members {
+    /// It has never had one. Only tools and consumers that assign their partitions have committed for it.
+    Never,
+    Gone,
+    Present,
+}
+
+/// The groups that a cluster lists.
+#[derive(Default)]
+pub struct Survey {
+    /// Those that the client may describe, also without a wanted offset.
+    pub groups: Vec<Group>,
+    pub members: BTreeMap<String, Members>,
+    /// The other groups, with the refusal for each.
+    pub denied: BTreeMap<String, TransferError>,
+}
+
+/// Returns all listed groups, also those without a wanted offset. Fails if the client may not describe one.
 pub async fn read(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Vec<Group>, TransferError> {
+    let Survey { groups, denied, .. } = survey(cluster, wanted).await?;
+    denied.into_values().next().map_or(Ok(groups), Err)
+}
+
+/// Reads all listed groups, as far as the client may describe them.
+pub async fn survey(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Survey, TransferError> {
     let listed = ask_coordinators(cluster, CONSUMER_OFFSETS, async |id| {
         let response = cluster.ask(To::Broker(id), &message!(ListGroupsRequest {}), Versions::new(0, 5), |_| 0).await?;
         check("list the groups", response.error_code, None).map(|()| response.groups)
     });
     let groups = stream::iter(listed.await?).map(|listed| async move {
         let (name, is_share_group) = (listed.group_id.to_string(), listed.group_type.eq_ignore_ascii_case("share"));
+        let members = match listed.group_state.as_str() {
+            "Empty" | "Dead" if listed.protocol_type.is_empty() => Members::Never,
+            "Empty" | "Dead" => Members::Gone,
+            _ => Members::Present,
+        };
         let read =
             if is_share_group { start_offsets(cluster, &name).await } else { committed(cluster, &name, wanted).await };
-        let mut offsets = match read {
-            Err(error) if wanted.skips_denied && error.code() == Some(ErrorCode::GroupAuthorizationFailed) => {
-                Vec::new()
-            }
-            read => read?,
-        };
-        offsets.retain(|found| found.offset >= 0 && (wanted.topic)(&found.topic));
-        Ok(Group { name, is_share_group, offsets })
+        (name, is_share_group, members, read)
     });
-    groups.buffered(PARALLEL_GROUPS).try_collect().await
+    let (mut groups, mut survey) = (std::pin::pin!(groups.buffered(PARALLEL_GROUPS)), Survey::default());
+    while let Some((name, is_share_group, members, read)) = groups.next().await {
+        match read {
+            Ok(mut offsets) => {
+                offsets.retain(|found| found.offset >= 0 && (wanted.topic)(&found.topic));
+                survey.members.insert(name.clone(), members);
+                survey.groups.push(Group { name, is_share_group, offsets });
+            }
+            Err(error) if is_denied(&error) => _ = survey.denied.insert(name, error),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(survey)
+}
+
+/// Returns whether the cluster may have groups that it does not list: the client may describe neither the cluster nor all groups.
+pub async fn may_hide_groups(cluster: &Cluster) -> Result<bool, TransferError> {
+    let request = message!(DescribeClusterRequest { include_cluster_authorized_operations: true });
+    let response = if_served(cluster.ask(To::Any, &request, Versions::new(0, 0), |_| 0).await)?;
+    if response.is_some_and(|response| response.cluster_authorized_operations & DESCRIBE != 0) {
+        return Ok(false);
+    }
+    match committed(cluster, ANY_GROUP, Wanted::ALL).await {
+        Err(error) if is_denied(&error) => Ok(true),
+        read => read.map(|_| false),
+    }
 }
 
 /// Commits the offsets, which are ordered by topic within a group. Fails for a group with members.
@@ -156,6 +208,10 @@ async fn set_start_offsets(cluster: &Cluster, group: &str, offsets: &[GroupOffse
         cluster.ask(To::Coordinator(group), &request, Versions::new(0, 0), |response| response.error_code).await?;
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     Ok(first_error(partitions.map(|partition| partition.error_code).chain([response.error_code])))
+}
+
+fn is_denied(error: &TransferError) -> bool {
+    error.code() == Some(ErrorCode::GroupAuthorizationFailed)
 }
 
 fn first_error(mut codes: impl Iterator<Item = i16>) -> i16 {

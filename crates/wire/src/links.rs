@@ -70,6 +70,9 @@ pub struct TopicCommand {
     /// For [`Action::Reverse`]: the time at which the source was opened.
     #[prost(sint64, tag = "5")]
     pub opened_ms: i64,
+    /// For [`Action::Reverse`]: the leader epoch in which each partition was compared.
+    #[prost(sint32, repeated, tag = "6")]
+    pub leader_epochs: Vec<i32>,
 }
 
 /// A topic of another cluster.
@@ -173,6 +176,30 @@ pub struct LinkState {
     /// The groups, ACLs and quotas that the last round could not copy, each as a sentence.
     #[prost(string, repeated, tag = "7")]
     pub notes: Vec<String>,
+    /// Set by every node from version 0.12 on.
+    #[prost(message, optional, tag = "8")]
+    pub scope: Option<LinkScope>,
+}
+
+/// The keys of a link that choose what it copies.
+#[derive(Clone, PartialEq, Message)]
+pub struct LinkScope {
+    #[prost(string, repeated, tag = "1")]
+    pub topics: Vec<String>,
+    #[prost(string, repeated, tag = "2")]
+    pub exclude: Vec<String>,
+    #[prost(string, tag = "3")]
+    pub prefix: String,
+    #[prost(uint64, tag = "4")]
+    pub partitions_max: u64,
+    #[prost(bool, tag = "5")]
+    pub has_schemas: bool,
+    #[prost(bool, tag = "6")]
+    pub has_groups: bool,
+    #[prost(bool, tag = "7")]
+    pub has_acls: bool,
+    #[prost(bool, tag = "8")]
+    pub has_quotas: bool,
 }
 
 /// A reason why records are not copied.
@@ -214,6 +241,8 @@ pub enum Cause {
     OpenTransaction = 13,
     /// The source's topic was opened from this cluster's.
     Reversible = 14,
+    /// The mirror has deleted records that its source still has.
+    Shortened = 15,
 }
 
 impl Cause {
@@ -235,6 +264,7 @@ impl Cause {
             Cause::Overtaken => "OVERTAKEN",
             Cause::OpenTransaction => "OPEN_TRANSACTION",
             Cause::Reversible => "REVERSIBLE",
+            Cause::Shortened => "SHORTENED",
         }
     }
 }
@@ -297,6 +327,23 @@ pub struct TopicState {
     /// The reason why a promotion has not ended.
     #[prost(string, tag = "10")]
     pub obstacle: String,
+    /// Of the last round, or of the promotion. None if this node has run neither since it became the metadata leader.
+    #[prost(message, optional, tag = "11")]
+    pub remarks: Option<Remarks>,
+}
+
+/// The differences from the source that the clients of a topic will meet here, each as a sentence.
+#[derive(Clone, PartialEq, Message)]
+pub struct Remarks {
+    /// The groups that may skip or repeat records.
+    #[prost(string, repeated, tag = "1")]
+    pub group_conflicts: Vec<String>,
+    /// The ACLs and quotas that clients may lack after the promotion.
+    #[prost(string, repeated, tag = "2")]
+    pub omissions: Vec<String>,
+    /// The differences that are usually intended.
+    #[prost(string, repeated, tag = "3")]
+    pub notes: Vec<String>,
 }
 
 /// One partition of a mirror, or of an opened topic.

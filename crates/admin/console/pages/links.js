@@ -58,6 +58,7 @@ const TONES = {
   REVERSIBLE: "info",
   STALE: "warning",
   OVERTAKEN: "warning",
+  SHORTENED: "warning",
   OPEN_TRANSACTION: "warning",
 };
 

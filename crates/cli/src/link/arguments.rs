@@ -85,6 +85,9 @@ pub(crate) struct PromoteArguments {
     /// Return when the promotion has begun
     #[arg(long)]
     pub(super) no_wait: bool,
+    /// Promote although groups have other offsets here than at the source. They keep those of this cluster
+    #[arg(long)]
+    pub(super) keep_group_offsets: bool,
     #[command(flatten)]
     pub(super) change: ChangeArguments,
 }

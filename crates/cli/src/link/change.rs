@@ -31,9 +31,9 @@ pub(super) async fn mirrors(arguments: &ChangeArguments, cluster: &Cluster) -> R
 }
 
 /// Returns the chosen mirrors and opened topics, so that a command that opens them can be repeated.
-pub(super) async fn mirrors_and_opened(arguments: &ChangeArguments, cluster: &Cluster) -> Result<LinksStatus, Failure> {
+pub(super) fn mirrors_and_opened(arguments: &ChangeArguments, status: &LinksStatus) -> Result<LinksStatus, Failure> {
     let fits = |phase: Phase| is_mirror(phase) || is_opened(phase);
-    narrow(gather(cluster).await?, &arguments.topics, arguments.link.as_deref(), fits)
+    narrow(status.clone(), &arguments.topics, arguments.link.as_deref(), fits)
 }
 
 /// Sends the action for each topic, with the `successor` of its source, and returns the results in the same order.

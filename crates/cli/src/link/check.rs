@@ -1,7 +1,9 @@
 //! `link check`: lists what a source uses that a link does not copy, or that works differently here.
 
 mod cluster;
+mod defaults;
 mod findings;
+mod records;
 mod topics;
 
 use std::time::Duration;
@@ -23,10 +25,12 @@ const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArguments {
-    /// Topics of the source: names, or patterns with * and ? [default: those that the link in the file of --config copies,
-    /// else all]
+    /// Topics of the source: names, or patterns with * and ? [default: those that the link copies, else all]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
+    /// Read all records, and not only the first of each partition
+    #[arg(long)]
+    all_records: bool,
     #[command(flatten)]
     source: SourceArguments,
     #[command(flatten)]
@@ -61,6 +65,8 @@ async fn check(arguments: &CheckArguments, old: &OldFlags) -> Result<Exit, Failu
         Err(failure) => {
             let detail = format!("names that are taken here were not checked: {}", failure.problem.what);
             findings.add(Level::Note, "this cluster", detail, "name it with --bootstrap-server when it runs");
+            // A cluster that does not run yet has no names.
+            findings.is_incomplete |= failure.exit != Exit::Unreachable;
             None
         }
     };
@@ -81,8 +87,15 @@ async fn check(arguments: &CheckArguments, old: &OldFlags) -> Result<Exit, Failu
     let metadata = source.cluster.metadata(Topics::All).await.map_err(at_source)?;
     cluster::check(&source, &metadata, &mut findings).await;
     let selected = topics::check(&source, &metadata, here.as_ref().filter(|_| !is_same), &mut findings).await;
+    defaults::check(&source, &metadata, here.as_ref().filter(|_| !is_same), &mut findings).await;
+    records::check(&source.cluster, &selected, arguments.all_records, &mut findings).await;
     findings.print(&source.id, &selected, arguments.output.output);
     match findings.count(Level::Blocker) {
+        0 if findings.is_incomplete => {
+            let problem = Problem::error(Code::SafetyCheck, "the check is incomplete")
+                .fix("follow the advice for each part that was not checked, and repeat the command");
+            Err(Failure::new(problem, Exit::Incomplete))
+        }
         0 => Ok(Exit::Done),
         count => {
             let problem =

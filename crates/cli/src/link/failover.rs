@@ -2,11 +2,11 @@
 
 use chronik_client::Cluster;
 use chronik_client::links::Action;
-use chronik_operations::links::{MirrorStatus, is_mirror};
+use chronik_operations::links::{MirrorStatus, gather, is_mirror};
 
 use super::arguments::ChangeArguments;
 use super::change::{self, Words};
-use super::loss;
+use super::{loss, remarks};
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
@@ -17,13 +17,20 @@ const WORDS: Words =
     Words { verb: "fail over", changed: "failed over", dry_run: "would fail over", unchanged: "already open" };
 
 pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Result<Exit, Failure> {
-    let status = change::mirrors_and_opened(arguments, cluster).await?;
+    let whole = gather(cluster).await?;
+    let status = change::mirrors_and_opened(arguments, &whole)?;
     let closed: Vec<&MirrorStatus> = status.topics.iter().filter(|mirror| is_mirror(mirror.topic.phase())).collect();
     for mirror in &closed {
         let name = escaped(&mirror.topic.name);
         print::remark(&format!("topic `{name}` loses {}", loss::of(&[mirror])));
         if let Some(trouble) = &mirror.trouble {
             print::remark(&format!("  {}: {}", mirror.state, escaped(&trouble.detail)));
+        }
+    }
+    remarks::print_all(&closed, "warning", |remarks| &remarks.group_conflicts);
+    for link in status.links.iter().filter(|link| closed.iter().any(|mirror| mirror.topic.source.link == link.name)) {
+        for note in &link.notes {
+            print::remark(&format!("warning: link `{}`: {}", escaped(&link.name), escaped(note)));
         }
     }
     let is_fed = |link: &str| closed.iter().any(|mirror| mirror.topic.source.link == link && mirror.trouble.is_none());
@@ -38,6 +45,8 @@ pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Resul
         let names: Vec<&str> = closed.iter().map(|mirror| mirror.topic.name.as_str()).collect();
         confirm(cluster, &format!("fail over {}", listed("topic", &names)), arguments.yes).await?;
     }
-    let changed = change::send(cluster, (Action::Failover, &WORDS), &status.topics, |_| None, arguments.dry_run).await;
+    let mut changed =
+        change::send(cluster, (Action::Failover, &WORDS), &status.topics, |_| None, arguments.dry_run).await;
+    changed.extend(remarks::left_behind(arguments, &whole, &status.topics));
     Ok(change::finish(arguments, changed))
 }

@@ -7,6 +7,7 @@ mod failover;
 mod loss;
 mod pause;
 mod promote;
+mod remarks;
 mod resync;
 mod reverse;
 mod selection;

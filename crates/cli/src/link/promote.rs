@@ -1,22 +1,23 @@
 //! `link promote`: begins promotions and waits for them. The cluster does the work whether or not a command follows it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use chronik_client::Cluster;
 use chronik_client::links::{Action, Phase};
 use chronik_config::{Code, Problem};
-use chronik_operations::links::{MirrorStatus, gather, is_mirror, way_out};
+use chronik_operations::links::{LinksStatus, MirrorStatus, gather, is_mirror, way_out};
 use tokio::time::{Instant, sleep};
 
 use super::arguments::PromoteArguments;
 use super::change::{self, Words};
+use super::remarks;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
 use crate::listing::Changed;
 use crate::print;
-use crate::text::{counted, escaped};
+use crate::text::{counted, escaped, listed};
 
 const WORDS: Words =
     Words { verb: "promote", changed: "promoting", dry_run: "would be promoted", unchanged: "promoting" };
@@ -39,7 +40,11 @@ struct Pending<'a> {
 
 pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let (change, began) = (&arguments.change, Instant::now());
-    let topics = change::mirrors_and_opened(change, cluster).await?.topics;
+    let mut status = gather(cluster).await?;
+    let topics = change::mirrors_and_opened(change, &status)?.topics;
+    if !arguments.keep_group_offsets {
+        refuse_group_conflicts(&topics)?;
+    }
     let mut changed = change::send(cluster, (Action::Promote, &WORDS), &topics, |_| None, change.dry_run).await;
     let mut pending = Vec::new();
     for (before, row) in topics.iter().zip(&mut changed).filter(|(_, (_, result))| result.is_ok()) {
@@ -51,6 +56,7 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
     }
     if change.dry_run || arguments.no_wait {
         report(&pending).iter().for_each(|line| print::remark(line));
+        changed.extend(remarks::left_behind(change, &status, &topics));
         return Ok(change::finish(change, changed));
     }
     cluster.lift_deadline();
@@ -59,7 +65,7 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
         biased;
         Ok(()) = interrupted() => Ok(Exit::Interrupted),
         () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => Ok(Exit::StillRunning),
-        polled = poll(cluster, &mut pending) => polled.map(|()| Exit::Done),
+        polled = poll(cluster, &mut pending, &mut status) => polled.map(|()| Exit::Done),
     };
     if !pending.is_empty() {
         report(&pending).iter().for_each(|line| print::remark(line));
@@ -72,17 +78,61 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
     for promotion in pending {
         promotion.row.0["obstacle"] = promotion.obstacle.into();
     }
-    let exit = change::finish(change, changed);
-    ended.map(|ended| if ended == Exit::Done { exit } else { ended })
+    changed.extend(remarks::left_behind(change, &status, &topics));
+    let exits = [change::finish(change, changed), judge(&topics, &status, arguments.keep_group_offsets)];
+    Ok([ended?].into_iter().chain(exits).find(|exit| *exit != Exit::Done).unwrap_or(Exit::Done))
 }
 
-/// Returns when `pending` is empty. Each promotion leaves it with its result in its row.
-async fn poll(cluster: &Cluster, pending: &mut Vec<Pending<'_>>) -> Result<(), Failure> {
+/// Fails before the source is closed, if the link's last round has found such a group.
+fn refuse_group_conflicts(topics: &[MirrorStatus]) -> Result<(), Failure> {
+    let copying: Vec<&MirrorStatus> = topics.iter().filter(|mirror| mirror.topic.phase() == Phase::Copying).collect();
+    if !remarks::print_all(&copying, "conflict", |remarks| &remarks.group_conflicts) {
+        return Ok(());
+    }
+    let problem = Problem::error(Code::SafetyCheck, "groups may skip or repeat records; nothing was promoted")
+        .why("the link does not replace an offset that a client has committed here, and deletes none")
+        .fix(
+            "to take a group's offsets from the source, stop its members here, run chronik-server group delete GROUP --topic \
+             TOPIC, and wait for the link's sync_interval. To keep the offsets of this cluster, add --keep-group-offsets",
+        );
+    Err(Failure::new(problem, Exit::Refused))
+}
+
+/// Prints the remarks on the topics that have opened since `before`, and returns their verdict.
+fn judge(before: &[MirrorStatus], now: &LinksStatus, keeps_group_offsets: bool) -> Exit {
+    let mirrors = before.iter().map(|mirror| &mirror.topic).filter(|topic| is_mirror(topic.phase()));
+    let ids: BTreeSet<&Vec<u8>> = mirrors.map(|topic| &topic.topic_id).collect();
+    let is_promoted = |now: &&MirrorStatus| now.topic.phase() == Phase::Promoted && ids.contains(&now.topic.topic_id);
+    let promoted: Vec<&MirrorStatus> = now.topics.iter().filter(is_promoted).collect();
+    remarks::print_all(&promoted, "note", |remarks| &remarks.notes);
+    let has_omissions = remarks::print_all(&promoted, "warning", |remarks| &remarks.omissions);
+    let has_conflicts = remarks::print_all(&promoted, "conflict", |remarks| &remarks.group_conflicts);
+    let unknown = promoted.iter().map(|now| &now.topic).filter(|topic| topic.remarks.is_none());
+    let unknown: Vec<&str> = unknown.map(|topic| topic.name.as_str()).collect();
+    let problem = if has_conflicts && !keeps_group_offsets {
+        Problem::error(Code::SafetyCheck, "the topics are open, but groups may skip or repeat records")
+            .fix("set their offsets before you start their consumers: chronik-server group reset")
+    } else if has_omissions {
+        Problem::error(Code::SafetyCheck, "the topics are open, but their clients may lack ACLs or quotas")
+            .fix("check chronik-server acl list and quota list before you start the clients")
+    } else if !unknown.is_empty() {
+        let what = format!("the topics are open, but no node reports on the groups of {}", listed("topic", &unknown));
+        Problem::error(Code::SafetyCheck, what)
+            .why("the metadata leader has changed, or runs version 0.11")
+            .fix("compare them before you start the consumers: chronik-server link verify")
+    } else {
+        return Exit::Done;
+    };
+    Failure::new(problem, Exit::Incomplete).print()
+}
+
+/// Returns when `pending` is empty. Each promotion leaves it with its result in its row. `status` is the last reading.
+async fn poll(cluster: &Cluster, pending: &mut Vec<Pending<'_>>, status: &mut LinksStatus) -> Result<(), Failure> {
     let (mut pause, mut failures, mut reported, mut reported_at) = (PAUSE_MIN, 0, Vec::new(), Instant::now());
     while !pending.is_empty() {
         sleep(pause).await;
         pause = PAUSE_MAX.min(pause + pause / 8);
-        let status = match gather(cluster).await {
+        *status = match gather(cluster).await {
             Ok(status) => status,
             Err(error) if error.is_denied() || failures + 1 == FAILURES_MAX => return Err(error.into()),
             Err(_) => {

@@ -50,7 +50,12 @@ fn objection(status: &LinksStatus, mirror: &MirrorStatus) -> Option<String> {
     let troubles = link.and_then(|link| link.trouble.as_ref()).into_iter().chain(&topic.trouble).chain(of_partitions);
     let objects = |trouble: &&Trouble| match trouble.cause() {
         Cause::SourceGone | Cause::OtherCluster => !has_successor,
-        Cause::Unknown | Cause::Unsupported | Cause::Denied | Cause::NotConfigured | Cause::Unreachable => true,
+        Cause::Unknown
+        | Cause::Unreadable
+        | Cause::Unsupported
+        | Cause::Denied
+        | Cause::NotConfigured
+        | Cause::Unreachable => true,
         _ => false,
     };
     let trouble = troubles.filter(objects).min_by_key(|trouble| trouble.cause())?;
@@ -108,6 +113,7 @@ mod tests {
         assert!(!is_refused(true, None, Cause::Diverged, false));
         assert!(is_refused(false, None, Cause::Diverged, false));
         assert!(is_refused(true, Some(Cause::Unreachable), Cause::Diverged, false));
+        assert!(is_refused(true, None, Cause::Unreadable, false));
         assert!(is_refused(true, None, Cause::SourceGone, false));
         assert!(!is_refused(true, None, Cause::SourceGone, true));
         assert!(is_refused(true, Some(Cause::Unreachable), Cause::SourceGone, true));

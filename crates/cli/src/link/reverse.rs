@@ -14,6 +14,7 @@ use chronik_lines::timestamp::rfc3339;
 use chronik_operations::topics::changes::alter_configs;
 use chronik_state::link::{READ_ONLY_CONFIG, copied_group_offset};
 use chronik_state::metadata::configs::is_true;
+use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_transfer::configs::{TOPIC, describe_at};
 use chronik_transfer::groups::{self, Wanted};
 use chronik_transfer::{TransferError, patiently};
@@ -68,6 +69,10 @@ async fn reverse_all(arguments: &ReverseArguments, old: &OldFlags, cluster: &Clu
     let source = arguments.source.connect(&arguments.connection, old, &status.links).await?;
     let pairs = pairs::find(cluster, &source, &status, &arguments.topics).await?;
     let (done, pairs): (Vec<Pair>, Vec<Pair>) = pairs.into_iter().partition(|pair| pair.is_reversed);
+    let is_selected = |pair: &Pair| {
+        !source.knows_scope || source.link.selection.includes(&pair.source.name, pair.name == SCHEMAS_TOPIC)
+    };
+    let (pairs, excluded): (Vec<Pair>, Vec<Pair>) = pairs.into_iter().partition(is_selected);
     let planned = stream::iter(&pairs).map(|pair| plan::compare(cluster, &source.cluster, pair, false));
     let plans: Vec<_> = planned.buffered(PARALLEL_TOPICS).collect().await;
     let plans = plans.into_iter().collect::<Result<Vec<Plan>, Failure>>()?;
@@ -75,6 +80,7 @@ async fn reverse_all(arguments: &ReverseArguments, old: &OldFlags, cluster: &Clu
     list_dropped(pairs.iter().zip(&plans), output);
 
     let mut changed: Vec<Changed> = done.iter().map(|pair| (row(pair, None), Ok("already reversed"))).collect();
+    changed.extend(excluded.iter().map(|pair| (row(pair, None), Err(not_selected(pair)))));
     if arguments.dry_run {
         changed.extend(pairs.iter().zip(&plans).map(|(pair, plan)| (row(pair, Some(plan)), Ok("would be reversed"))));
         return Ok(listing::finish(COLUMNS, changed, output));
@@ -88,6 +94,16 @@ async fn reverse_all(arguments: &ReverseArguments, old: &OldFlags, cluster: &Clu
     });
     changed.extend(reversed.buffered(PARALLEL_TOPICS).collect::<Vec<_>>().await);
     Ok(listing::finish(COLUMNS, changed, output))
+}
+
+fn not_selected(pair: &Pair) -> Failure {
+    let [name, link, source] = [&pair.name, &pair.source.link, &pair.source.name].map(|text| escaped(text));
+    let problem = Problem::error(
+        Code::SafetyCheck,
+        format!("topic `{name}` was not reversed: link `{link}` does not select `{source}`"),
+    )
+    .fix("change topics, exclude or skip of the link in the file of every node, or name only the other topics");
+    Failure::new(problem, Exit::Refused)
 }
 
 async fn get_consent(
@@ -136,8 +152,10 @@ async fn reverse(
                 return Err(Failure::new(problem, Exit::Refused));
             }
         }
+        // A refused command must not have set groups back.
+        send(cluster, pair, &plan, true).await?;
         lower_group_offsets(cluster, &plan.command(pair)).await?;
-        send(cluster, pair, &plan).await.map(|()| plan)
+        send(cluster, pair, &plan, false).await.map(|()| plan)
     };
     let result = attempt.await;
     // The metadata leader refuses a late command for a topic that is not read-only, so this is safe after a timeout too.
@@ -204,9 +222,13 @@ async fn set_read_only(cluster: &Cluster, name: &str, value: Option<&str>) -> Re
     }
 }
 
-async fn send(cluster: &Cluster, pair: &Pair, plan: &Plan) -> Result<(), Failure> {
-    let command =
-        LinkCommand { action: Action::Reverse.into(), topics: vec![plan.command(pair)], ..LinkCommand::default() };
+async fn send(cluster: &Cluster, pair: &Pair, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
+    let command = LinkCommand {
+        action: Action::Reverse.into(),
+        topics: vec![plan.command(pair)],
+        dry_run,
+        ..LinkCommand::default()
+    };
     let result = chronik_transfer::links::command(cluster, &command).await?.and_then(|mut reply| reply.results.pop());
     let what = format!("topic `{}` was not reversed", escaped(&pair.name));
     match result {

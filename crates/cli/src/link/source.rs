@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use chronik_client::links::LinkScope;
 use chronik_client::messages::ListOffsetsRequest;
 use chronik_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_client::{Cluster, ClusterError, OffsetQuery, To, Topic, Topics, Versions, message};
@@ -46,10 +47,12 @@ pub(super) struct Source {
     pub(super) id: String,
     /// It has no name if only `--source` names the cluster.
     pub(super) link: LinkConfig,
+    /// False if neither a file nor a node has told the keys of the link. `link` then selects everything.
+    pub(super) knows_scope: bool,
 }
 
 impl SourceArguments {
-    /// Connects to the source. `running` are the links of this cluster, which give only a name and addresses.
+    /// Connects to the source. `running` are the links of this cluster, which give no login.
     pub(super) async fn connect(
         &self,
         connection: &ConnectionArguments,
@@ -57,17 +60,39 @@ impl SourceArguments {
         running: &[LinkStatus],
     ) -> Result<Source, Failure> {
         let mut known = configured_links(connection, old)?;
-        if known.is_empty() {
+        let has_file = !known.is_empty();
+        if !has_file {
             known.extend(running.iter().map(|link| plain_link(&link.name, &link.bootstrap)));
         }
-        let link = self.choose(known)?;
+        let mut link = self.choose(known)?;
         let mut settings = source_settings(&link).map_err(invalid)?;
         settings.total_timeout = connection.brokers.timeout.unwrap_or(settings.total_timeout);
         settings.connect_timeout = settings.connect_timeout.min(settings.total_timeout);
         settings.request_timeout = settings.request_timeout.min(settings.total_timeout);
         let cluster = Cluster::connect(settings).await.map_err(not_reached)?;
         let id = cluster_id(&cluster).await.map_err(not_reached)?;
-        Ok(Source { cluster, id, link })
+        let is_chosen = |found: &&LinkStatus| {
+            if link.name.is_empty() { found.source_cluster_id == id } else { found.name == link.name }
+        };
+        let running = running.iter().find(is_chosen);
+        let is_from_file = has_file && !link.name.is_empty();
+        let scope = running.and_then(|running| running.scope.clone()).filter(|_| !is_from_file);
+        let knows_scope = is_from_file || scope.is_some();
+        if let Some(LinkScope {
+            topics,
+            exclude,
+            prefix,
+            partitions_max,
+            has_schemas,
+            has_groups,
+            has_acls,
+            has_quotas,
+        }) = scope
+        {
+            let selection = Selection { topics, exclude, prefix, has_schemas, partitions_max: partitions_max as usize };
+            link = LinkConfig { selection, has_groups, has_acls, has_quotas, ..link };
+        }
+        Ok(Source { cluster, id, link, knows_scope })
     }
 
     fn choose(&self, known: Vec<LinkConfig>) -> Result<LinkConfig, Failure> {

@@ -29,8 +29,20 @@ pub(super) async fn run(arguments: &StatusArguments, cluster: &Cluster) -> Resul
         Output::Table => print::out(&text(&status, &troubled)),
         output => print::document(&status.to_json(), output),
     }
-    let is_healthy = troubled.is_empty() && !status.topics.iter().any(MirrorStatus::is_problem);
+    let is_healthy = troubled.is_empty() && !status.topics.iter().any(MirrorStatus::is_problem) && is_complete(&status);
     Ok(if is_healthy { Exit::Done } else { Exit::Unhealthy })
+}
+
+/// Returns whether each link has read its source and has left nothing out, and each running copy has heard from the source.
+fn is_complete(status: &LinksStatus) -> bool {
+    status.links.iter().all(|link| status.is_retired(&link.name) || (link.state != "STARTING" && link.notes.is_empty()))
+        && !status.topics.iter().any(is_unexamined)
+}
+
+fn is_unexamined(mirror: &MirrorStatus) -> bool {
+    matches!(mirror.topic.phase(), Phase::Copying | Phase::Promoting)
+        && mirror.trouble.is_none()
+        && mirror.lag_records.is_none()
 }
 
 fn text(status: &LinksStatus, troubled: &[String]) -> String {
@@ -103,6 +115,7 @@ fn link_findings(status: &LinksStatus, link: &LinkStatus, is_troubled: bool) -> 
             false => "all of its mirrors are open, so the link can be removed from the nodes' files".to_owned(),
         });
     }
+    lines.extend((link.state == "STARTING").then(|| "the metadata leader has not read the source yet".to_owned()));
     lines.extend(link.notes.iter().map(|note| format!("note: {}", escaped(note))));
     let of_link = status.topics.iter().filter(|mirror| mirror.topic.source.link == link.name);
     let mirrors: Vec<&MirrorStatus> = of_link.filter(|mirror| is_mirror(mirror.topic.phase())).collect();
@@ -139,6 +152,17 @@ fn topic_findings(status: &LinksStatus, mirror: &MirrorStatus) -> String {
         lines.push(format!("{}: {}", cause.name(), escaped(&trouble.detail)));
         lines.push(format!("fix: {}", way_out(cause, &topic.name)));
     }
+    if is_unexamined(mirror) {
+        lines.push("the lag is unknown: a partition has no leader here that has heard from the source".to_owned());
+    }
+    if let Some(remarks) = &topic.remarks {
+        let when = if is_mirror(topic.phase()) { "" } else { " at the opening" };
+        for (kind, texts) in
+            [("conflict", &remarks.group_conflicts), ("warning", &remarks.omissions), ("note", &remarks.notes)]
+        {
+            lines.extend(texts.iter().map(|text| format!("{kind}{when}: {}", escaped(text))));
+        }
+    }
     if !topic.obstacle.is_empty() {
         lines.push(format!("the promotion waits: {}", escaped(&topic.obstacle)));
     }
@@ -158,6 +182,20 @@ mod tests {
     use chronik_operations::links::merge;
 
     use super::*;
+
+    #[test]
+    fn a_link_that_has_not_seen_or_copied_everything_is_not_well() {
+        let is_well = |has_round, notes: &[&str], source_end_offset| {
+            let notes = notes.iter().map(|&note| note.to_owned()).collect();
+            let links = vec![LinkState { has_round, notes, ..LinkState::default() }];
+            let partitions = vec![PartitionState { source_end_offset, ..PartitionState::default() }];
+            let topic =
+                TopicState { phase: Phase::Copying.into(), partition_count: 1, partitions, ..TopicState::default() };
+            is_complete(&merge(vec![LinkReport { links, topics: vec![topic], ..LinkReport::default() }], vec![]))
+        };
+        assert!(is_well(true, &[], Some(7)));
+        assert!(!is_well(false, &[], Some(7)) && !is_well(true, &["no quotas"], Some(7)) && !is_well(true, &[], None));
+    }
 
     #[test]
     fn a_trouble_behind_that_of_the_link_is_shown_with_its_way_out_and_escaped() {

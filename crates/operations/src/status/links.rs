@@ -21,7 +21,8 @@ pub(super) async fn ask(speaker: &mut Speaker) -> Result<Option<LinkReport>, chr
 
 /// Adds one problem for each link in trouble, and one for the topics of a link that have the same state.
 pub(super) fn add_troubles(health: &mut Health, status: &LinksStatus) {
-    let of_links = status.links.iter().flat_map(|link| link_trouble(status, link).into_iter().chain(omissions(link)));
+    let of_links =
+        status.links.iter().flat_map(|link| link_trouble(status, link).into_iter().chain(omissions(status, link)));
     for problem in of_links.chain(topic_troubles(status)) {
         if problem.severity == Severity::Degraded {
             health.verdict = health.verdict.max(Verdict::Degraded);
@@ -48,9 +49,9 @@ fn link_trouble(status: &LinksStatus, link: &LinkStatus) -> Option<Problem> {
     })
 }
 
-fn omissions(link: &LinkStatus) -> Option<Problem> {
+fn omissions(status: &LinksStatus, link: &LinkStatus) -> Option<Problem> {
     Some(Problem {
-        severity: Severity::Note,
+        severity: if status.is_retired(&link.name) { Severity::Note } else { Severity::Degraded },
         code: "LINK_INCOMPLETE",
         title: format!("link {} does not copy everything: {}", link.name, link.notes.first()?),
         fix: "`chronik-server link status` lists all omissions".to_owned(),

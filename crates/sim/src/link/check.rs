@@ -202,11 +202,13 @@ impl World {
             let copied =
                 source.own_acls.iter().map(|acl| Acl { name: format!("{}{}", self.prefix, acl.name), ..acl.clone() });
             let expected: BTreeSet<Acl> = copied.chain(site.own_acls.iter().cloned()).collect();
-            ensure!(
-                expected == site.image().acls().iter().cloned().collect(),
-                "the ACLs do not converge: {}",
-                site.name
-            );
+            let found: BTreeSet<Acl> = site.image().acls().iter().cloned().collect();
+            // After an opening the source decides only on the ACLs of the remaining mirrors.
+            let has_opened = site.image().links().mirrors().any(|(_, mirror)| mirror.phase.is_open());
+            let follows = |acl: &Acl| {
+                !has_opened || site.image().topic(&acl.name).is_some_and(|topic| topic.mirror_link().is_some())
+            };
+            ensure!(!expected.symmetric_difference(&found).any(follows), "the ACLs do not converge: {}", site.name);
         }
         Ok(())
     }

@@ -120,7 +120,7 @@ impl World {
             return None;
         }
         self.commit(at, &site.config_change(&topic.name, READ_ONLY_CONFIG, "true"));
-        let (mut partitions, mut kept) = (Vec::new(), Vec::new());
+        let (mut partitions, mut kept, mut leader_epochs) = (Vec::new(), Vec::new(), Vec::new());
         for log in logs_of(&topic) {
             let (node, leader_epoch) =
                 self.sites[at].leader(log).filter(|(node, _)| self.shows_read_only(at, *node, id))?;
@@ -141,6 +141,7 @@ impl World {
             self.note("comparisons", &(log, opened, former, &plan));
             partitions.push(ComparedPartition { dropped: plan.dropped, opened: opened_log, committed_end });
             kept.push(plan.kept);
+            leader_epochs.push(leader_epoch);
         }
         let (source, link) = (other.topic_by_id(opened_id)?, self.sites[1 - at].name);
         let reversal = Reversal {
@@ -152,6 +153,7 @@ impl World {
             },
             source_partitions: source.partitions.len() as i32,
             opened_ms: opened.since_ms,
+            leader_epochs: Some(leader_epochs),
             kept: kept.into_iter().collect(),
             new_id: self.new_id(),
         };

@@ -1,4 +1,5 @@
-//! Copies the ACLs and quotas of a source. A link changes and removes only those that it has copied from that cluster.
+//! Copies the ACLs and quotas of a source. A link changes and removes those that it has copied from that cluster, until they
+//! have moved here, and those that have moved from here to the source.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -6,8 +7,11 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::LEVEL;
+use super::authority::{Authority, covers, former_owner, moved_from, moved_key};
 use super::mirror::{LinkRecord, Links};
-use crate::access::acl::{Acl, CHANGES_MAX, PatternType, Permission, ResourceType, WILDCARD};
+use crate::access::acl::{
+    ALL_PRINCIPALS, Acl, CHANGES_MAX, Operation, PatternType, Permission, ResourceType, WILDCARD,
+};
 use crate::access::quota::{Alteration, Entity, Limits, QuotaRecord};
 use crate::metadata::record::Record;
 use crate::metadata::{Controller, Decision, Image};
@@ -35,14 +39,57 @@ pub fn quota_key(entity: &Entity) -> String {
     format!("quota {} {}:{} {}", entity.scope as u8, entity.name.len(), entity.name, entity.client_id)
 }
 
+/// Returns whether an ACL closes topics to all producers. Like `chronik.read.only`, it concerns one cluster and is not copied.
+pub fn is_fence(acl: &Acl) -> bool {
+    (acl.resource_type, acl.operation, acl.permission) == (ResourceType::Topic, Operation::Write, Permission::Deny)
+        && acl.principal == ALL_PRINCIPALS
+        && acl.host == WILDCARD
+}
+
 impl Links {
-    /// Returns the keys of all ACLs and quotas that links have created.
+    /// Returns the keys of all ACLs and quotas that links have created, and two more for each that has moved here.
     pub fn copied_keys(&self) -> impl Iterator<Item = String> {
-        self.acls.iter().map(|(acl, _)| acl_key(acl)).chain(self.quotas.iter().map(|(entity, _)| quota_key(entity)))
+        let acls = self.acls.iter().map(|(acl, owner)| (acl_key(acl), owner));
+        let quotas = self.quotas.iter().map(|(entity, owner)| (quota_key(entity), owner));
+        // A link that has left the files after its last promotion may not have changed the owners.
+        let mut is_retired = BTreeMap::<&str, bool>::new();
+        for (_, mirror) in self.mirrors() {
+            *is_retired.entry(&mirror.source.cluster_id).or_insert(true) &= mirror.phase.is_open();
+        }
+        acls.chain(quotas).flat_map(move |(key, owner)| {
+            let former = former_owner(owner).or((is_retired.get(&**owner) == Some(&true)).then_some(&**owner));
+            let moved = former.map(|id| [moved_key(id, &key), moved_key("", &key)]);
+            moved.into_iter().flatten().chain([key])
+        })
+    }
+}
+
+impl SourceAccess<'_> {
+    /// Returns whether the source has copied an entry from this cluster, and decides on it now.
+    fn has_taken_over(&self, image: &Image, key: &str) -> bool {
+        image.cluster_id().is_some_and(|id| self.copied.contains(&moved_key(id, key)))
+    }
+
+    /// Returns whether an entry was made at the source, or has moved there from a third cluster.
+    fn owns(&self, image: &Image, key: &str) -> bool {
+        !self.copied.contains(key) || (self.copied.contains(&moved_key("", key)) && !self.has_taken_over(image, key))
     }
 }
 
 impl Image {
+    /// Returns whether the ACLs let any principal write to a topic. Super users do not count.
+    pub fn has_writer(&self, topic: &str) -> bool {
+        let topics = BTreeSet::from([topic]);
+        let writes = |acl: &&Acl| matches!(acl.operation, Operation::Write | Operation::All) && covers(acl, &topics);
+        let (allowed, denied): (Vec<&Acl>, Vec<&Acl>) =
+            self.acls().iter().filter(writes).partition(|acl| acl.permission == Permission::Allow);
+        let overrides = |denial: &Acl, acl: &Acl| {
+            [ALL_PRINCIPALS, acl.principal.as_str()].contains(&denial.principal.as_str())
+                && [WILDCARD, acl.host.as_str()].contains(&denial.host.as_str())
+        };
+        allowed.iter().any(|acl| !denied.iter().any(|denial| overrides(denial, acl)))
+    }
+
     /// Returns whether a link copies ACLs and quotas. It stops when it has opened its last mirror: the source is retired.
     pub fn copies_access(&self, link: &str) -> bool {
         self.mirrors_of(link).next().is_some() || self.links().mirrors().all(|(_, mirror)| mirror.source.link != link)
@@ -53,25 +100,56 @@ impl Controller {
     /// Decides one round of a link whose mirrors have `prefix`. Replies with the reasons for the entries that it leaves out.
     pub fn sync_access(&self, link: &str, prefix: &str, source: &SourceAccess<'_>) -> Decision<Vec<String>> {
         let (image, mut decision) = (self.image(), Decision { records: Vec::new(), reply: Vec::new() });
-        if image.chronik_version() >= LEVEL
-            && image.copies_access(link)
-            && image.check_source(link, source.cluster_id).is_ok()
-        {
-            source.acls.iter().for_each(|acls| sync_acls(image, prefix, source, acls, &mut decision));
-            source.quotas.iter().for_each(|quotas| sync_quotas(image, source, quotas, &mut decision));
+        if image.chronik_version() < LEVEL || image.check_source(link, source.cluster_id).is_err() {
+            return decision;
+        }
+        let (authority, mut image) = (Authority::of(image, link), image.clone());
+        decision.records = change_owners(&image, &authority, source.cluster_id);
+        decision.records.iter().for_each(|record| image.apply(record));
+        // The next round changes the other owners first.
+        if decision.records.len() == CHANGES_MAX {
+            return decision;
+        }
+        if let Some(acls) = &source.acls {
+            sync_acls(&image, &authority, prefix, source, acls, &mut decision);
+            follow_revocations(&image, &authority, source, acls, &mut decision);
+        }
+        if let Some(quotas) = source.quotas.as_ref().filter(|_| !authority.is_retired()) {
+            sync_quotas(&image, source, quotas, &mut decision);
+            follow_moved_quotas(&image, &authority, source, quotas, &mut decision.records);
         }
         decision
     }
 }
 
+/// Returns the records that move the copies from a source to this cluster, or back.
+fn change_owners(image: &Image, authority: &Authority<'_>, cluster_id: &str) -> Vec<Record> {
+    let moved = moved_from(cluster_id);
+    let next_owner = |owner: &str, has_moved: &dyn Fn(bool) -> bool| {
+        let next = if has_moved(owner == moved) { moved.as_str() } else { cluster_id };
+        (next != owner && (owner == moved || owner == cluster_id)).then(|| next.to_string())
+    };
+    let acls = image.links().acls.iter().filter_map(|(acl, owner)| {
+        let owner =
+            next_owner(owner, &|had_moved| authority.has_acl_moved(acl, had_moved, !image.acls().contains(acl)))?;
+        Some(LinkRecord::Acl { acl: acl.clone(), cluster_id: Some(owner) })
+    });
+    let quotas = image.links().quotas.iter().filter_map(|(entity, owner)| {
+        let owner = next_owner(owner, &|had_moved| authority.has_moved(had_moved))?;
+        Some(LinkRecord::Quota { entity: entity.clone(), cluster_id: Some(owner) })
+    });
+    acls.chain(quotas).take(CHANGES_MAX).map(Record::Link).collect()
+}
+
 fn sync_acls(
     image: &Image,
+    authority: &Authority<'_>,
     prefix: &str,
     source: &SourceAccess<'_>,
     acls: &[Acl],
     decision: &mut Decision<Vec<String>>,
 ) {
-    let is_original = |acl: &&Acl| !source.copied.contains(&acl_key(acl)) || !upheld(Rule::CopiedAclsAreNotCopiedBack);
+    let is_original = |acl: &&Acl| source.owns(image, &acl_key(acl)) || !upheld(Rule::CopiedAclsAreNotCopiedBack);
     let mut wanted = BTreeSet::new();
     for acl in acls.iter().filter(is_original).map(|acl| with_prefix(acl, prefix)) {
         match acl.validate() {
@@ -79,13 +157,21 @@ fn sync_acls(
             Err(error) => decision.reply.push(format!("an ACL is left out: {error}")),
         }
     }
-    let is_copy = |acl: &&Acl| {
-        image.links().acls.get(*acl).is_some_and(|id| **id == *source.cluster_id)
-            || !upheld(Rule::OnlyCopiedAclsAreRemoved)
-    };
-    let removed = image.acls().iter().filter(is_copy).filter(|acl| !wanted.contains(*acl)).map(|acl| (acl, false));
-    let created = wanted.iter().filter(|acl| !image.acls().contains(acl)).map(|acl| (acl, true));
-    let mut changes: Vec<(&Acl, bool)> = removed.chain(created).collect();
+    let moved = moved_from(source.cluster_id);
+    let has_owner = |acl: &Acl, owner: &str| image.links().acls.get(acl).is_some_and(|found| **found == *owner);
+    let is_copy = |acl: &&Acl| has_owner(acl, source.cluster_id) || !upheld(Rule::OnlyCopiedAclsAreRemoved);
+    let removed = image.acls().iter().filter(is_copy).filter(|acl| !wanted.contains(*acl));
+    let mut changes: Vec<(&Acl, bool)> = removed.map(|acl| (acl, false)).collect();
+    let is_new = |acl: &&Acl| !image.acls().contains(acl) && !has_owner(acl, &moved) && !is_fence(acl);
+    for acl in wanted.iter().filter(|_| !authority.is_retired()).filter(is_new) {
+        if !covers(acl, &authority.opened) {
+            changes.push((acl, true));
+        } else if covers(acl, &authority.mirrors) {
+            decision.reply.push(format!(
+                "the source's ACL `{acl}` is left out, because it also applies to an opened topic; add it here, or remove it there"
+            ));
+        }
+    }
     // The changes that take a right come first, so that a round with too many allows no more than the source does.
     changes.sort_by_key(|(acl, is_created)| (acl.permission == Permission::Allow) == *is_created);
     for (acl, is_created) in changes.into_iter().take(CHANGES_MAX) {
@@ -94,10 +180,35 @@ fn sync_acls(
         decision.records.push(Record::Link(LinkRecord::Acl { acl: acl.clone(), cluster_id }));
     }
     // An operator has deleted these here, and may create them again as ACLs of this cluster.
-    let gone = image.links().acls.iter().filter(|(acl, _)| !image.acls().contains(acl) && !wanted.contains(*acl));
+    let gone = image.links().acls.iter().filter(|(acl, _)| has_owner(acl, source.cluster_id) || has_owner(acl, &moved));
+    let gone = gone.filter(|(acl, _)| !image.acls().contains(acl) && !wanted.contains(*acl));
     let gone =
         gone.take(CHANGES_MAX).map(|(acl, _)| Record::Link(LinkRecord::Acl { acl: acl.clone(), cluster_id: None }));
     decision.records.extend(gone);
+}
+
+/// Removes the ACLs that the source has taken over from this cluster, and has deleted since. They would return with the topics.
+fn follow_revocations(
+    image: &Image,
+    authority: &Authority<'_>,
+    source: &SourceAccess<'_>,
+    acls: &[Acl],
+    decision: &mut Decision<Vec<String>>,
+) {
+    let present: BTreeSet<&Acl> = acls.iter().collect();
+    let is_revoked = |acl: &&Acl| {
+        let mut copies = authority.source_prefixes.iter().map(|prefix| with_prefix(acl, prefix));
+        copies.any(|copy| !present.contains(&copy) && source.has_taken_over(image, &acl_key(&copy)))
+    };
+    for acl in image.acls().iter().filter(is_revoked).take(CHANGES_MAX) {
+        match authority.is_in_use(acl) {
+            false => decision.records.push(Record::RemoveAcl(acl.clone())),
+            true => decision.reply.push(format!(
+                "the source has removed the ACL `{acl}`, which stays here because clients of this cluster may need it; remove it \
+                 here, or add it there"
+            )),
+        }
+    }
 }
 
 /// Returns the ACL that gives the same rights on the mirrors.
@@ -122,9 +233,10 @@ fn sync_quotas(
     let mut wanted: BTreeMap<Entity, Limits> = copies.map(|(entity, _)| (entity.clone(), Limits::default())).collect();
     for quota in quotas {
         match quota.as_record() {
-            Ok(QuotaRecord { entity, .. }) if source.copied.contains(&quota_key(&entity)) => {}
+            Ok(QuotaRecord { entity, .. }) if !source.owns(image, &quota_key(&entity)) => {}
             Ok(QuotaRecord { entity, limits }) => {
-                if wanted.contains_key(&entity) || image.quotas().limits(&entity) == Limits::default() {
+                let has_moved = owners.get(&entity).is_some_and(|owner| **owner == *moved_from(source.cluster_id));
+                if wanted.contains_key(&entity) || (!has_moved && image.quotas().limits(&entity) == Limits::default()) {
                     wanted.insert(entity, limits);
                 }
             }
@@ -139,4 +251,25 @@ fn sync_quotas(
         decision.records.push(Record::Quota(QuotaRecord { entity: entity.clone(), limits }));
         decision.records.push(Record::Link(LinkRecord::Quota { entity, cluster_id }));
     }
+}
+
+/// Copies the quotas that the source has taken over from this cluster, when all topics have moved there.
+fn follow_moved_quotas(
+    image: &Image,
+    authority: &Authority<'_>,
+    source: &SourceAccess<'_>,
+    quotas: &[Alteration<'_>],
+    records: &mut Vec<Record>,
+) {
+    if authority.mirrors.is_empty() || !authority.writable.is_empty() {
+        return;
+    }
+    let own = image.quotas().describe(&[], false).unwrap_or_default();
+    let mut wanted: BTreeMap<Entity, Limits> = own.into_iter().map(|quota| (quota.entity, Limits::default())).collect();
+    wanted.extend(quotas.iter().filter_map(|quota| quota.as_record().ok()).map(|quota| (quota.entity, quota.limits)));
+    wanted.retain(|entity, limits| {
+        image.quotas().limits(entity) != *limits && source.has_taken_over(image, &quota_key(entity))
+    });
+    let changed = wanted.into_iter().take(CHANGES_MAX);
+    records.extend(changed.map(|(entity, limits)| Record::Quota(QuotaRecord { entity, limits })));
 }

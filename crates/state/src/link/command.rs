@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::configs::{config_record, is_read_only};
 use super::mirror::{Cut, LinkRecord, Mark, Mirror, MirrorPartition, Phase, Source};
+use super::selection::Selection;
 use super::topics::make_mirror;
 use super::{LEVEL, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG};
 use crate::ids::{LeaderEpoch, LogId, Offset, TimestampMs, TopicId};
@@ -51,6 +52,8 @@ pub struct Reversal {
     pub source_partitions: i32,
     /// The time at which the source was opened.
     pub opened_ms: TimestampMs,
+    /// The leader epoch in which each partition was compared. The command of version 0.11 has them only in `kept`.
+    pub leader_epochs: Option<Vec<LeaderEpoch>>,
     /// One for each partition. With `None`, an empty mirror with `new_id` replaces the topic.
     pub kept: Option<Vec<Kept>>,
     pub new_id: TopicId,
@@ -88,6 +91,34 @@ impl Controller {
         let records =
             reports.into_iter().filter(is_current).map(|report| partition_record(report.log, report.partition));
         Decision { records: records.collect(), reply: () }
+    }
+
+    /// Checks a command that makes a new mirror against the keys of its link, as a round checks its new mirrors.
+    pub fn admit_mirror<'a>(
+        &self,
+        id: TopicId,
+        command: &Command,
+        selection_of: impl Fn(&str) -> Option<&'a Selection>,
+    ) -> Result<(), MetadataError> {
+        let image = self.image();
+        let topic = image.topic_by_id(id).ok_or_else(MetadataError::unknown_topic)?;
+        let (source, partitions) = match (command, image.links().mirror(id).filter(|mirror| !mirror.phase.is_open())) {
+            (Command::Reverse(reversal), None) => (&reversal.source, reversal.source_partitions),
+            (Command::Resync { successor: Some(successor), .. }, Some(mirror)) => {
+                (&mirror.source, successor.partitions)
+            }
+            _ => return Ok(()),
+        };
+        let Source { link, topic: name, .. } = source;
+        let refuse = |text| Err(MetadataError::PolicyViolation(text));
+        let Some(selection) = selection_of(link) else {
+            return refuse(format!("The metadata leader lacks link {link}. Add it to the file of every node."));
+        };
+        if !selection.includes(name, topic.stores_schemas()) {
+            return refuse(format!("Link {link} does not select topic {name}. Change its topics, exclude or skip."));
+        }
+        let others = image.mirrors_of(link).filter(|(other, _)| other.id != id);
+        selection.admit(others.map(|(other, _)| other.partitions.len()).sum::<usize>() + partitions.max(0) as usize)
     }
 
     /// Returns the records of a command for the topic with this id; none if it repeats an earlier one.
@@ -176,16 +207,21 @@ impl Controller {
         }
         let since_ms = phase_start(reversal.opened_ms, now_ms);
         let mirror = Mirror { source: reversal.source.clone(), phase: Phase::Copying, since_ms };
-        let Some(kept) = &reversal.kept else {
-            return self.replace(topic, reversal.new_id, reversal.source_partitions, mirror);
+        // A new leader may have records that the comparison has not listed.
+        let compared = match &reversal.kept {
+            Some(kept) => Some(kept.iter().map(|kept| kept.leader_epoch).collect()),
+            None => reversal.leader_epochs.clone(),
         };
-        let epochs = topic.partitions.values().map(|partition| partition.leader_epoch);
-        let is_unchanged =
-            epochs.eq(kept.iter().map(|kept| kept.leader_epoch)) || !upheld(Rule::ReversalNeedsTheSameLeaders);
-        if !is_unchanged || kept.iter().any(|kept| kept.offset < 0) {
+        let epochs: Vec<LeaderEpoch> = topic.partitions.values().map(|partition| partition.leader_epoch).collect();
+        let has_changed = compared.is_some_and(|compared: Vec<LeaderEpoch>| compared != epochs)
+            && upheld(Rule::ReversalNeedsTheSameLeaders);
+        if has_changed || reversal.kept.iter().flatten().any(|kept| kept.offset < 0) {
             let text = "A leader of the topic has changed since the comparison. Repeat the command.";
             return Err(MetadataError::InvalidRequest(text.into()));
         }
+        let Some(kept) = &reversal.kept else {
+            return self.replace(topic, reversal.new_id, reversal.source_partitions, mirror);
+        };
         let mut records = make_mirror(topic.id, &topic.name, mirror);
         records.extend([READ_ONLY_CONFIG, ORIGIN_CONFIG].map(|name| config_record(&topic.name, name, None)));
         for ((log, partition), kept) in logs(topic).zip(topic.partitions.values()).zip(kept) {

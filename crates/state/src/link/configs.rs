@@ -10,16 +10,37 @@ use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, 
 use crate::metadata::schemas::VALIDATE_CONFIG;
 use crate::metadata::{Image, MetadataError, Topic, topic_name};
 
-/// A mirror also gets these from the defaults of the source's brokers: other values would delete or refuse other records.
-pub const INHERITED_CONFIGS: [&str; 7] = [
+/// A mirror also gets these from the defaults of the source's brokers: other values would keep, store or refuse other records.
+pub const INHERITED_CONFIGS: [&str; 11] = [
     "cleanup.policy",
+    "compression.type",
     "delete.retention.ms",
+    "max.compaction.lag.ms",
     "max.message.bytes",
+    TIMESTAMP_LIMITS[0],
+    TIMESTAMP_LIMITS[1],
     "message.timestamp.type",
     "min.compaction.lag.ms",
     "retention.bytes",
     "retention.ms",
 ];
+
+const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
+/// The limit in both directions, before Kafka 4 (KIP-937).
+const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+
+/// Replaces the configs of an older Kafka by their successors, among those that are set on a topic and those in effect.
+pub fn modernize_configs(own: &mut ConfigMap, effective: &mut ConfigMap) {
+    own.remove(TIMESTAMP_DIFFERENCE);
+    let Some(difference) = effective.remove(TIMESTAMP_DIFFERENCE) else { return };
+    for name in TIMESTAMP_LIMITS {
+        // Kafka 3.6 to 3.9 have all three, and use the old one in the place of an unlimited new one.
+        if effective.get(name).is_none_or(|limit| limit.parse() == Ok(i64::MAX)) {
+            own.remove(name);
+            effective.insert(name.into(), difference.clone());
+        }
+    }
+}
 
 /// The result of copying one config of a source topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

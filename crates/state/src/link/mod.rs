@@ -5,31 +5,36 @@
 //! | [`Copier`] | the leader of a mirror partition | the next request to the source, and the batches to append |
 //! | [`Controller::sync_topics`](crate::metadata::Controller::sync_topics) | the metadata leader | new mirrors, their partitions and configs |
 //! | [`Controller::sync_access`](crate::metadata::Controller::sync_access) | the metadata leader | ACLs and quotas |
+//! | [`GroupPosition`] | the metadata leader | the offset that a group gets on a mirror |
 //! | [`Promotion`] | the metadata leader | when a mirror is complete, and opens |
 //! | [`Controller::change_mirror`](crate::metadata::Controller::change_mirror) | the metadata leader | an operator's commands |
 //! | [`plan_reversal`] | the command `link reverse` | the records that a former source gives up |
 
 mod aborted;
 mod access;
+mod authority;
 mod command;
 mod configs;
 mod copier;
+mod groups;
 mod mirror;
 mod promotion;
 mod reversal;
+mod schemas;
 mod selection;
 #[cfg(test)]
 mod tests;
 mod topics;
 
 pub use aborted::{AbortedFilter, BatchKind};
-pub use access::{SourceAccess, acl_key, quota_key};
+pub use access::{SourceAccess, acl_key, is_fence, quota_key};
 pub use command::{Command, Kept, Report, Reversal, Successor};
-pub use configs::{ConfigFate, INHERITED_CONFIGS, config_fate};
+pub use configs::{ConfigFate, INHERITED_CONFIGS, config_fate, modernize_configs};
 pub(crate) use configs::{check_link_configs, needs_level_9};
 pub use copier::{Copier, Fetched, LocalLog, Plan, SourceBatch, Step, Write};
+pub use groups::{GroupPosition, GroupStep};
 pub use mirror::{Cut, LinkRecord, Links, Mark, Mirror, MirrorPartition, Phase, Source};
-pub use promotion::{Fence, Next, Obstacle, PartitionEnds, Promotion, QUIET_MS, copied_group_offset};
+pub use promotion::{Fence, Next, Obstacle, PartitionEnds, Promotion, QUIET_MS, copied_group_offset, missing_head};
 pub use reversal::{FormerPartition, OpenedPartition, PartitionReversal, plan_reversal};
 pub use selection::Selection;
 pub use topics::{Finding, OtherCluster, SourceCluster, SourceTopic};

@@ -6,6 +6,7 @@
 
 use alloc::vec::Vec;
 use core::fmt;
+use core::ops::Range;
 
 use super::mirror::MirrorPartition;
 use crate::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
@@ -140,6 +141,11 @@ impl fmt::Display for Obstacle {
             Obstacle::SourceIsWritten => write!(f, "the source's end has to stand still for {} s", QUIET_MS / 1000),
         }
     }
+}
+
+/// Returns the offsets at the start of a source that its copy has deleted. The caller reads the copy's start first.
+pub fn missing_head(copy_start: Offset, source_start: Offset) -> Option<Range<Offset>> {
+    (0..copy_start).contains(&source_start).then_some(source_start..copy_start)
 }
 
 /// Returns the offset that a group gets on a mirror. One beyond the copy would skip the first records after a failover.

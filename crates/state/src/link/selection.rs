@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::metadata::MetadataError;
 use crate::metadata::schemas::SCHEMAS_TOPIC;
 use crate::pattern::matches;
 
@@ -29,6 +30,16 @@ impl Selection {
         }
         let is_named = |pattern: &String| pattern == name || (!name.starts_with("__") && matches(pattern, name));
         self.topics.iter().any(is_named) && !self.exclude.iter().any(|pattern| matches(pattern, name))
+    }
+
+    /// Checks that the mirrors of the link may have so many partitions.
+    pub(super) fn admit(&self, partitions: usize) -> Result<(), MetadataError> {
+        let limit = self.partitions_max;
+        (partitions <= limit).then_some(()).ok_or_else(|| {
+            MetadataError::PolicyViolation(format!(
+                "The link would have more than {limit} partitions (max_partitions)."
+            ))
+        })
     }
 
     /// Returns the name of the mirror of an included topic.

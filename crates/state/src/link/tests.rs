@@ -1,5 +1,8 @@
 //! Tests of single decisions. The simulator runs them together.
 
+mod access;
+mod moves;
+
 use alloc::collections::BTreeMap;
 
 use super::*;
@@ -25,8 +28,12 @@ fn apply(controller: &mut Controller, records: &[Record]) {
 }
 
 fn cluster(level: i16) -> Controller {
+    cluster_named("west", level)
+}
+
+fn cluster_named(id: &str, level: i16) -> Controller {
     let mut controller = Controller::default();
-    apply(&mut controller, &[Record::Cluster(ClusterRecord { cluster_id: "west".into() }), Record::of_version(level)]);
+    apply(&mut controller, &[Record::Cluster(ClusterRecord { cluster_id: id.into() }), Record::of_version(level)]);
     let registration = BrokerRegistration {
         id: 1,
         incarnation_id: [1; 16],
@@ -141,7 +148,8 @@ fn a_mirror_follows_the_configs_of_its_source_and_keeps_its_local_ones() {
 #[test]
 fn clients_neither_make_nor_open_nor_grow_a_mirror() {
     let mut controller = with_mirror();
-    assert_refused(alter(&mut controller, ""), "Only a link");
+    alter(&mut controller, "").unwrap();
+    assert_eq!(controller.image().topic("t").unwrap().mirror_link(), Some("east"));
     assert_refused(alter(&mut controller, "chronik.mirror.link=north"), "Only a link");
     let topics = vec![TopicPartitions { name: "t".into(), count: 3, assignments: None }];
     let grown = controller.create_partitions(&CreatePartitions { topics, validate_only: false });
@@ -173,7 +181,7 @@ fn a_topic_opens_after_its_source_even_if_its_clock_is_behind() {
     alter(&mut controller, "chronik.mirror.origin=east chronik.read.only=true").unwrap();
     let source = controller.image().links().mirror(MIRROR).unwrap().source.clone();
     let (opened_ms, new_id) = (60_000, TopicId([8; 16]));
-    let reversal = Reversal { source, source_partitions: 2, opened_ms, kept: None, new_id };
+    let reversal = Reversal { source, source_partitions: 2, opened_ms, leader_epochs: None, kept: None, new_id };
     command(&mut controller, Command::Reverse(reversal));
     let records = controller.change_mirror(new_id, &Command::Failover, 3).unwrap();
     apply(&mut controller, &records);
@@ -246,7 +254,7 @@ fn a_downgrade_waits_for_mirrors_and_read_only_topics_and_drops_the_rest() {
     command(&mut controller, Command::Failover);
     alter(&mut controller, "chronik.mirror.origin=east chronik.read.only=true").unwrap();
     assert_refused(downgrade(&controller), "Read-only topics need level 9");
-    alter(&mut controller, "chronik.mirror.origin=east").unwrap();
+    controller.apply(&super::configs::config_record("t", READ_ONLY_CONFIG, None));
     let records = downgrade(&controller).unwrap();
     apply(&mut controller, &records);
     assert_eq!(controller.image().links(), &Links::default());

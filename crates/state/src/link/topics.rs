@@ -1,7 +1,6 @@
 //! Creates the mirrors of a link, and keeps their partitions and configs equal to those of the source.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
@@ -253,12 +252,7 @@ impl Round<'_> {
     }
 
     fn admit(&self, added: usize) -> Result<usize, MetadataError> {
-        let limit = self.selection.partitions_max;
-        (self.partitions + added <= limit).then_some(added).ok_or_else(|| {
-            MetadataError::PolicyViolation(format!(
-                "The link would have more than {limit} partitions (max_partitions)."
-            ))
-        })
+        self.selection.admit(self.partitions + added).map(|()| added)
     }
 
     fn take(&mut self, records: Vec<Record>) {

@@ -120,13 +120,25 @@ impl Rights {
             registry::Resource::Topic(topic) => Some(topic),
             registry::Resource::Cluster => None,
         };
-        let allows = |operation| self.gateway.allows(&self.caller, operation, resource_of(topic));
+        let allows = |operation| {
+            self.gateway.allows(&self.caller, operation, resource_of(topic))
+                || (operation == Operation::Read && topic.is_some_and(|topic| self.uses_mirror_of(topic)))
+        };
         let is_allowed = allows(operation);
         // Write is enough to read a subject.
         if !is_allowed && self.lacked.get().is_none() && !(operation == Operation::Read && allows(Operation::Write)) {
             let _ = self.lacked.set((operation, topic.map(str::to_owned)));
         }
         is_allowed
+    }
+
+    /// The clients of a mirror with a prefix may read the subjects of its source.
+    fn uses_mirror_of(&self, topic: &str) -> bool {
+        let image = self.gateway.image();
+        image.topic_with_subject_alias(topic).is_some_and(|mirror| {
+            let allows = |operation| self.gateway.allows(&self.caller, operation, resource_of(Some(mirror)));
+            allows(Operation::Read) || allows(Operation::Write)
+        })
     }
 
     /// Logs, counts and audits the lack of the right that the route needs on its subject, also under `acl.log_only`.
@@ -136,6 +148,7 @@ impl Rights {
             Access::Write => Operation::Write,
             Access::Delete => Operation::Delete,
             Access::AlterSettings => Operation::AlterConfigs,
+            Access::Read if self.uses_mirror_of(target.subject.topic()) => return true,
             Access::Read if !self.gateway.allows(&self.caller, Operation::Write, resource) => Operation::Read,
             _ => return true,
         };

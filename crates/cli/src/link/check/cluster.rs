@@ -4,6 +4,7 @@ use chronik_client::messages::{DescribeDelegationTokenRequest, ListConfigResourc
 use chronik_client::{ApiKey, Cluster, ClusterError, Metadata, To, Versions, message};
 use chronik_operations::credentials;
 use chronik_operations::transactions::Catalogue;
+use chronik_state::link::is_fence;
 use chronik_transfer::access::{known_acl, read_acls, read_quotas};
 use chronik_transfer::configs::{BROKER, CLIENT_METRICS, GROUP, describe};
 use chronik_transfer::groups::{self, Wanted};
@@ -47,6 +48,13 @@ async fn copied_state(Source { cluster, link, .. }: &Source, findings: &mut Find
     if link.has_groups {
         let wanted = Wanted { topic: &|name| link.selection.includes(name, false), ..Wanted::ALL };
         findings.answer(Blocker, "group offsets", "Describe on the groups", groups::read(cluster, wanted).await);
+        if findings.answer(Blocker, "groups", "Describe on the cluster", groups::may_hide_groups(cluster).await)
+            == Some(true)
+        {
+            let detail = "not checked: the source lists only the groups that the user may describe";
+            findings.add(Warning, "groups", detail, "allow the link's user Describe on all groups at the source");
+            findings.is_incomplete = true;
+        }
     }
     if link.has_quotas {
         let right = "DescribeConfigs on the cluster (or give the link skip = [\"quotas\"])";
@@ -55,6 +63,16 @@ async fn copied_state(Source { cluster, link, .. }: &Source, findings: &mut Find
     if link.has_acls {
         let right = "Describe on the cluster (or give the link skip = [\"acls\"])";
         let acls = findings.answer(Blocker, "ACLs", right, read_acls(cluster).await).unwrap_or_default();
+        for acl in acls.iter().filter_map(known_acl).filter(is_fence) {
+            let fix = "add it here after the promotion, if the topics have to stay closed";
+            findings.add_for(
+                Warning,
+                "ACL",
+                &acl.to_string(),
+                "not copied: it closes only the source to producers",
+                fix,
+            );
+        }
         for acl in acls.iter().filter(|acl| known_acl(acl).is_none()) {
             let name = format!(
                 "{} on {} (resource type {}, operation {})",

@@ -39,20 +39,24 @@ struct Finding {
 }
 
 #[derive(Default)]
-pub(super) struct Findings(Vec<Finding>);
+pub(super) struct Findings {
+    all: Vec<Finding>,
+    /// A question has got no answer.
+    pub(super) is_incomplete: bool,
+}
 
 impl Findings {
     pub(super) fn add(&mut self, level: Level, subject: &'static str, detail: impl Into<String>, fix: &str) {
-        self.0.push(Finding { level, subject, detail: detail.into(), fix: fix.to_owned(), names: Vec::new() });
+        self.all.push(Finding { level, subject, detail: detail.into(), fix: fix.to_owned(), names: Vec::new() });
     }
 
     /// Adds a finding about one named thing. Things with the same finding share it.
     pub(super) fn add_for(&mut self, level: Level, noun: &'static str, name: &str, detail: &str, fix: &str) {
-        match self.0.iter_mut().find(|found| found.subject == noun && found.detail == detail) {
+        match self.all.iter_mut().find(|found| found.subject == noun && found.detail == detail) {
             Some(found) => found.names.push(name.to_owned()),
             None => {
                 let (detail, fix, names) = (detail.to_owned(), fix.to_owned(), vec![name.to_owned()]);
-                self.0.push(Finding { level, subject: noun, detail, fix, names });
+                self.all.push(Finding { level, subject: noun, detail, fix, names });
             }
         }
     }
@@ -73,19 +77,20 @@ impl Findings {
             Exit::Denied => format!("allow the link's user {right} at the source"),
             _ => "look at the source, and repeat the command".to_owned(),
         };
+        self.is_incomplete = true;
         self.add(level, subject, format!("not checked: {}", failure.problem.what), &fix);
         None
     }
 
     pub(super) fn count(&self, level: Level) -> usize {
-        self.0.iter().filter(|finding| finding.level == level).count()
+        self.all.iter().filter(|finding| finding.level == level).count()
     }
 
     pub(super) fn print(&mut self, cluster_id: &str, topics: &[&Topic], output: Output) {
-        self.0.sort_by_key(|finding| finding.level);
+        self.all.sort_by_key(|finding| finding.level);
         let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
         if output != Output::Table {
-            let findings = self.0.iter().map(|Finding { level, subject, detail, fix, names }| {
+            let findings = self.all.iter().map(|Finding { level, subject, detail, fix, names }| {
                 json!({ "level": level.name(), "subject": subject, "names": names, "detail": detail, "fix": fix })
             });
             let document = json!({
@@ -93,11 +98,12 @@ impl Findings {
                 "topics": topics.len(),
                 "partitions": partitions,
                 "blockers": self.count(Level::Blocker),
+                "is_complete": !self.is_incomplete,
                 "findings": findings.collect::<Vec<_>>(),
             });
             return print::document(&document, output);
         }
-        for Finding { level, subject, detail, fix, names } in &self.0 {
+        for Finding { level, subject, detail, fix, names } in &self.all {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             let subject = if names.is_empty() { (*subject).to_owned() } else { listed(subject, &names) };
             print::out(&format!("{}: {subject}: {}\n  fix: {}\n", level.name(), escaped(detail), escaped(fix)));

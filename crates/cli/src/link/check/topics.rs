@@ -5,7 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_client::messages::MetadataRequest;
 use chronik_client::{Cluster, ClusterError, Metadata, To, Topic, Versions, message};
 use chronik_state::backup::RESTORE_CONFIG;
-use chronik_state::link::{ConfigFate, INHERITED_CONFIGS, MIRROR_CONFIG, ORIGIN_CONFIG, config_fate};
+use chronik_state::link::{
+    ConfigFate, INHERITED_CONFIGS, MIRROR_CONFIG, ORIGIN_CONFIG, config_fate, modernize_configs,
+};
+use chronik_state::metadata::schemas::VALIDATE_CONFIG;
+use chronik_state::metadata::topic_name;
 use chronik_transfer::configs::{BROKER, Described, TOPIC, describe};
 
 use super::Here;
@@ -74,6 +78,13 @@ pub(super) async fn check<'a>(
                 "upgrade the source to Kafka 3.1 or later, with its inter.broker.protocol.version",
             );
         }
+        if topic_name::validate(&selection.mirror_name(&topic.name, topic.is_internal)).is_err() {
+            add(
+                Blocker,
+                "the name of its mirror is not valid",
+                "shorten the link's prefix, or add the topic to its exclude",
+            );
+        }
         match described {
             Err(error) if error.is_denied() => {
                 add(
@@ -82,7 +93,10 @@ pub(super) async fn check<'a>(
                     "allow DescribeConfigs at the source, or add the topic to the link's exclude",
                 );
             }
-            Err(error) => add(Warning, &format!("not checked: {error}"), "repeat the command"),
+            Err(error) => {
+                add(Warning, &format!("not checked: {error}"), "repeat the command");
+                findings.is_incomplete = true;
+            }
             Ok(described) if [MIRROR_CONFIG, RESTORE_CONFIG].iter().any(|name| described.own.contains_key(*name)) => {
                 add(
                     Note,
@@ -91,7 +105,12 @@ pub(super) async fn check<'a>(
                 );
                 continue;
             }
-            Ok(described) => {
+            Ok(mut described) => {
+                modernize_configs(&mut described.own, &mut described.effective);
+                if !selection.has_schemas && described.own.get(VALIDATE_CONFIG).is_some_and(|parts| parts != "false") {
+                    let fix = "copy __schemas too, or import the schemas with their ids under the name of the mirror";
+                    add(Warning, "it refuses records whose schemas the registry of this cluster lacks", fix);
+                }
                 origins.extend(described.own.get(ORIGIN_CONFIG).map(|origin| (topic.name.as_str(), origin.clone())));
                 configs(&topic.name, &described, findings);
             }
@@ -142,6 +161,11 @@ fn configs(topic: &str, Described { own, effective }: &Described, findings: &mut
                 add(Warning, &detail, "check that nothing relies on it");
             }
         }
+    }
+    let is_old = |version: &&String| ["0.8", "0.9", "0.10"].iter().any(|old| version.starts_with(old));
+    if let Some(version) = effective.get("message.format.version").filter(is_old) {
+        let detail = format!("message.format.version is {version}, and a link cannot copy that format");
+        add(Blocker, &detail, "set it to 0.11.0 or later at the source");
     }
     if is_tiered(effective) {
         let fix = "provide disks for all its records, or set remote.storage.enable=true on the mirror";

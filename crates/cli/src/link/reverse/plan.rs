@@ -33,6 +33,7 @@ pub(super) struct PartitionPlan {
     pub(super) index: i32,
     pub(super) tail: Tail,
     kept: Option<link::Kept>,
+    leader_epoch: i32,
 }
 
 /// The records that a partition drops. Those of aborted transactions count, and so does each offset that cannot be read.
@@ -72,6 +73,7 @@ impl Plan {
             source: Some(SourceTopic { partitions: self.source_partitions, ..pair.source.clone() }),
             kept: kept.collect::<Option<_>>().unwrap_or_default(),
             opened_ms: pair.opened_ms,
+            leader_epochs: self.partitions.iter().map(|partition| partition.leader_epoch).collect(),
         }
     }
 }
@@ -183,7 +185,12 @@ async fn plan_partitions(
         }
         let tail = tails.remove(&index).unwrap_or_default();
         former.has_transactions_in_tail = tail.has_marker || stable[&index] < former.offsets.end;
-        partitions.push(PartitionPlan { index, tail, kept: plan_reversal(opened.get(&index).copied(), &former).kept });
+        partitions.push(PartitionPlan {
+            index,
+            tail,
+            leader_epoch: former.leader_epoch,
+            kept: plan_reversal(opened.get(&index).copied(), &former).kept,
+        });
     }
     Ok((partitions, is_true(&configs, READ_ONLY_CONFIG)))
 }

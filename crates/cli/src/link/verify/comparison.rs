@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use chronik_client::records::Record;
 
 /// The differences of a topic that are named.
-const NAMED_MAX: usize = 5;
+pub(super) const NAMED_MAX: usize = 5;
 
 /// Its key is random, so no producer can choose two values with one hash.
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);

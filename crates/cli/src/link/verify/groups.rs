@@ -1,71 +1,106 @@
-//! Compares the offsets that groups have in mirrors with those in their sources.
+//! Compares the offsets that groups have in mirrors and opened topics with those in their sources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_client::links::TopicState;
-use chronik_client::messages::ListGroupsRequest;
-use chronik_client::{Cluster, To, Versions, message};
-use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
-use chronik_transfer::groups::{Wanted, read};
-use chronik_transfer::{TransferError, ask_coordinators, check};
+use chronik_client::Cluster;
+use chronik_client::links::{Phase, TopicState};
+use chronik_operations::links::is_opened;
+use chronik_transfer::groups::{Members, Survey, Wanted, may_hide_groups, survey};
 
-use super::{Verdict, is_open};
+use super::Verdict;
 use crate::connection::Failure;
 use crate::link::source::at_source;
+use crate::text::listed;
 
 /// By topic, then by group and partition.
-type Offsets = BTreeMap<String, BTreeMap<(String, i32), i64>>;
+type Offsets<'a> = BTreeMap<&'a str, BTreeMap<(&'a str, i32), i64>>;
 
-/// An offset behind the source's is lag. One ahead of it is a difference: its group would skip records after a failover.
+/// The result for one group in one partition.
+#[derive(Debug, PartialEq, Eq)]
+enum Standing {
+    Equal,
+    /// The link's next round copies the offset.
+    Behind,
+    /// The group skips or repeats records when it moves here.
+    Different,
+    /// Clients may have committed here, so the offset does not show where they began.
+    Unknown,
+}
+
 pub(super) async fn compare(
     cluster: &Cluster,
     source: &Cluster,
     verdicts: &mut [(&TopicState, Verdict)],
 ) -> Result<(), Failure> {
-    let mirrors = || verdicts.iter().map(|(topic, _)| *topic).filter(|topic| !is_open(topic));
-    if mirrors().next().is_none() {
+    let is_compared = |topic: &TopicState, verdict: &Verdict| topic.phase() != Phase::NotCopied && !verdict.is_reversed;
+    let topics = verdicts.iter().filter(|(topic, verdict)| is_compared(topic, verdict));
+    let (names, source_names): (BTreeSet<String>, BTreeSet<String>) =
+        topics.map(|(topic, _)| (topic.name.clone(), topic.source.name.clone())).unzip();
+    if names.is_empty() {
         return Ok(());
     }
     // This side first, because the offsets at the source move on.
-    let ours = offsets(cluster, mirrors().map(|topic| topic.name.as_str()).collect()).await?;
-    let theirs =
-        offsets(source, mirrors().map(|topic| topic.source.name.as_str()).collect()).await.map_err(at_source)?;
-    let active = groups_with_members(cluster).await?;
-    for (topic, verdict) in verdicts.iter_mut().filter(|(topic, _)| !is_open(topic)) {
-        let mut behind = BTreeSet::new();
-        // The link leaves a group with members in this cluster alone.
-        for (key, expected) in
-            theirs.get(&topic.source.name).into_iter().flatten().filter(|(key, _)| !active.contains(&key.0))
-        {
-            let (group, partition) = key;
-            match ours.get(&topic.name).and_then(|offsets| offsets.get(key)) {
-                Some(found) if found == expected => {}
-                Some(found) if found > expected => verdict.findings.differ(|| {
-                    format!("partition {partition}: group `{group}` is at offset {found} here, and at {expected} in the source")
-                }),
-                _ => _ = behind.insert(group),
+    let here = survey(cluster, Wanted { topic: &|name| names.contains(name), ..Wanted::ALL }).await?;
+    let there = survey(source, Wanted { topic: &|name| source_names.contains(name), ..Wanted::ALL })
+        .await
+        .map_err(at_source)?;
+    let denied: BTreeSet<&str> = here.denied.keys().chain(there.denied.keys()).map(String::as_str).collect();
+    let mut unread = Vec::new();
+    if !denied.is_empty() {
+        unread.push(format!("{}: the user lacks Describe", listed("group", &Vec::from_iter(denied.iter().copied()))));
+    }
+    if may_hide_groups(source).await.map_err(at_source)? {
+        unread.push("the groups that the source hides from a user without Describe on the cluster".to_owned());
+    }
+    let (mut ours, mut theirs) = (by_topic(&here), by_topic(&there));
+    for (topic, verdict) in verdicts.iter_mut().filter(|(topic, verdict)| is_compared(topic, verdict)) {
+        let ours = ours.remove(topic.name.as_str()).unwrap_or_default();
+        let theirs = theirs.remove(topic.source.name.as_str()).unwrap_or_default();
+        let keys: BTreeSet<(&str, i32)> = ours.keys().chain(theirs.keys()).copied().collect();
+        let (mut behind, mut unknown) = (BTreeSet::new(), BTreeMap::new());
+        for key @ (group, partition) in keys.into_iter().filter(|(group, _)| !denied.contains(group)) {
+            let offsets = [ours.get(&key).copied(), theirs.get(&key).copied()];
+            let describe = || {
+                let [here, source] =
+                    offsets.map(|offset| offset.map_or("no offset".to_owned(), |at| format!("offset {at}")));
+                format!("partition {partition}: group `{group}` has {here} here, and {source} at the source")
+            };
+            match standing(topic.phase(), offsets, here.members.get(group).copied().unwrap_or(Members::Never)) {
+                Standing::Equal => {}
+                Standing::Behind => _ = behind.insert(group),
+                Standing::Different => verdict.findings.differ(describe),
+                Standing::Unknown => _ = unknown.entry(group).or_insert_with(describe),
             }
         }
         verdict.groups_behind = behind.len();
+        let unknown = unknown.into_values().map(|text| format!("{text}; its clients may have read on here"));
+        verdict.unexamined.extend(unread.iter().cloned().chain(unknown));
     }
     Ok(())
 }
 
-async fn offsets(cluster: &Cluster, topics: BTreeSet<&str>) -> Result<Offsets, TransferError> {
-    let mut offsets = Offsets::new();
-    for group in read(cluster, Wanted { topic: &|name| topics.contains(name), ..Wanted::ALL }).await? {
-        for found in group.offsets {
-            offsets.entry(found.topic).or_default().insert((group.name.clone(), found.partition), found.offset);
-        }
+fn standing(phase: Phase, [here, source]: [Option<i64>; 2], members: Members) -> Standing {
+    let is_copied = matches!(phase, Phase::Copying | Phase::Promoting) && members != Members::Present;
+    match source {
+        _ if here == source => Standing::Equal,
+        // A group of this cluster only.
+        None if members != Members::Never => Standing::Equal,
+        None => Standing::Unknown,
+        Some(_) if here < source && is_copied => Standing::Behind,
+        Some(_) if here > source && (is_opened(phase) || members == Members::Present) => Standing::Unknown,
+        Some(_) => Standing::Different,
     }
-    Ok(offsets)
 }
 
-async fn groups_with_members(cluster: &Cluster) -> Result<BTreeSet<String>, TransferError> {
-    let listed = ask_coordinators(cluster, CONSUMER_OFFSETS, async |id| {
-        let response = cluster.ask(To::Broker(id), &message!(ListGroupsRequest {}), Versions::new(4, 5), |_| 0).await?;
-        check("list the groups", response.error_code, None).map(|()| response.groups)
-    });
-    let active = listed.await?.into_iter().filter(|group| !["Empty", "Dead"].contains(&group.group_state.as_str()));
-    Ok(active.map(|group| group.group_id.to_string()).collect())
+fn by_topic(survey: &Survey) -> Offsets<'_> {
+    let mut offsets = Offsets::new();
+    for group in &survey.groups {
+        for found in &group.offsets {
+            offsets
+                .entry(found.topic.as_str())
+                .or_default()
+                .insert((group.name.as_str(), found.partition), found.offset);
+        }
+    }
+    offsets
 }

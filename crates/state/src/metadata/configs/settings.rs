@@ -145,11 +145,13 @@ impl TopicSettings {
         let number = |name| value(name).trim().parse::<i64>().unwrap_or_default();
         let policies = value("cleanup.policy");
         let named = |policy| policies.split(',').any(|item| item.trim() == policy);
-        let tier = TierSettings::resolve(topic, named("delete"), number);
+        // A mirror follows the log start of its source. Its own retention could delete records that the source keeps.
+        let delete = named("delete") && !topic.contains_key(crate::link::MIRROR_CONFIG);
+        let tier = TierSettings::resolve(topic, delete, number);
         let validated = topic.get(VALIDATE_CONFIG).map_or("false", |parts| parts.trim());
         TopicSettings {
             tier,
-            delete: named("delete"),
+            delete,
             is_restoring: topic.contains_key(crate::backup::RESTORE_CONFIG),
             mirror_link: topic.get(crate::link::MIRROR_CONFIG).cloned(),
             is_read_only: super::is_true(topic, crate::link::READ_ONLY_CONFIG),
