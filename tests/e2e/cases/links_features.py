@@ -10,7 +10,7 @@ from harness.backups import MIB, commit, committed, fill
 from harness.commands import DENIED, REFUSED
 from harness.context import equal, eventually
 from harness.identities import write_private
-from harness.links import POLICY_VIOLATION, READ_ONLY, Site, linked, start, wait_for_round, wait_until_equal
+from harness.links import POLICY_VIOLATION, READ_ONLY, UNHEALTHY, Site, linked, start, wait_for_round, wait_until_equal
 from harness.records import consume
 from harness.registry import breadth, case
 from harness.schemas import ITEM, Shell, record
@@ -95,6 +95,8 @@ def the_source_denies(cx):
     wait_until_equal(east, west.restart(), topic)
     # West checks no ACLs. A copied one would lock out its clients at this restart.
     assert "acl.enabled" in str(west.link_problems()), west.link_problems()
+    for noun in ("link", "cluster"):
+        commands.run(west, noun, "status", code=UNHEALTHY)
     west.restart().wait_for_state(topic, "COPYING")
     link_with_login(west, east, skip=["acls"])
     west.restart()

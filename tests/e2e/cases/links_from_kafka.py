@@ -129,8 +129,15 @@ class Page:
             node.tables["cluster.datacenters"] = sites
             node.tables[f"cluster.datacenters.links.{name}"] = {**link, "bootstrap": self.kafka.bootstrap.split(",")}
 
-    def run(self, command, *options, code=commands.DONE):
-        [line] = re.findall(rf"^ *chronik-server ({command} .*)$", self.text, re.MULTILINE)
+    def mirror_maker(self):
+        """Returns the properties for the way back."""
+        [block] = re.findall(r"```properties\n(.*?)```", self.text, re.DOTALL)
+        block = block.replace("kafka1:9092", self.kafka.bootstrap).replace("node1:9092", self.cx.bootstrap)
+        return dict(line.strip().split("=", 1) for line in block.strip().splitlines())
+
+    def run(self, command, *options, code=commands.DONE, at=""):
+        """`at` is the end of the line, if the page has the command for both clusters."""
+        [line] = re.findall(rf"^ *chronik-server ({command} .*{at})$", self.text, re.MULTILINE)
         places = {"kafka1:9092": self.kafka.bootstrap, "node1:9092": self.cx.bootstrap, "/mnt/move": self.store}
         arguments = [places.get(word, word) for word in shlex.split(line)]
         ended = commands.run(self.cx, *arguments, *options, code=code, bootstrap=False, timeout_s=WAIT_S)

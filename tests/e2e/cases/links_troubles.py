@@ -29,7 +29,7 @@ def shows(site, topic, state, fix):
 def is_well(site, topic, state="COPYING"):
     site.wait_for_state(topic, state)
     eventually(lambda: not site.link_problems(), lambda: f"the problems end: {site.link_problems()}")
-    site.link("status")
+    eventually(lambda: site.link("status", code=None).code == commands.DONE, lambda: f"the link is well: {site.status()}")
 
 
 def blocks_promote(site, topic):
