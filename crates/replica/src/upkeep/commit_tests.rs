@@ -235,17 +235,18 @@ fn a_retry_is_answered_though_large_groups_keep_coming() {
 }
 
 #[test]
-fn what_was_only_written_is_synced_within_the_interval() {
+fn written_records_are_synced_while_upkeep_is_busy() {
     let data_dir = tempfile::tempdir().unwrap();
     let fixture = bring_up(&data_dir, 1);
+    // The thread stands still at this lock, as it does in a long checkpoint.
+    let busy = fixture.log_maintenance.wal_compactions.lock();
     let upkeep = fixture.log_maintenance.spawn().unwrap();
     on_reactor(&fixture, 0, async |reactor| {
         let partition = create(&fixture, reactor, "t", "interval").await;
         for sequence in 0..20 {
             let position = append(&partition, sequence);
             assert!(reaches(reactor, position).await);
-            // Long before the next checkpoint, which would sync it too.
-            let deadline = tokio::time::Instant::now() + Duration::from_secs(4);
+            let deadline = tokio::time::Instant::now() + FOR_EVER;
             while fixture.storage.durable_lsn() < position.lsn {
                 assert!(tokio::time::Instant::now() < deadline, "record {sequence} is not synced");
                 tokio::time::sleep(Duration::from_millis(1)).await;
@@ -253,6 +254,7 @@ fn what_was_only_written_is_synced_within_the_interval() {
         }
     });
     fixture.shutdown.stop();
+    drop(busy);
     upkeep.join().unwrap();
 }
 

@@ -4,6 +4,7 @@
 //! pressure, or when the thread sleeps without a deadline and should know that there is work again.
 
 pub mod compact;
+mod sync_timer;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
 use chronik_runtime::dynamic::DynamicBrokerConfig;
-use chronik_runtime::maintenance::{MaintenanceWaker, is_unsynced};
+use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
@@ -27,6 +28,7 @@ use tracing::{info, warn};
 use crate::cleaner::{LogCleaner, Rounds};
 use crate::partition::registry::PartitionRegistry;
 use compact::Compaction;
+use sync_timer::SyncTimer;
 
 /// After this long without a checkpoint, what is new since the last is checkpointed, however little it is.
 const CHECKPOINT_AGE: Duration = Duration::from_secs(10);
@@ -78,11 +80,16 @@ impl LogMaintenance {
         LogMaintenance { config, settings, dynamic, storage, commit, shutdown, metrics, maintenance, metadata, partitions, cleaner, wal_compactions: Mutex::default() }
     }
 
-    /// Starts the thread `upkeep`. It ends when the node stops. Its panic stops the node: the write-ahead log would fill up, and
+    /// Starts the threads `upkeep` and `sync-timer`, which end when the node stops. A panic stops the node: the write-ahead log would fill up, and
     /// producers would wait for ever.
     pub fn spawn(self: &Arc<Self>) -> std::io::Result<std::thread::JoinHandle<()>> {
-        let upkeep = Arc::clone(self);
-        chronik_runtime::thread::spawn("upkeep".to_owned(), "the maintenance thread", &self.shutdown, Box::new(move || as_class(IoClass::SegmentWrite, || run(&upkeep))))
+        let (upkeep, timer) = (Arc::clone(self), SyncTimer::spawn(self)?);
+        let work = move || {
+            as_class(IoClass::SegmentWrite, || run(&upkeep));
+            // Only now: the last checkpoint may have been a long one.
+            drop(timer);
+        };
+        chronik_runtime::thread::spawn("upkeep".to_owned(), "the maintenance thread", &self.shutdown, Box::new(work))
     }
 
     /// Asks the thread to empty the write-ahead log. The receiver gets the result, unless the node stops before.
@@ -105,15 +112,15 @@ fn run(upkeep: &LogMaintenance) {
     let mut schedule = Schedule::new(upkeep);
     while !upkeep.shutdown.is_stopping() {
         let pressure = upkeep.storage.pressure();
-        let unsynced = is_unsynced(&upkeep.storage);
-        let deadline = schedule.next(pressure.dirty, unsynced);
+        upkeep.maintenance.sync_timer.wake_if_needed(&upkeep.storage);
+        let deadline = schedule.next(pressure.dirty);
         let deadline = cleaner.poll(&upkeep.cleaner).map_or(deadline, |round_at| round_at.min(deadline));
         let is_pressed = pressure.urgent || pressure.wants_memory || pressure.due && schedule.step.is_none();
         if !is_pressed || schedule.retry.is_some() {
-            upkeep.maintenance.announce_sleep(pressure.dirty, unsynced);
+            upkeep.maintenance.announce_sleep(pressure.dirty);
             // Looked at once more after the flags are up: an append in between rang nobody.
             let dirtied = !pressure.dirty && upkeep.storage.pressure().dirty;
-            if !dirtied && (unsynced || !is_unsynced(&upkeep.storage)) {
+            if !dirtied {
                 upkeep.maintenance.wait(deadline);
             }
         }
@@ -126,7 +133,6 @@ struct Schedule {
     retention: Instant,
     producers: Instant,
     checkpoint: Instant,
-    sync: Instant,
     /// The next step of work that has time.
     step: Option<Instant>,
     retry: Option<Instant>,
@@ -143,7 +149,6 @@ impl Schedule {
             retention: now + upkeep.settings.retention_check_interval,
             producers: now + upkeep.settings.producer_id_expiration_check_interval,
             checkpoint: now + CHECKPOINT_AGE,
-            sync: now,
             step: None,
             retry: None,
             lacks_descriptors: false,
@@ -151,7 +156,7 @@ impl Schedule {
         }
     }
 
-    fn next(&mut self, dirty: bool, unsynced: bool) -> Instant {
+    fn next(&mut self, dirty: bool) -> Instant {
         let mut next = self.retention.min(self.producers);
         if self.step.is_some() || self.retry.is_some() {
             // On the way to one, maybe, or it has to wait for space.
@@ -161,20 +166,11 @@ impl Schedule {
             // Nothing new: the age of what comes counts from when it comes.
             self.checkpoint = Instant::now() + CHECKPOINT_AGE;
         }
-        if unsynced {
-            next = next.min(self.sync);
-        }
         [self.step, self.retry].into_iter().flatten().fold(next, Instant::min)
     }
 
     fn work(&mut self, upkeep: &LogMaintenance) {
         let now = Instant::now();
-        if now >= self.sync && is_unsynced(&upkeep.storage) {
-            self.sync = now + Duration::from_millis(upkeep.config.sync_interval_ms);
-            if let Err(fatal) = upkeep.storage.sync_written() {
-                return upkeep.shutdown.fail(&fatal);
-            }
-        }
         self.keep_house(upkeep, now);
         let waiting = std::mem::take(&mut *upkeep.wal_compactions.lock());
         if !waiting.is_empty() {
@@ -327,13 +323,12 @@ mod tests {
             retention: later,
             producers: later,
             checkpoint: now,
-            sync: now,
             step: None,
             retry: Some(retry),
             lacks_descriptors: false,
             told_leaving: false,
         };
-        assert_eq!(schedule.next(true, false), retry);
+        assert_eq!(schedule.next(true), retry);
     }
 }
 
