@@ -67,6 +67,25 @@ class Refusing(Handler):
     do_GET = do_PUT = do_POST = do_DELETE = refuse
 
 
+class RefusingEachBlob(Refusing):
+    """Azure accepts a batch of deletions, and gives each its own status and wording."""
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        status = "HTTP/1.1 403 This request is not authorized."
+        lines = ["--b", "Content-Type: application/http", "Content-ID: 0", "", status, "Content-Length: 0", "", "--b--", ""]
+        self.respond(202, "\r\n".join(lines).encode(), [("Content-Type", "multipart/mixed; boundary=b")])
+
+
+@case(fresh=True, only_chronik=True)
+def a_deletion_that_azure_denies_is_no_outage(cx):
+    isolate_from_aws()
+    cx.directory.mkdir(parents=True, exist_ok=True)
+    variables = {"AZURE_STORAGE_ACCOUNT": ACCOUNT, "AZURE_STORAGE_KEY": ACCOUNT_KEY}
+    variables |= {"CHRONIK_TIER__URL": "az://c", "CHRONIK_TIER__ENDPOINT": serve(RefusingEachBlob, seen=[])}
+    assert "blobs/delete" in check(cx, variables, DENIED).error
+
+
 class Instance(Handler):
     """A mock of the metadata service of each provider."""
 

@@ -6,6 +6,43 @@ use std::io;
 use super::{Operation, instance};
 
 const REASON_LETTERS_MAX: usize = 300;
+const STATUS_PREFIX: &str = "Server returned non-2xx status code: ";
+/// Codes of denials that come with the status 400, 409 or 412, or for one object of a deletion.
+const DENIALS: [&str; 12] = [
+    "InvalidToken",
+    "TokenRefreshRequired",
+    "InvalidIdentityToken",
+    "IDPRejectedClaim",
+    "InvalidAccessKeyId",
+    "AllAccessDisabled",
+    "AccountProblem",
+    "InvalidAuthenticationInfo",
+    "AccountIsDisabled",
+    "BlobImmutableDueTo",
+    "LeaseIdMissing",
+    "PublicAccessNotPermitted",
+];
+/// Failures that last until the operator changes the store or the configuration.
+const LASTING: [&str; 6] = [
+    "BlobArchived",
+    "ContainerBeingDeleted",
+    "ContainerDisabled",
+    "InvalidBlobType",
+    "invalid peer certificate",
+    "InvalidCertificate",
+];
+/// Codes with the status 400 that blame the transfer or the load.
+const PASSING: [&str; 9] = [
+    "RequestTimeout",
+    "IncompleteBody",
+    "BadDigest",
+    "Md5Mismatch",
+    "SHA256Mismatch",
+    "ChecksumMismatch",
+    "Throttling",
+    "ConnectionClosedByRequester",
+    "IDPCommunicationError",
+];
 
 /// A failed request. Its text has the object and the store's reason, and no credentials.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -65,10 +102,26 @@ impl ErrorKind {
             _ if says(&["InvalidRequest", "InvalidArgument", "KMS.NotFound", "KMS.Disabled"]) => ErrorKind::Invalid,
             // S3 answers 409 to a write that overlaps another one, and asks for a retry.
             _ if says(&["ConditionalRequestConflict", "OperationAborted"]) => ErrorKind::Unavailable,
+            _ if says(&DENIALS) => ErrorKind::Forbidden,
+            _ if says(&LASTING) => ErrorKind::Invalid,
+            _ if says(&PASSING) => ErrorKind::Unavailable,
             (PermissionDenied { .. } | Unauthenticated { .. }, _) => ErrorKind::Forbidden,
             (NotFound { .. }, _) => ErrorKind::NotFound,
             (AlreadyExists { .. }, _) => ErrorKind::AlreadyExists,
             (Precondition { .. }, _) => ErrorKind::Changed,
+            _ => status(&text).map_or(ErrorKind::Unavailable, ErrorKind::of_status),
+        }
+    }
+
+    /// A store that refuses a request has answered, so that is no outage.
+    fn of_status(status: u16) -> ErrorKind {
+        match status {
+            401..=403 | 407 => ErrorKind::Forbidden,
+            408 | 425 | 429 | 499 => ErrorKind::Unavailable,
+            // The object is shorter than it was.
+            416 => ErrorKind::Changed,
+            507 => ErrorKind::Full,
+            300..=499 | 501 => ErrorKind::Invalid,
             _ => ErrorKind::Unavailable,
         }
     }
@@ -83,7 +136,7 @@ pub(super) fn own(kind: ErrorKind, message: String) -> object_store::Error {
 fn reason(error: &object_store::Error) -> String {
     let text = root_cause(error).to_string();
     let element = |name: &str| text.split_once(&format!("<{name}>"))?.1.split('<').next();
-    let head = match text.strip_prefix("Server returned non-2xx status code: ") {
+    let head = match text.strip_prefix(STATUS_PREFIX) {
         Some(response) => response.split(':').next(),
         None => text.split('<').next(),
     };
@@ -95,6 +148,47 @@ fn reason(error: &object_store::Error) -> String {
     parts.join(": ").chars().filter(|letter| !letter.is_control()).take(REASON_LETTERS_MAX).collect()
 }
 
+/// Returns the HTTP status in the text of an error, whose type is private. Azure gives each object of a deletion its own.
+fn status(text: &str) -> Option<u16> {
+    text.strip_prefix(STATUS_PREFIX).or_else(|| Some(text.rsplit_once("(code: ")?.1))?.get(..3)?.parse().ok()
+}
+
 fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     error.source().map_or(error, root_cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ErrorKind::{Changed, Forbidden, Invalid, Unavailable};
+    use super::*;
+
+    fn kind_of(text: String) -> ErrorKind {
+        ErrorKind::of(&object_store::Error::Generic { store: "test", source: text.into() })
+    }
+
+    #[test]
+    fn a_refusal_is_no_outage() {
+        for (code, kind) in [
+            ("403", Forbidden),
+            ("409", Invalid),
+            ("503", Unavailable),
+            ("AllAccessDisabled", Forbidden),
+            ("SlowDown", Unavailable),
+        ] {
+            assert_eq!(kind_of(format!("Bulk delete request failed for key a: No. (code: {code})")), kind, "{code}");
+        }
+        for (status, code, kind) in [
+            (400, "InvalidToken", Forbidden),
+            (400, "AuthorizationHeaderMalformed", Invalid),
+            (400, "RequestTimeout", Unavailable),
+            (400, "Md5Mismatch", Unavailable),
+            (405, "MethodNotAllowed", Invalid),
+            (409, "BlobImmutableDueToPolicy", Forbidden),
+            (416, "InvalidRange", Changed),
+            (429, "TooManyRequests", Unavailable),
+            (500, "InternalError", Unavailable),
+        ] {
+            assert_eq!(kind_of(format!("{STATUS_PREFIX}{status} Text: <Code>{code}</Code>")), kind, "{code}");
+        }
+    }
 }
