@@ -11,6 +11,7 @@ use futures_util::{StreamExt, stream};
 use serde_json::{Value as Json, json};
 
 use super::arguments::ListArguments;
+use super::report::scope;
 use super::unreadable;
 
 /// The backups of a store, oldest first.
@@ -64,8 +65,7 @@ pub(super) async fn list(arguments: &ListArguments, repository: &Repository) -> 
     }
     let Catalogue { summaries, unreadable } = Catalogue::load(repository).await?;
     let rows = summaries.iter().map(|summary| {
-        let topics = if summary.selection.is_empty() { "all topics".to_owned() } else { summary.selection.join(" ") };
-        let scope = summary.skipped.iter().fold(topics, |scope, part| format!("{scope}, no {part}"));
+        let scope = scope(summary) + if summary.lacks.is_empty() { "" } else { ", incomplete" };
         let (point, size) = (rfc3339(summary.point_ms), print::bytes(summary.size_bytes));
         let cells =
             vec![summary.id.clone(), point, summary.cluster_id.clone(), summary.topics.to_string(), size, scope];

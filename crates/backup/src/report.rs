@@ -1,26 +1,34 @@
 //! The result of a command, with its requests and bytes at the store.
 
 use chronik_command::arguments::Output;
+use chronik_command::exit::Exit;
 use chronik_command::print;
 use chronik_command::text::escaped;
 use chronik_tier::Operation;
-use chronik_tier::backup::Contents;
+use chronik_tier::backup::{Contents, Summary};
 use serde_json::{Map, Value as Json, json};
 
 pub(super) struct Report {
     facts: Vec<(&'static str, Json)>,
     /// The requests and bytes that a dry run has left out.
     planned: Vec<(Operation, u64, u64)>,
+    is_incomplete: bool,
 }
 
 impl Report {
     pub(super) fn new(result: &str) -> Report {
-        Report { facts: vec![("result", result.into())], planned: Vec::new() }
+        Report { facts: vec![("result", result.into())], planned: Vec::new(), is_incomplete: false }
     }
 
     pub(super) fn with(mut self, name: &'static str, value: impl Into<Json>) -> Report {
         self.facts.push((name, value.into()));
         self
+    }
+
+    /// Names the parts of the cluster that the backup was not asked for, and those that it lacks.
+    pub(super) fn with_scope(self, summary: &Summary) -> Report {
+        let report = Report { is_incomplete: !summary.lacks.is_empty(), ..self };
+        report.with("scope", scope(summary)).with("lacks", summary.lacks.clone())
     }
 
     pub(super) fn with_contents(self, contents: &Contents) -> Report {
@@ -42,6 +50,16 @@ impl Report {
         operations.into_iter().fold(self, |report, operation| report.planning(operation, 1, 0))
     }
 
+    /// Prints the result of a command that has done its work, and returns its exit code.
+    pub(super) fn conclude(mut self, output: Output) -> Exit {
+        let exit = if self.is_incomplete { Exit::Incomplete } else { Exit::Done };
+        if let (true, Json::String(result)) = (self.is_incomplete, &mut self.facts[0].1) {
+            result.push_str(", incomplete");
+        }
+        self.print(output);
+        exit
+    }
+
     pub(super) fn print(self, output: Output) {
         let total = |operation: Operation| {
             let (made, planned) = (operation.usage(), self.planned.iter().filter(|planned| planned.0 == operation));
@@ -57,6 +75,12 @@ impl Report {
             output => print::document(&facts.into_iter().collect(), output),
         }
     }
+}
+
+/// Returns the topics and the skipped parts of a backup in words.
+pub(super) fn scope(summary: &Summary) -> String {
+    let topics = if summary.selection.is_empty() { "all topics".to_owned() } else { summary.selection.join(" ") };
+    summary.skipped.iter().fold(topics, |scope, part| format!("{scope}, no {part}"))
 }
 
 fn line(name: &str, value: &Json) -> String {

@@ -18,7 +18,8 @@ pub(super) async fn run(arguments: &VerifyArguments, repository: &Repository) ->
     let manifest = catalogue::manifest(repository, arguments.backup.as_deref()).await?;
     let (summary, output) = (&manifest.summary, arguments.offline.common.output.output);
     let chunks = manifest.contents.topics.iter().flat_map(|topic| topic.chunks().map(move |chunk| (topic, chunk)));
-    let report = |result| Report::new(result).with("backup", &*summary.id).with_contents(&manifest.contents);
+    let report =
+        |result| Report::new(result).with("backup", &*summary.id).with_scope(summary).with_contents(&manifest.contents);
     if arguments.dry_run {
         report("would be verified").planning(Operation::Get, chunks.count() as u64, summary.size_bytes).print(output);
         return Ok(Exit::Done);
@@ -42,6 +43,6 @@ pub(super) async fn run(arguments: &VerifyArguments, repository: &Repository) ->
     });
     let faults: Vec<_> = progress.during(Box::pin(reads.buffered(budget.parallel).try_collect())).await?;
     let (keys, failures): (Vec<String>, Vec<Failure>) = faults.into_iter().flatten().unzip();
-    report(if keys.is_empty() { "intact" } else { "damaged" }).with("damaged", keys).print(output);
-    Ok(failures.into_iter().fold(Exit::Done, |_, failure| failure.print()))
+    let exit = report(if keys.is_empty() { "intact" } else { "damaged" }).with("damaged", keys).conclude(output);
+    Ok(failures.into_iter().fold(exit, |_, failure| failure.print()))
 }

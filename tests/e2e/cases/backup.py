@@ -181,6 +181,8 @@ def a_pattern_prefers_a_backup_of_all_its_topics(cx):
     newest = backups("create", "orders.eu")["backup"]
     equal(backups("restore", "orders.*", "--prefix", "a.")["topics"], 2)
     equal(backups("restore", "orders.eu", "--prefix", "b.")["backup"], newest)
+    narrow = backups("restore", "orders.*", "--prefix", "c.", "--backup", newest, code=11)
+    equal(narrow["result"], "restored, incomplete")
 
 
 @case(fresh=True, only_chronik=True)

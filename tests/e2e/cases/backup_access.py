@@ -9,7 +9,7 @@ from harness.security import ADMIN, start_secured
 
 from cases.backup import configs
 
-DENIED = 5
+DENIED, INCOMPLETE = 5, 11
 
 
 def run_as(cx, security, user, line, **options):
@@ -48,7 +48,7 @@ def acls_come_back(cx):
     commands.run(cx, "acl", "add", "--user", "alice", "--consumer", "--topic", "ord", "--group", "g", "--prefixed")
     commands.run(cx, "acl", "add", "--user", "alice", "--operation", "DescribeConfigs", "--topic", "*")
     commands.run(cx, "acl", "add", "--user", "alice", "--operation", "Describe", "--topic", "*")
-    run_as(cx, security, "alice", "backup create orders --skip settings,users,acls,quotas")
+    run_as(cx, security, "alice", "backup create orders --skip groups,settings,users,acls,quotas")
     run_as(cx, security, "alice", "backup create payroll --skip settings,users,acls,quotas", code=DENIED)
     run_as(cx, security, "alice", "backup restore --prefix mine.", code=DENIED)
 
@@ -63,3 +63,25 @@ def acls_come_back(cx):
     run_as(cx, security, ADMIN, "backup restore")
     equal(state(), before)
     equal(run_as(cx, security, "alice", "consume orders --exit").out, "record\n")
+
+
+@case(fresh=True, only_chronik=True)
+def hidden_topics_make_a_backup_incomplete(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    security.add_user("alice")
+    for topic in ("orders", "payroll"):
+        cx.topic(name=topic)
+    create, grant = "backup create --skip settings,users,acls,quotas", ("acl", "add", "--user", "alice", "--operation")
+    commands.run(cx, *grant, "All", "--topic", "*")
+    commands.run(cx, *grant, "All", "--topic", "pay", "--prefixed", "--deny")
+    assert "needs Describe on the cluster" in run_as(cx, security, "alice", create, code=INCOMPLETE).out
+    commands.run(cx, *grant, "Describe", "--cluster")
+    run_as(cx, security, "alice", f"{create} ord*")
+    run_as(cx, security, ADMIN, create)
+    assert "`pay*`" in run_as(cx, security, "alice", create, code=INCOMPLETE).out
+    assert "`pay*`" in run_as(cx, security, ADMIN, "backup restore --prefix copy.", code=INCOMPLETE).out
+    store = ("--store", cx.directory / "store")
+    commands.run(cx, "backup", "verify", *store, code=INCOMPLETE, bootstrap=False)
+    commands.run(cx, "backup", "delete", "--keep", "1", "--yes", *store, bootstrap=False)
+    listed = commands.run(cx, "backup", "list", *store, bootstrap=False).out
+    equal((listed.count("all topics"), listed.count("incomplete")), (2, 1), "the complete backup is kept")

@@ -56,6 +56,7 @@ def killed_commands_continue_with_a_directory(cx):
     store.write(second, contents)
     cx.broker.start()
     assert_closed(cx.port, "copy")
+    equal(backups("create", "--dry-run", code=11)["lacks"], ["topic `copy`, whose restore is not complete"])
     assert "another unfinished restore" in backups.run(*restore, "--until", "-1h", code=REFUSED).error
     assert backups(*restore)["download_bytes"] < 10 * MIB
     equal(records(cx, "copy"), records(cx, topic))

@@ -1,6 +1,7 @@
 //! `backup create`: fixes the point of the backup, copies the new records of each partition, and writes the manifest.
 
 mod copy;
+mod hidden;
 mod point;
 mod source;
 
@@ -33,8 +34,7 @@ pub(super) async fn run(
     let work = Box::pin(create(arguments, cluster, repository));
     let report =
         if arguments.transfer.dry_run { work.await? } else { with_lease(repository, Purpose::Create, work).await? };
-    report.print(arguments.transfer.common.output.output);
-    Ok(Exit::Done)
+    Ok(report.conclude(arguments.transfer.common.output.output))
 }
 
 async fn create(arguments: &CreateArguments, cluster: &Cluster, repository: &Repository) -> Result<Report, Failure> {
@@ -58,7 +58,10 @@ async fn create(arguments: &CreateArguments, cluster: &Cluster, repository: &Rep
     if arguments.transfer.dry_run {
         let sizes = || copies.iter().flatten().map(|copy| copy.estimated_bytes);
         let puts = 1 + sizes().map(|bytes| bytes.div_ceil(CHUNK_BYTES as u64)).sum::<u64>();
-        let report = Report::new("would be created").with_contents(&manifest.contents).planning_lease();
+        let report = Report::new("would be created")
+            .with_scope(&manifest.summary)
+            .with_contents(&manifest.contents)
+            .planning_lease();
         let report = report.planning(Operation::Put, puts, sizes().sum::<u64>() + manifest.encode().len() as u64);
         return Ok(report.planning(Operation::List, (destination.inventory.len() as u64 + puts).div_ceil(1000), 0));
     }
@@ -77,9 +80,23 @@ async fn create(arguments: &CreateArguments, cluster: &Cluster, repository: &Rep
     let copied = destination.progress.during(Box::pin(work)).await?;
     complete(&mut manifest, copied.into_iter().flatten().collect());
     repository.commit(&manifest).await?;
-    let summary = manifest.summary;
-    let report = Report::new("created").with("backup", summary.id).with("point", rfc3339(summary.point_ms));
-    Ok(report.with_contents(&manifest.contents).with("size_bytes", summary.size_bytes))
+    let summary = &manifest.summary;
+    let report = Report::new("created")
+        .with("backup", &*summary.id)
+        .with("point", rfc3339(summary.point_ms))
+        .with_scope(summary);
+    let report = report.with_contents(&manifest.contents).with("size_bytes", summary.size_bytes);
+    Ok(report.with("unchecked_bytes", reused_bytes(&manifest, &destination.inventory)))
+}
+
+/// Returns the size of the chunks that were in the store already. Only `verify` reads them.
+fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
+    let chunks = manifest
+        .contents
+        .topics
+        .iter()
+        .flat_map(|topic| topic.chunks().map(|(index, chunk)| (chunk.key(&topic.id, index), chunk.size_bytes)));
+    chunks.filter(|(key, bytes)| inventory.get(key) == Some(bytes)).map(|(_, bytes)| bytes).sum()
 }
 
 /// Returns the newest saved state of each topic by its ID. A topic that was deleted and created again has another ID.

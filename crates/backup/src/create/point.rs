@@ -34,7 +34,7 @@ pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Re
     }
     let point_ms = now_ms();
     // A topic that is deleted meanwhile makes this start again.
-    let contents = patiently(cluster, async || contents(arguments, cluster).await).await?;
+    let (contents, lacks) = patiently(cluster, async || contents(arguments, cluster).await).await?;
     let sorted = |names: BTreeSet<String>| Vec::from_iter(names);
     let summary = Summary {
         version: Summary::VERSION,
@@ -43,6 +43,7 @@ pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Re
         cluster_id: cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
         selection: sorted(arguments.topics.iter().cloned().collect()),
         skipped: sorted(arguments.skip.iter().map(|part| part.name()).collect()),
+        lacks,
         topics: 0,
         size_bytes: 0,
     };
@@ -63,7 +64,8 @@ async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Failure> {
 }
 
 /// Reads the offsets of groups before the ends of the logs, so that the backup has the output of every consumed record.
-async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<Contents, Failure> {
+/// Also returns [`Summary::lacks`].
+async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<(Contents, Vec<String>), Failure> {
     let mut chosen = select(cluster, &arguments.topics).await?.topics;
     chosen.retain(|topic| !(topic.is_internal && topic.name == SCHEMAS_TOPIC));
     let mut contents = Contents::default();
@@ -86,7 +88,11 @@ async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<Co
     let names: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
     contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| names.contains(&offset.topic)));
     contents.groups.retain(|group| !group.offsets.is_empty());
-    Ok(contents)
+    let unfinished = chosen.iter().filter(|topic| !names.contains(&topic.name));
+    let mut lacks: Vec<_> =
+        unfinished.map(|topic| format!("topic `{}`, whose restore is not complete", topic.name)).collect();
+    lacks.extend(super::hidden::find(arguments, cluster).await?);
+    Ok((contents, lacks))
 }
 
 async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<Vec<Topic>, Failure> {
@@ -101,9 +107,6 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
             return Err(failure(Exit::Usage, &format!("topic `{name}` is internal"), fix));
         }
         if configs.own.contains_key(RESTORE_CONFIG) {
-            chronik_command::print::remark(&format!(
-                "warning: topic `{name}` is left out, because its restore is not complete"
-            ));
             continue;
         }
         let partitions = topic.partitions.iter().map(|partition| {

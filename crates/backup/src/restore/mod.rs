@@ -56,12 +56,8 @@ pub(super) async fn run(
         Report::new("restored")
     };
     let point = rfc3339(summary.point_ms.min(arguments.until.unwrap_or(i64::MAX)));
-    report
-        .with("backup", summary.id)
-        .with("point", point)
-        .with_contents(&contents)
-        .print(arguments.transfer.common.output.output);
-    Ok(Exit::Done)
+    let report = report.with("backup", &*summary.id).with("point", point).with_scope(&summary);
+    Ok(report.with_contents(&contents).conclude(arguments.transfer.common.output.output))
 }
 
 async fn restore_parts(cluster: &Cluster, contents: &Contents, parts: &[Part]) -> Result<(), Failure> {

@@ -25,7 +25,12 @@ pub(super) async fn make(
     cluster: &Cluster,
     repository: &Repository,
 ) -> Result<Manifest, Failure> {
-    let Manifest { summary, mut contents } = choose(arguments, repository).await?;
+    let Manifest { mut summary, mut contents } = choose(arguments, repository).await?;
+    let (saved, wanted) = (Patterns::new(&summary.selection), &arguments.transfer.topics);
+    let wider = wanted.iter().filter(|name| is_pattern(name) && !saved.covers(name));
+    summary.lacks.extend(wider.map(|pattern| format!("any topic `{pattern}` outside of the backup's scope")));
+    let skipped = arguments.include.iter().map(|part| part.name()).filter(|part| summary.skipped.contains(part));
+    summary.lacks.extend(skipped.map(|part| format!("the {part}, which the backup has skipped")));
     let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
     if let Some(until_ms) = arguments.until {
         let budget = &Budget::new(repository, arguments.transfer.parallel);

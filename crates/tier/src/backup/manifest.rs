@@ -28,6 +28,9 @@ pub struct Summary {
     pub selection: Vec<String>,
     /// The arguments of `--skip`.
     pub skipped: Vec<String>,
+    /// The parts of the selection that the backup lacks or may lack, in words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacks: Vec<String>,
     pub topics: usize,
     /// Of all chunks, including those that other backups share.
     pub size_bytes: u64,
@@ -134,9 +137,9 @@ impl Manifest {
 impl Summary {
     pub const VERSION: u64 = 1;
 
-    /// Backups with the same series replace each other.
-    pub fn series(&self) -> (&str, &[String], &[String]) {
-        (&self.cluster_id, &self.selection, &self.skipped)
+    /// Backups with the same series replace each other. An incomplete one replaces no complete one.
+    pub fn series(&self) -> (&str, &[String], &[String], bool) {
+        (&self.cluster_id, &self.selection, &self.skipped, self.lacks.is_empty())
     }
 
     pub(super) fn decode(key: &str, bytes: &[u8]) -> Result<Summary, BackupError> {
