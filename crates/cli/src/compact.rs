@@ -115,6 +115,9 @@ fn tell(done: &Compaction, is_running: bool, output: Output) {
         row.push(print::bytes(topics.dirty_bytes));
         print::out(&format!("{}\n", print::aligned(&columns, &[row])));
     }
+    if topics.is_none() {
+        print::out("not compacted: topics with cleanup.policy=compact, which need a running node and chronik.version 4\n\n");
+    }
     let state = if is_running { "running" } else { "stopped" };
     print::out(&format!("{}\nnode {node_id} ({state}), compacted in {:.2} s\n", print::aligned(&columns, &rows), duration.as_secs_f64()));
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use chronik_config::{Code, Problem};
-use chronik_node::{CompactError, Damage, repair_stopped};
+use chronik_node::{CompactError, Damage, Examined, repair_stopped};
 use clap::Args;
 use serde_json::json;
 
@@ -37,9 +37,15 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     if let Some(owner) = foreign_owner(&config.data_dir) {
         return not_ours("repair", &config.data_dir, owner);
     }
+    crate::private::restrict_new_files();
     let (problem, exit) = match repair_stopped(&config, *accept_data_loss) {
-        Ok(found) => {
-            tell(&found, output.output);
+        Ok(examined) => {
+            tell(&examined, output.output);
+            let Examined { damaged: found, failures, .. } = examined;
+            if !failures.is_empty() {
+                print::problems(&failures.iter().map(|failure| unrepaired(failure)).collect::<Vec<_>>());
+                return Exit::Failed;
+            }
             if *accept_data_loss || found.is_empty() {
                 return Exit::Done;
             }
@@ -63,7 +69,21 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     exit
 }
 
-fn tell(found: &[Damage], output: Output) {
+fn unrepaired(failure: &str) -> Problem {
+    Problem::error(Code::Damaged, first_line(failure).to_owned())
+        .why("this part of the data directory is neither known to be intact nor repaired")
+        .fix(
+            "check the disk (df, dmesg), and restore the files as they were when the node last ran. A node of a \
+             cluster can be replaced instead: chronik-server cluster replace-node",
+        )
+}
+
+fn first_line(error: &str) -> &str {
+    error.lines().next().unwrap_or_default()
+}
+
+fn tell(examined: &Examined, output: Output) {
+    let Examined { damaged: found, failures, wal_loss, tiered_topics } = examined;
     if output != Output::Table {
         let segment = |Damage { directory, offset, cause, discarded }: &Damage| {
             let discarded: Vec<_> = discarded
@@ -72,10 +92,24 @@ fn tell(found: &[Damage], output: Output) {
                 .collect();
             json!({ "directory": directory.to_string_lossy(), "offset": offset, "cause": cause, "discarded": discarded })
         };
-        return print::document(&json!({ "damaged": found.iter().map(segment).collect::<Vec<_>>() }), output);
+        let cut =
+            wal_loss.as_ref().map(|loss| json!({ "file": loss.path.to_string_lossy(), "position": loss.position }));
+        let document = json!({
+            "damaged": found.iter().map(segment).collect::<Vec<_>>(),
+            "failures": failures.iter().map(|failure| first_line(failure)).collect::<Vec<_>>(),
+            "wal_discarded_from": cut,
+            "unexamined_tiered_topics": tiered_topics,
+        });
+        return print::document(&document, output);
     }
-    if found.is_empty() {
-        print::out("all records are intact\n");
+    if let Some(loss) = wal_loss {
+        print::out(&format!("gave up the write-ahead log from byte {} of {} on\n", loss.position, loss.path.display()));
+    } else if found.is_empty() && failures.is_empty() {
+        let scope = if *tiered_topics > 0 { "local " } else { "" };
+        print::out(&format!("all {scope}records are intact, and so are the metadata\n"));
+    }
+    if *tiered_topics > 0 {
+        print::out(&format!("not examined: the object store, which has records of {tiered_topics} of the topics\n"));
     }
     for Damage { offset, cause, discarded, .. } in found {
         print::out(&format!("offset {offset}: {cause}\n"));

@@ -10,7 +10,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `calls`, `page_cache`, `scheduler`, `scope`, `workers`
-//! - `real`, `scheduled`
+//! - `real`, `scheduled`, `sectors`
 
 use std::any::Any;
 use std::io::{self, IoSlice};
@@ -24,6 +24,7 @@ mod real;
 mod scheduled;
 mod scheduler;
 mod scope;
+mod sectors;
 mod workers;
 
 pub use calls::DiskCalls;
@@ -33,6 +34,7 @@ pub use real::RealDisk;
 pub use scheduled::ScheduledDisk;
 pub use scheduler::{ClassUsage, DiskUsage, Scheduler};
 pub use scope::{as_class, as_class_unless_commit, from_cache_only, is_cache_only, unscheduled};
+pub use sectors::{change_despite_bad_sector, read_despite_bad_sectors, write_despite_bad_sector};
 
 /// A shared handle on an open file.
 pub type FileHandle = Arc<dyn DiskFile>;

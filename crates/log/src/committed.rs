@@ -54,6 +54,11 @@ impl CommittedIndex {
         Ok(CommittedIndex { file, index: newest.0, next_place: (newest.1 + 1) % PLACES })
     }
 
+    /// Returns whether the directory has the file.
+    pub fn exists(disk: &dyn Disk, data_directory: &Path) -> bool {
+        disk.open(&data_directory.join(DIRECTORY).join(NAME), OpenMode::Read).is_ok()
+    }
+
     /// The last entry that is known to be committed; 0 for none.
     pub fn index(&self) -> u64 {
         self.index

@@ -175,8 +175,9 @@ pub enum StorageError {
     #[error(
         "{} is damaged at byte {position}: {what}\n\n\
          The node does not start, because acknowledged records would be lost.\n\n\
-         Fix: restore the missing or damaged files as they were when the node last ran",
-        path.display()
+         Fix: restore the missing or damaged files as they were when the node last ran{}",
+        path.display(),
+        way_out(path, *position)
     )]
     Damaged { path: PathBuf, position: u64, what: String },
     /// There was a log here once.
@@ -279,6 +280,12 @@ impl StorageError {
         let path = path.to_owned();
         move |source| StorageError::Io { doing, path, source }
     }
+}
+
+/// Returns the further advice for damage in this file.
+fn way_out(path: &Path, position: u64) -> &'static str {
+    let is_entry = position > 0 && path.extension().is_some_and(|extension| extension == "wal");
+    if is_entry { " (or give up the entries from there on: chronik-server repair --accept-data-loss)" } else { "" }
 }
 
 /// Why an entry found no place.

@@ -7,7 +7,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `batch`, `disk`, `large_copy`, `mutation`
-//! - `chunk`, `committed`, `damage`, `disk_probe`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `torn`, `vote`
+//! - `chunk`, `committed`, `copies`, `damage`, `disk_probe`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `torn`, `vote`
 //! - `gather`, `wal`
 //! - `checkpoint`, `options`
 //! - `partition`, `wal_directory`
@@ -17,6 +17,7 @@ pub mod batch;
 mod checkpoint;
 mod chunk;
 pub mod committed;
+mod copies;
 mod damage;
 pub mod disk;
 mod disk_probe;
@@ -38,6 +39,7 @@ mod wal;
 mod wal_directory;
 
 pub use chunk::ChunkSlice;
+pub use copies::{CopyEvent, CopyingDisk};
 pub use damage::DamagedSegment;
 pub use disk_probe::probe_disk;
 pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError, WalDirectoryError};
@@ -49,6 +51,7 @@ pub use partition::{Compact, CompactError, Compacted, Inspected, RepairTerms, Se
 pub use mutation::Mutation;
 pub use storage::{Pressure, Recovered, Storage, wal_file_bytes};
 pub use wal::commit::{Begun, Commit, OpenCommit};
+pub use wal::recover::{AcceptedLoss, WalLoss};
 pub use wal::{Lsn, SyncClass};
 pub use wal_directory::{WalMove, find_wal_directory};
 pub use identity::{Identity, IdentityError};

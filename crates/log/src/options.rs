@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::mutation::Mutation;
+use crate::wal::recover::AcceptedLoss;
 
 /// How the storage is laid out. The defaults are right for a server; tests make everything small.
 #[derive(Debug, Clone)]
@@ -57,6 +58,8 @@ pub struct StorageOptions {
     pub logs_at_stop_max: usize,
     /// The directory has been that of a log: if there is none in it, it was lost, and is not begun anew.
     pub must_exist: bool,
+    /// The damaged entries of the write-ahead log that opening gives up.
+    pub accepted_loss: AcceptedLoss,
     /// Tells the files of this start from those of others; best a random number.
     pub seed: u64,
     /// Takes a rule out, to see that its absence is noticed.
@@ -92,6 +95,7 @@ impl StorageOptions {
             open_files_max: 1_536,
             logs_at_stop_max: 2_000,
             must_exist: false,
+            accepted_loss: AcceptedLoss::LastCommit,
             seed: 0,
             #[cfg(feature = "mutations")]
             mutation: None,

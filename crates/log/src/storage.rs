@@ -20,6 +20,7 @@ use crate::partition::{LogConfig, PartitionLog};
 use crate::run_files::RunFiles;
 use crate::wal::Lsn;
 use crate::wal::commit::{Begun, Commit};
+use crate::wal::recover::WalLoss;
 use crate::wal_directory::{WalDirectory, WalMove};
 
 mod checkpointer;
@@ -53,6 +54,8 @@ pub struct Recovered {
     pub clean: bool,
     /// The write-ahead log was moved, because `wal_directory` has changed.
     pub moved_wal: Option<WalMove>,
+    /// Damaged entries were given up. `torn_tail` is set too, although they may have been acknowledged.
+    pub wal_loss: Option<WalLoss>,
 }
 
 /// See the module.

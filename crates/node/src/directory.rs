@@ -1,15 +1,16 @@
 //! Opens the data directory, and gives a new one its identity.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_controller::metadata;
 use chronik_log::disk::Disk;
-use chronik_log::{Identity, Recovered, Storage, StorageOptions, WalMove, mark};
+use chronik_log::{CopyEvent, CopyingDisk, Identity, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::ids::{random_id, readable_id};
 use chronik_state::discovery::UNNUMBERED;
-use tracing::info;
+use tracing::{error, info, warn};
 
 use crate::discovery::discovers;
 use crate::error::StartError;
@@ -25,6 +26,14 @@ pub(crate) fn open_directory(
     };
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
     let (storage, recovered) = Storage::open(disk, options, now_ms())?;
+    if let Some(WalLoss { path, position }) = &recovered.wal_loss {
+        error!(
+            file = %path.display(),
+            position,
+            "the disk cannot read the sector at the end of the write-ahead log. If it held the last commit before \
+             the crash, this node has lost those records, and fetches them if another replica has them. Check the disk"
+        );
+    }
     if let Some(WalMove { from, to, bytes }) = &recovered.moved_wal {
         info!(from = %from.display(), to = %to.display(), bytes, "moved the write-ahead log, because wal_dir has changed");
     }
@@ -62,6 +71,21 @@ pub(crate) fn open_directory(
         }
     };
     Ok((identity, storage, recovered))
+}
+
+/// Returns a disk that keeps a second copy of the files that a start needs.
+pub(crate) fn with_copies(disk: Arc<dyn Disk>, config: &Config) -> Arc<dyn Disk> {
+    // A full disk affects all files alike.
+    let is_told = AtomicBool::new(false);
+    Arc::new(CopyingDisk::new(disk, &config.data_dir, move |event| match event {
+        CopyEvent::Used(path) => {
+            warn!(file = %path.display(), "the disk cannot read a sector; the node uses the second copy of the file");
+        }
+        CopyEvent::Missing { path, cause } if !is_told.swap(true, Ordering::Relaxed) => {
+            warn!(file = %path.display(), "a file has no second copy, and the next start tries again: {cause}");
+        }
+        CopyEvent::Missing { .. } => {}
+    }))
 }
 
 /// The number of a follower that was not given one, above those that people give: no two nodes of one leader may have the same. It stays

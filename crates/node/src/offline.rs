@@ -4,8 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use chronik_log::disk::RealDisk;
-use chronik_log::{Identity, Recovered, Storage, StorageError, StorageOptions, find_wal_directory, wal_file_bytes};
+use chronik_controller::metadata::read_stored;
+use chronik_log::disk::{Disk, RealDisk};
+use chronik_log::{
+    AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
+    wal_file_bytes,
+};
 use chronik_replica::repair::offline::{Damage, find_damage};
 use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
@@ -14,6 +18,19 @@ use chronik_runtime::settings::Settings;
 
 use crate::error::{CompactError, StartError};
 use crate::{control_socket, directory};
+
+/// The findings of `repair`.
+#[derive(Debug)]
+pub struct Examined {
+    /// The segments with damaged records.
+    pub damaged: Vec<Damage>,
+    /// The errors of the parts that could not be read or repaired.
+    pub failures: Vec<String>,
+    /// The damage at which the write-ahead log ends now.
+    pub wal_loss: Option<WalLoss>,
+    /// The topics with records in the object store, which is not read.
+    pub tiered_topics: usize,
+}
 
 /// Asks the node that runs in `data_dir` to move its write-ahead log into segments. Returns none if no node runs there.
 ///
@@ -31,44 +48,68 @@ pub fn compact_running(data_dir: &Path) -> Result<Option<Compaction>, CompactErr
 pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     let data_dir = &config.data_dir;
     let failed = |error: &dyn std::error::Error| CompactError::Failed(error.to_string());
-    let found = Identity::read_any(&RealDisk, data_dir).map_err(StartError::Identity)?;
-    let identity = found.ok_or_else(|| CompactError::NotFound(data_dir.clone()))?;
+    let (disk, identity) = identify(config)?;
     let began = Instant::now();
     // Opening makes a file of its own.
-    let wal_dir = find_wal_directory(&RealDisk, data_dir, config.wal_dir.as_slice()).map_err(StartError::Storage)?;
+    let wal_dir =
+        find_wal_directory(disk.as_ref(), data_dir, config.wal_dir.as_slice()).map_err(StartError::Storage)?;
     let file_bytes = wal_file_bytes(&RealDisk, &wal_dir);
     // Its error explains a missing directory, so it comes first.
-    let (storage, recovered) = open_stopped(config)?;
+    let (storage, recovered) = open_stopped(disk, config, AcceptedLoss::Nothing)?;
     let file_bytes = file_bytes.map_err(|error| failed(&error))?;
     // Opening a log completes a swap of segments that a crash has interrupted, which an earlier version could not do.
-    storage.log_ids().into_iter().filter_map(|id| storage.log(id)).for_each(|log| _ = log.segments(now_ms()));
+    let logs = storage.log_ids().into_iter().filter_map(|id| storage.log(id));
+    let unopened: Vec<_> = logs.filter_map(|log| log.segments(now_ms()).err()).collect();
     storage.close(now_ms()).map_err(|error| failed(&error))?;
     storage.remove_spares().map_err(|error| failed(&error))?;
+    if let Some(first) = unopened.first() {
+        return Err(CompactError::Failed(format!("{} of the partitions could not be opened: {first}", unopened.len())));
+    }
     let after = wal_use(&storage, data_dir);
     let before = WalUse { file_bytes, replay_bytes: recovered.bytes };
     Ok(Compaction { node_id: identity.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
-/// Checks all records of a stopped node, and returns the damage. With `discards`, empty batches replace the damaged
-/// ones.
+/// Checks all records and the metadata of a stopped node. With `discards`, empty batches replace the damaged ones, and
+/// the write-ahead log ends before its damage.
 ///
 /// # Errors
-/// [`CompactError`]; all intact records are there in any case.
-pub fn repair_stopped(config: &Config, discards: bool) -> Result<Vec<Damage>, CompactError> {
-    let (storage, _) = open_stopped(config)?;
-    let found =
-        find_damage(&storage, &config.data_dir, discards).map_err(|error| CompactError::Failed(error.to_string()))?;
-    storage.close(now_ms()).map_err(|error| CompactError::Failed(error.to_string()))?;
-    Ok(found)
+/// [`CompactError`]; all intact records of segments are there in any case.
+pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, CompactError> {
+    let (disk, identity) = identify(config)?;
+    let accepted_loss = if discards { AcceptedLoss::AllAfterDamage } else { AcceptedLoss::Nothing };
+    let (storage, recovered) = open_stopped(disk, config, accepted_loss)?;
+    let (damaged, mut failures) = find_damage(&storage, &config.data_dir, discards);
+    let image = read_stored(&storage, &config.data_dir, &identity);
+    let tiered_topics = image.as_ref().map_or(0, |image| image.tier().topic_count());
+    failures.extend(image.err().map(|error| error.to_string()));
+    failures.extend(storage.close(now_ms()).err().map(|error| error.to_string()));
+    Ok(Examined { damaged, failures, wal_loss: recovered.wal_loss, tiered_topics })
+}
+
+/// Returns the disk of the data directory, and its identity.
+fn identify(config: &Config) -> Result<(Arc<dyn Disk>, Identity), CompactError> {
+    let disk = directory::with_copies(Arc::new(RealDisk), config);
+    let found = Identity::read_any(disk.as_ref(), &config.data_dir).map_err(StartError::Identity)?;
+    Ok((disk, found.ok_or_else(|| CompactError::NotFound(config.data_dir.clone()))?))
 }
 
 /// Opens the storage of a node that does not run.
-fn open_stopped(config: &Config) -> Result<(Arc<Storage>, Recovered), CompactError> {
+fn open_stopped(
+    disk: Arc<dyn Disk>,
+    config: &Config,
+    accepted_loss: AcceptedLoss,
+) -> Result<(Arc<Storage>, Recovered), CompactError> {
     Settings::parse(&config.kafka).map_err(StartError::Settings)?;
-    let found = Identity::read_any(&RealDisk, &config.data_dir).map_err(StartError::Identity)?;
-    found.ok_or_else(|| CompactError::NotFound(config.data_dir.clone()))?;
-    let options = StorageOptions { must_exist: true, may_move_wal: false, ..directory::storage_options(config) };
-    match Storage::open(Arc::new(RealDisk), options, now_ms()) {
+    let options = StorageOptions {
+        must_exist: true,
+        may_move_wal: false,
+        accepted_loss,
+        // Closing leaves nothing to the next start, however long it takes.
+        logs_at_stop_max: usize::MAX,
+        ..directory::storage_options(config)
+    };
+    match Storage::open(disk, options, now_ms()) {
         Err(StorageError::Locked { .. }) => Err(CompactError::InUse(config.data_dir.clone())),
         opened => Ok(opened.map_err(StartError::Storage)?),
     }

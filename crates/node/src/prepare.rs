@@ -18,7 +18,7 @@ use chronik_security::nodes::Transport;
 use chronik_state::discovery::UNNUMBERED;
 use tracing::info;
 
-use crate::directory::{drawn_node_id, open_directory};
+use crate::directory::{drawn_node_id, open_directory, with_copies};
 use crate::discovery;
 use crate::error::{ListenerKind, StartError};
 
@@ -44,7 +44,7 @@ pub(crate) struct Prepared {
 
 impl Prepared {
     pub(crate) fn open(disk: Arc<dyn Disk>, config: Config) -> Result<Self, StartError> {
-        let mut config = config;
+        let (disk, mut config) = (with_copies(disk, &config), config);
         let settings = Settings::parse(&config.kafka).map_err(StartError::Settings)?;
         // Ports first: one that is taken must not leave a half-made data directory behind.
         let bind = |address: SocketAddr, listener| {

@@ -54,7 +54,7 @@ pub struct Faults {
     pub second_capacity: Option<u64>,
     /// Files that the process may have open.
     pub descriptors: Option<usize>,
-    /// This block cannot be read or written in part, until a write covers it.
+    /// This block cannot be read or written in part, until a write covers it or a cut frees it.
     pub bad_block: Option<BadBlock>,
 }
 
@@ -411,6 +411,14 @@ impl SimFile {
                 return Err(io::Error::from_raw_os_error(5));
             }
             platters.faults.bad_block = None;
+        }
+        if let (Change::Length(length), Some(bad)) = (&change, self.bad_bytes(platters.faults)) {
+            // A cut frees the block, or has to clear the rest of it.
+            match *length as u64 {
+                length if length <= bad.start => platters.faults.bad_block = None,
+                length if length < bad.end => return Err(io::Error::from_raw_os_error(5)),
+                _ => {}
+            }
         }
         platters.reserve(self.number, &change)?;
         platters.files[self.number].apply(change);

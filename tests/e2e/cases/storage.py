@@ -1,8 +1,10 @@
 """What the log does behind the scenes, provoked from outside."""
 
+import contextlib
+import os
 import struct
 
-from harness import wire
+from harness import commands, frozen, wire
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
 from harness.registry import breadth, case
@@ -155,3 +157,23 @@ def topic_partition(topic):
     from confluent_kafka import TopicPartition
 
     return TopicPartition(topic, 0)
+
+
+@case(fresh=True, only_chronik=True)
+def a_node_starts_without_a_free_byte(cx):
+    if not frozen.available():
+        print("skipped: only root can mount a disk of its own, where there are loop devices")
+        return
+    node = cx.use(cx.new_broker("node", hanging_disk=True)).start()
+    topic = cx.topic()
+    commands.run(cx, "produce", topic, stdin="kept\n")
+    for stop in (node.stop, node.kill):
+        stop()
+        for spare in node.data_dir.glob("wal/*.spare"):
+            spare.unlink()
+        with open(node.data_dir / "filler", "ab") as filler, contextlib.suppress(OSError):
+            os.posix_fallocate(filler.fileno(), 0, frozen.IMAGE_BYTES)
+        node.start()
+        equal(commands.run(cx, "consume", topic, "--exit").out, "kept\n")
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    eventually(lambda: len(os.listdir(node.data_dir / "topics")) == 1, "only the metadata log is left")

@@ -9,6 +9,7 @@ mod planned;
 mod producer_ids;
 mod publish;
 mod snapshot;
+mod stored;
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -43,6 +44,7 @@ pub use load::{
 };
 pub use producer_ids::ProducerIdError;
 pub use publish::MetadataPublisher;
+pub use stored::read_stored;
 
 /// Holds this node's copy of the metadata log and its current image, and commits changes on the metadata leader.
 pub struct Metadata {

@@ -12,7 +12,7 @@ use rustc_hash::FxHashSet;
 use super::cut::Cut;
 use super::{PartitionLog, Segment, State};
 use crate::batch::{BatchView, total_bytes};
-use crate::disk::{FileHandle, OpenMode, cannot_be_opened};
+use crate::disk::{FileHandle, OpenMode, cannot_be_opened, is_bad_sector};
 use crate::errors::{ReserveError, StorageError};
 use crate::mutation::Mutation;
 use crate::wal::Lsn;
@@ -51,7 +51,7 @@ pub(crate) struct Verifier {
 impl PartitionLog {
     /// Whether the segment holds the batch of a reference, and the tail before it. They are durable then.
     ///
-    /// Also true if the file has lost more than a crash can take. The batch may have been acknowledged, so it counts as damaged.
+    /// Also true if the file has lost more than a crash can take, or cannot be read. The batch may have been acknowledged, so it counts as damaged.
     pub(crate) fn verify_reference(
         &self,
         entry: &ReplayedEntry,
@@ -82,7 +82,13 @@ impl PartitionLog {
             // The next references of the log lie behind this one.
             super::page_cache::prefetch(file.as_ref(), start..length.unwrap_or(end).min(end + PREFETCH_BYTES));
         }
-        file.read_at(&mut verifier.buffer, start).map_err(failed)?;
+        match file.read_at(&mut verifier.buffer, start) {
+            Err(error) if is_bad_sector(&error) => {
+                self.note_damage(&segment.io(error));
+                return Ok(true);
+            }
+            read => read.map_err(failed)?,
+        };
 
         let (mut before, batch) = verifier.buffer.split_at(tail_bytes);
         let has_tail = { tail }.all(|expected| before.split_off(..expected.bytes.len()) == Some(&expected.bytes));

@@ -1,6 +1,7 @@
 //! Moving the tail from memory into segments, in large writes, so that the write-ahead log can be recycled and
 //! consumers are served by `sendfile`.
 
+use std::cell::Cell;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
@@ -11,7 +12,9 @@ use super::mend::is_damage;
 use super::segment::Segment;
 use super::{PartitionLog, State, TailBatch};
 use crate::checkpoint::ActiveRow;
-use crate::disk::{is_full, total_bytes, unscheduled};
+use crate::disk::{
+    change_despite_bad_sector, is_bad_sector, is_full, total_bytes, unscheduled, write_despite_bad_sector,
+};
 use crate::errors::{ReadError, UpkeepError};
 use crate::gather::write_gathered;
 use crate::mutation::Mutation;
@@ -92,7 +95,7 @@ impl PartitionLog {
                 return Ok(Progress { bytes, is_done: true });
             };
             drop(state);
-            let entries = self.write(&mut step)?;
+            let Some(entries) = self.write(&mut step)? else { continue };
             bytes += self.publish(&mut self.state.lock(), step, entries, now_ms);
             self.shared.limit_open()?;
         }
@@ -154,15 +157,35 @@ impl PartitionLog {
         }))
     }
 
-    fn write(&self, step: &mut Move) -> Result<Vec<u8>, UpkeepError> {
+    /// Returns the new entries of the index; none if the batches have to go to a new segment instead.
+    fn write(&self, step: &mut Move) -> Result<Option<Vec<u8>>, UpkeepError> {
         let failed = |error| self.shared.upkeep_error("writing", step.segment.path(), error);
         let disk = self.shared.disk.as_ref();
         let buffers: Vec<IoSlice<'_>> = step.batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
         let files = step.segment.write(disk).map_err(failed)?;
-        let written = match !step.is_cached && total_bytes(&buffers) >= self.shared.direct_write_bytes() {
+        let write = || match !step.is_cached && total_bytes(&buffers) >= self.shared.direct_write_bytes() {
             true => write_gathered(files.data.as_ref(), &self.shared.pool, &buffers, step.active.length),
             false => files.data.write_cached(&buffers, step.active.length),
         };
+        let (start, rolls) = (step.active.length, Cell::new(false));
+        let may_overwrite = |_: &mut [u8], block: u64| {
+            if block >= start {
+                return true;
+            }
+            let is_tolerated = self.note_bad_sector(&step.segment, block);
+            // The error may pass, so the records on that sector are left alone if possible.
+            rolls.set(is_tolerated && self.state.lock().try_roll_next());
+            is_tolerated && !rolls.get()
+        };
+        let written = change_despite_bad_sector(
+            files.data.as_ref(),
+            start..start + total_bytes(&buffers),
+            &write,
+            &may_overwrite,
+        );
+        if rolls.get() {
+            return Ok(None);
+        }
         written.map_err(failed)?;
         let mut entries = Vec::new();
         let mut position = step.active.length;
@@ -172,7 +195,8 @@ impl PartitionLog {
             position += bytes;
         }
         if !entries.is_empty() {
-            let written = files.index.write_at(&[IoSlice::new(&entries)], step.active.index_length);
+            let written =
+                write_despite_bad_sector(files.index.as_ref(), &[IoSlice::new(&entries)], step.active.index_length);
             // References wait for these batches, or later ones, which have space. Without entries they are searched from the one before.
             if written.as_ref().is_err_and(is_full) && self.shared.references.unwritten_bytes() > 0 {
                 entries.clear();
@@ -180,7 +204,13 @@ impl PartitionLog {
                 written.map_err(failed)?;
             }
         }
-        Ok(entries)
+        Ok(Some(entries))
+    }
+
+    /// Notes that the records in the block at `position` cannot be read. Returns whether the log can go on.
+    fn note_bad_sector(&self, segment: &Segment, position: u64) -> bool {
+        segment.forget();
+        self.tolerate(segment.corrupt(position, "the disk cannot read this sector")).is_ok()
     }
 
     fn publish(&self, state: &mut State, step: Move, entries: Vec<u8>, now_ms: TimestampMs) -> u64 {
@@ -300,11 +330,15 @@ impl PartitionLog {
         let files = segment.write(disk)?;
         segment.set_space_end(0);
         if files.data.length()? != bounds.length {
-            files.data.set_length(bounds.length)?;
+            let (end, cut) = (bounds.length, || files.data.set_length(bounds.length));
+            change_despite_bad_sector(files.data.as_ref(), end..end, &cut, &|_, block| {
+                self.note_bad_sector(&segment, block)
+            })?;
         }
-        files.data.unreserve()?;
+        // Behind an unreadable last block the space stays reserved.
+        files.data.unreserve().or_else(|error| if is_bad_sector(&error) { Ok(()) } else { Err(error) })?;
         let entry = seal.encode(segment.base);
-        files.index.write_at(&[IoSlice::new(&entry)], bounds.index_length)?;
+        write_despite_bad_sector(files.index.as_ref(), &[IoSlice::new(&entry)], bounds.index_length)?;
         bounds.index_length += entry.len() as u64;
         files.index.set_length(bounds.index_length)?;
         drop(files);
@@ -322,6 +356,13 @@ impl PartitionLog {
 impl State {
     pub(super) fn segment_bytes_max(&self) -> u64 {
         self.config.segment_bytes.min(POSITION_MAX)
+    }
+
+    /// Sends the tail to a new segment. Returns false if a reference has fixed its place in the active one.
+    fn try_roll_next(&mut self) -> bool {
+        let is_free = self.tail.front().is_none_or(|first| first.end_lsn > self.referring.last_lsn);
+        self.roll_next |= is_free;
+        is_free
     }
 
     /// True when the first batch of the tail does not belong into the active segment.

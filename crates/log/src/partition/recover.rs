@@ -16,7 +16,7 @@ use super::transactions::ProducerEntry;
 use super::{LogConfig, Opened, PartitionLog, State, TailBatch};
 use crate::batch::BatchView;
 use crate::checkpoint::Row;
-use crate::disk::sync_if_there;
+use crate::disk::{change_despite_bad_sector, sync_if_there};
 use crate::errors::{Fatal, ReadError, StorageError, UpkeepError};
 use crate::partition::shared::Shared;
 use crate::wal::Lsn;
@@ -281,7 +281,11 @@ impl PartitionLog {
             };
         } else if index_length > active.index_length {
             // Entries of batches that a crash took back must not come back as entries of those written in their place.
-            let cut = segment.index(disk).and_then(|file| file.set_length(active.index_length).and_then(|()| file.sync()));
+            let length = active.index_length;
+            let cut = segment.index(disk).and_then(|file| {
+                change_despite_bad_sector(file.as_ref(), length..length, &|| file.set_length(length), &|_, _| true)?;
+                file.sync()
+            });
             cut.map_err(|error| {
                 self.shared.wal.stop(Fatal::io("syncing", segment.path(), &error));
                 segment.io(error)

@@ -63,6 +63,8 @@ impl Storage {
             options: wal_options(&options, directory.path(&options), now_ms),
             replay_lsn: loaded.as_ref().map(|loaded| loaded.replay_lsn),
             durable_lsn: durable_lsn(loaded.as_ref()),
+            is_clean: loaded.as_ref().is_some_and(|loaded| loaded.clean),
+            accepted_loss: options.accepted_loss,
             trust_entries: options.lacks(Mutation::EntriesUnchecked),
             on_torn_tail: &on_torn,
         };
@@ -120,7 +122,8 @@ impl Storage {
             torn_logs,
             end_lsn,
             moved_wal,
-            clean: (loaded.clean || is_new) && replayed.entries == 0,
+            clean: (loaded.clean || is_new) && replayed.entries == 0 && replayed.loss.is_none(),
+            wal_loss: replayed.loss,
         };
         if !recovered.clean && shared.wal.has_references() {
             // The last run may have left reserved space behind any segment that got a large batch.

@@ -164,7 +164,8 @@ impl Storage {
         if let Err(ReserveError::Fatal(fatal)) = &prepared {
             return Err(fatal.clone().into());
         }
-        if force {
+        // On a full disk no producer causes the commit that a deletion waits for.
+        if force || shared.is_full() && self.leaving_logs() > 0 {
             shared.sync_all()?;
         }
         if force || shared.is_full() {

@@ -108,6 +108,11 @@ impl BlockHeader {
         header[60..64].copy_from_slice(&crc.to_le_bytes());
     }
 
+    /// Returns the header at the start of `block`, whichever salt it has.
+    pub(crate) fn read_any(block: &[u8]) -> Option<Self> {
+        Self::read(block, u64_at(block, 8))
+    }
+
     /// The header, if these bytes are one and belong to the file with this salt.
     pub(crate) fn read(header: &[u8], salt: u64) -> Option<Self> {
         let valid = header.len() >= BLOCK_HEADER_BYTES

@@ -21,8 +21,13 @@ use super::reference::SegmentMarks;
 use super::{Lsn, Placing, Wal, WalOptions};
 use crate::batch::BatchView;
 use crate::chunk::{ChunkPool, ChunkSlice};
-use crate::disk::{BLOCK_BYTES, Disk, DiskCalls, FileHandle, OpenMode, is_full};
+use crate::disk::{BLOCK_BYTES, Disk, DiskCalls, FileHandle, OpenMode, is_full, read_despite_bad_sectors};
 use crate::errors::StorageError;
+
+mod room;
+mod unreadable;
+
+pub use unreadable::{AcceptedLoss, WalLoss};
 
 /// How much is read at a time.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -30,13 +35,14 @@ const WINDOW_BYTES: usize = 1 << 20;
 const PROOF_SEARCH_BYTES: u64 = 16 << 20;
 
 /// What the files held.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Replayed {
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
     pub(crate) torn_tail: bool,
     /// The batches of all references before this are known to have been durable.
     pub(crate) segments_lsn: Lsn,
+    pub(crate) loss: Option<WalLoss>,
 }
 
 /// An entry as it is replayed.
@@ -57,6 +63,9 @@ pub(crate) struct Opening<'a> {
     pub(crate) replay_lsn: Option<Lsn>,
     /// Everything before this was durable when the checkpoint was written.
     pub(crate) durable_lsn: Lsn,
+    /// A clean stop has written the checkpoint.
+    pub(crate) is_clean: bool,
+    pub(crate) accepted_loss: AcceptedLoss,
     /// Leave the entry checksums out: for the test that this is noticed.
     pub(crate) trust_entries: bool,
     /// Is called at a torn tail, before a new file hides it.
@@ -67,16 +76,22 @@ impl Opening<'_> {
     /// Replays every entry from `replay_lsn` on, in order, and opens the log behind the last one.
     pub(crate) fn open(self, replay: &mut Replay<'_>) -> Result<(Wal, Replayed), StorageError> {
         let directory = self.options.directory.clone();
-        let found = Found::list(self.disk.as_ref(), self.pool, &directory)?;
+        let mut replayed = Replayed::default();
+        let found = self.find(&mut replayed)?;
         if !found.files.is_empty() {
             // As names: a file may be removed because a later one is there.
             self.disk.sync_directory(&directory).map_err(StorageError::io("syncing", &directory))?;
         }
         let mut files = found.files;
         let first = self.first_needed(&files)?;
-        let (end_lsn, replayed) = self.scan_all(&files[first..], replay)?;
+        let (end_lsn, count) = self.scan_all(&mut files[first..], replay, &mut replayed)?;
         if replayed.torn_tail {
             (self.on_torn_tail)()?;
+        }
+        // The newest first, so that a crash leaves no gap.
+        for later in found.empty.into_iter().chain(files.drain(first + count..).rev()) {
+            let removed = self.disk.remove(&later.path).and_then(|()| self.disk.sync_directory(&directory));
+            removed.map_err(StorageError::io("removing", &later.path))?;
         }
         // After the scan: a refused log may fit an older checkpoint, which needs these files.
         for old in files.drain(..first) {
@@ -92,19 +107,25 @@ impl Opening<'_> {
 
     /// Checks that the log is whole and fits the checkpoint, and changes nothing.
     pub(crate) fn verify(&self) -> Result<(), StorageError> {
-        let files = Found::list(self.disk.as_ref(), self.pool, &self.options.directory)?.files;
-        self.scan_all(&files[self.first_needed(&files)?..], &mut |_| Ok(())).map(drop)
+        let mut replayed = Replayed::default();
+        let mut files = self.find(&mut replayed)?.files;
+        let first = self.first_needed(&files)?;
+        self.scan_all(&mut files[first..], &mut |_| Ok(()), &mut replayed).map(drop)
     }
 
-    /// Replays the files and returns the LSN at which their entries end.
-    fn scan_all(&self, files: &[FoundFile], replay: &mut Replay<'_>) -> Result<(Lsn, Replayed), StorageError> {
-        let mut replayed = Replayed::default();
+    /// Replays the files and returns the LSN at which their entries end, and the number of files up to there.
+    fn scan_all(&self, files: &mut [FoundFile], replay: &mut Replay<'_>, replayed: &mut Replayed) -> Result<(Lsn, usize), StorageError> {
         let mut end_lsn = self.replay_lsn.unwrap_or(0);
-        for (index, file) in files.iter().enumerate() {
+        for index in 0..files.len() {
             let next_start = files.get(index + 1).map(|next| next.header.start_lsn);
-            end_lsn = self.scan(file, next_start, replay, &mut replayed)?;
+            let walk = self.scan(&files[index], next_start, replay, replayed)?;
+            (end_lsn, files[index].used_bytes) = (walk.lsn, walk.used_bytes);
+            if !walk.is_at_end() {
+                // After a loss, new entries must not get positions that rows of the checkpoint cover.
+                return Ok((end_lsn.max(self.durable_lsn), index + 1));
+            }
         }
-        Ok((end_lsn, replayed))
+        Ok((end_lsn, files.len()))
     }
 
     /// Returns the index of the file that holds `replay_lsn`; older ones were only waiting to be taken back.
@@ -128,11 +149,12 @@ impl Opening<'_> {
         Ok(first)
     }
 
-    /// Replays one file and returns the LSN at which its entries end.
-    fn scan(&self, file: &FoundFile, next_start: Option<Lsn>, replay: &mut Replay<'_>, replayed: &mut Replayed) -> Result<Lsn, StorageError> {
+    /// Replays one file up to the end of its entries.
+    fn scan(&self, file: &FoundFile, next_start: Option<Lsn>, replay: &mut Replay<'_>, replayed: &mut Replayed) -> Result<Walk, StorageError> {
         let mut scanner = Scanner::new(file, self.pool).map_err(StorageError::io("reading", &file.path))?;
         let mut walk = Walk {
             position: FILE_HEADER_BYTES as u64,
+            used_bytes: FILE_HEADER_BYTES as u64,
             lsn: file.header.start_lsn,
             end_lsn: next_start,
             replay_lsn: self.replay_lsn.unwrap_or(0),
@@ -140,35 +162,47 @@ impl Opening<'_> {
         };
         loop {
             if walk.is_at_end() {
-                return Ok(walk.lsn);
+                return Ok(walk);
             }
             let step = walk.block(&mut scanner, replay, replayed).map_err(|error| error.at(&file.path))?;
             match step {
                 Step::Whole if walk.position > WINDOW_BYTES as u64 => scanner.fill_chunks(),
                 Step::Whole => {}
-                Step::Nothing | Step::Broken => return self.end_of(file, &walk, &mut scanner, step, replayed),
+                Step::Nothing | Step::Broken => {
+                    if !walk.skip_covered(&mut scanner).map_err(StorageError::io("reading", &file.path))? {
+                        return self.end_of(file, &walk, &mut scanner, step, replayed).map(|()| walk);
+                    }
+                }
             }
         }
     }
 
     /// A block is missing or broken: the end of the log, or damage?
-    fn end_of(&self, file: &FoundFile, walk: &Walk, scanner: &mut Scanner<'_>, step: Step, replayed: &mut Replayed) -> Result<Lsn, StorageError> {
+    fn end_of(&self, file: &FoundFile, walk: &Walk, scanner: &mut Scanner<'_>, step: Step, replayed: &mut Replayed) -> Result<(), StorageError> {
+        let place = (file.path.as_path(), walk.position);
         let what = || format!("the entry at log position {} cannot be read", walk.lsn);
         if walk.end_lsn.is_some() || walk.lsn < self.durable_lsn {
-            return Err(damaged(&file.path, walk.position, what()));
+            return self.give_up(AcceptedLoss::AllAfterDamage, place, what(), replayed);
         }
         let proof = scanner.proof_of_durability(walk.position, walk.lsn).map_err(StorageError::io("reading", &file.path))?;
         if let Some(position) = proof {
             let what = format!("{}, but was durable when byte {position} was written", what());
-            return Err(damaged(&file.path, walk.position, what));
+            return self.give_up(AcceptedLoss::AllAfterDamage, place, what, replayed);
         }
-        replayed.torn_tail = step == Step::Broken || scanner.has_headless_block(walk).map_err(StorageError::io("reading", &file.path))?;
-        Ok(walk.lsn)
+        // A start after the clean stop would have begun another file.
+        let is_end_known = self.is_clean && file.header.start_lsn < walk.replay_lsn;
+        if walk.is_unreadable(scanner) && !is_end_known {
+            let what = "the disk cannot read the sector at which the log ends, or has its last commit".to_owned();
+            return self.give_up(AcceptedLoss::LastCommit, place, what, replayed);
+        }
+        replayed.torn_tail |= step == Step::Broken || scanner.has_headless_block(walk).map_err(StorageError::io("reading", &file.path))?;
+        Ok(())
     }
 
     /// The log, going on in a file of its own: what a torn tail left behind is never written after.
     fn go_on(self, mut files: Vec<FoundFile>, spares: Spares, end_lsn: Lsn, replayed: &Replayed) -> Result<Wal, StorageError> {
         let Spares { mut spares, mut next_number } = spares;
+        let file_bytes = self.make_room(&mut files)?;
         // Of starts that ended, or were refused, before they wrote an entry: each would leave one.
         while files.len() > 1 && files.last().is_some_and(|last| last.header.start_lsn == end_lsn) {
             let empty = files.pop().expect("there is a last one");
@@ -183,7 +217,7 @@ impl Opening<'_> {
             Some(spare) => spare,
             None => {
                 next_number += 1;
-                self.first_file(&directory.join(format!("{next_number:010}.spare")))?
+                self.first_file(&directory.join(format!("{next_number:010}.spare")), file_bytes)?
             }
         };
         let mut live: std::collections::VecDeque<_> = files.into_iter().map(FoundFile::into_live).collect();
@@ -234,8 +268,8 @@ impl Opening<'_> {
 
     /// A file to start with, in milliseconds: space, but no zeros. On a full disk only the header's block: the
     /// node starts, serves what it has, and takes records when there is room.
-    fn first_file(&self, path: &Path) -> Result<Spare, StorageError> {
-        match make_spare(self.disk.as_ref(), path, self.options.file_bytes) {
+    fn first_file(&self, path: &Path, bytes: u64) -> Result<Spare, StorageError> {
+        match make_spare(self.disk.as_ref(), path, bytes) {
             Err(error) if is_full(&error) => {
                 let handle = self.disk.open(path, OpenMode::Wal).map_err(StorageError::io("creating", path))?;
                 Ok(Spare { handle, path: path.to_owned(), length: FILE_HEADER_BYTES as u64, is_prewritten: false })
@@ -248,6 +282,8 @@ impl Opening<'_> {
 /// What lies in the directory.
 struct Found {
     files: Vec<FoundFile>,
+    /// Last files with an unreadable header and no entry, newest first.
+    empty: Vec<FoundFile>,
     spares: Spares,
 }
 
@@ -264,6 +300,10 @@ struct FoundFile {
     handle: FileHandle,
     header: FileHeader,
     length: u64,
+    /// False if the header cannot be read, and has to be derived.
+    has_header: bool,
+    /// The end of its last block, once it is scanned.
+    used_bytes: u64,
 }
 
 impl FoundFile {
@@ -284,7 +324,7 @@ impl FoundFile {
 
 impl Found {
     fn list(disk: &dyn Disk, pool: &Arc<ChunkPool>, directory: &Path) -> Result<Self, StorageError> {
-        let mut found = Found { files: Vec::new(), spares: Spares::default() };
+        let mut found = Found { files: Vec::new(), empty: Vec::new(), spares: Spares::default() };
         let mut names = disk.list(directory).map_err(StorageError::io("listing", directory))?;
         names.sort_unstable();
         for name in names {
@@ -307,24 +347,27 @@ impl Found {
 fn open_file(disk: &dyn Disk, pool: &Arc<ChunkPool>, name: &str, path: PathBuf) -> Result<FoundFile, StorageError> {
     let handle = disk.open(&path, OpenMode::Wal).map_err(StorageError::io("opening", &path))?;
     let length = handle.length().map_err(StorageError::io("reading", &path))?;
-    let block = read_range(handle.as_ref(), pool, 0, FILE_HEADER_BYTES).map_err(StorageError::io("reading", &path))?;
-    let header = FileHeader::read(&block).map_err(|error| damaged(&path, 0, error.to_string()))?;
+    let (block, unreadable) = read_range(handle.as_ref(), pool, 0, FILE_HEADER_BYTES).map_err(StorageError::io("reading", &path))?;
+    let has_header = unreadable.is_empty();
+    let header = match name.trim_end_matches(".wal").parse() {
+        Ok(sequence @ ..=COUNT_MAX) if !has_header => FileHeader { sequence, salt: 0, start_lsn: 0, has_references: true },
+        _ => FileHeader::read(&block).map_err(|error| damaged(&path, 0, error.to_string()))?,
+    };
     if name != file_name(header.sequence) {
         return Err(damaged(&path, 0, format!("its header contains the name {}", file_name(header.sequence))));
     }
-    Ok(FoundFile { path, handle, header, length })
+    Ok(FoundFile { path, handle, header, length, has_header, used_bytes: length })
 }
 
 fn damaged(path: &Path, position: u64, what: String) -> StorageError {
     StorageError::Damaged { path: path.to_owned(), position, what }
 }
 
-/// Reads an aligned range; what lies beyond the file's end is zeros.
-fn read_range(file: &dyn crate::disk::DiskFile, pool: &Arc<ChunkPool>, position: u64, length: usize) -> io::Result<ChunkSlice> {
+/// Reads an aligned range; what lies beyond the file's end is zeros. So are the unreadable blocks, whose positions it returns.
+fn read_range(file: &dyn crate::disk::DiskFile, pool: &Arc<ChunkPool>, position: u64, length: usize) -> io::Result<(ChunkSlice, Vec<u64>)> {
     let mut range = pool.take(length).take(length);
-    let read = file.read_at(range.bytes_mut(), position)?;
-    range.bytes_mut()[read..].fill(0);
-    Ok(range.freeze())
+    let unreadable = read_despite_bad_sectors(file, range.bytes_mut(), position)?;
+    Ok((range.freeze(), unreadable))
 }
 
 /// What was found at a position.
@@ -341,6 +384,8 @@ enum Step {
 /// Where the scan of a file stands.
 struct Walk {
     position: u64,
+    /// The end of the last block that was found, whole or not.
+    used_bytes: u64,
     lsn: Lsn,
     /// Where the next file starts: entries of this one from there on do not count.
     end_lsn: Option<Lsn>,
@@ -378,6 +423,7 @@ impl Walk {
         if self.position + total as u64 > scanner.length.next_multiple_of(BLOCK_BYTES as u64) {
             return Ok(Step::Broken);
         }
+        self.used_bytes = self.position + total as u64;
         let block_end = header.lsn + u64::from(header.payload_bytes);
         if block_end > self.replay_lsn {
             let block = scanner.bytes(self.position, total).map_err(WalkError::Disk)?;
@@ -437,11 +483,13 @@ struct Scanner<'a> {
     window: Option<(u64, ChunkSlice)>,
     window_bytes: usize,
     has_later_block: bool,
+    /// The positions of the unreadable blocks that it has met.
+    unreadable: Vec<u64>,
 }
 
 impl<'a> Scanner<'a> {
     fn new(file: &'a FoundFile, pool: &'a Arc<ChunkPool>) -> io::Result<Self> {
-        Ok(Scanner { length: file.length, file, pool, window: None, window_bytes: WINDOW_BYTES, has_later_block: false })
+        Ok(Scanner { length: file.length, file, pool, window: None, window_bytes: WINDOW_BYTES, has_later_block: false, unreadable: Vec::new() })
     }
 
     /// Reads whole chunks from here on. Replayed entries keep the chunk of their window, so a smaller window wastes its rest.
@@ -462,7 +510,8 @@ impl<'a> Scanner<'a> {
         let size = length.max(rest.min(self.window_bytes as u64) as usize);
         // Unless entries keep it, the chunk of the last window serves again.
         self.window = None;
-        let window = read_range(self.file.handle.as_ref(), self.pool, position, size)?;
+        let (window, unreadable) = read_range(self.file.handle.as_ref(), self.pool, position, size)?;
+        self.unreadable.extend(unreadable);
         self.window = Some((position, window.clone()));
         Ok(window.slice(0..length))
     }

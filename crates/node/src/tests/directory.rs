@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use chronik_controller::testing::config;
 use chronik_log::StorageError;
+use chronik_log::committed::CommittedIndex;
+use chronik_log::disk::RealDisk;
 use chronik_runtime::clock::now_ms;
 
 use crate::error::StartError;
@@ -61,4 +63,28 @@ fn a_log_without_the_file_that_says_whose_it_is_is_not_taken_over() {
     std::fs::remove_file(data_dir.path().join("node.properties")).unwrap();
     let error = bring_up(data_dir.path()).err().expect("it is somebody's").to_string();
     assert!(error.contains("node.properties is missing, but the directory contains a log"), "{error}");
+}
+
+#[test]
+fn repair_does_not_call_damaged_metadata_intact() {
+    let segment = format!("topics/{}/0/{:020}.log", chronik_state::ids::LogId::METADATA.topic, 0);
+    for file in [segment.as_str(), "metadata/vote"] {
+        let data_dir = tempfile::tempdir().unwrap();
+        (0..2).for_each(|_| start_and_stop(data_dir.path()));
+        let failures = || crate::repair_stopped(&config(data_dir.path()), true).unwrap().failures;
+        assert!(failures().is_empty());
+        let mut bytes = std::fs::read(data_dir.path().join(file)).unwrap();
+        bytes[30] ^= 1;
+        std::fs::write(data_dir.path().join(file), bytes).unwrap();
+        assert!(failures().concat().contains(file), "{:?}", failures());
+    }
+}
+
+#[test]
+fn repair_names_committed_metadata_that_is_lost() {
+    let data_dir = tempfile::tempdir().unwrap();
+    start_and_stop(data_dir.path());
+    CommittedIndex::open(&RealDisk, data_dir.path()).unwrap().note(99, true).unwrap();
+    let failures = crate::repair_stopped(&config(data_dir.path()), true).unwrap().failures;
+    assert!(failures.concat().contains("entry 99 was committed"), "{failures:?}");
 }

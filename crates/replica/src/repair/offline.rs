@@ -1,6 +1,5 @@
 //! Finds the damaged records of a stopped node, and gives them up if the operator accepts that (`chronik-server repair`).
 
-use std::error::Error;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -22,26 +21,30 @@ pub struct Damage {
 }
 
 /// Reads all records in the storage of a stopped node. With `discards`, empty batches take the place of the damaged ones.
-pub fn find_damage(storage: &Storage, data_dir: &Path, discards: bool) -> Result<Vec<Damage>, Box<dyn Error>> {
+/// Returns the damage, and the errors of the partitions and segments that could not be read or written.
+pub fn find_damage(storage: &Storage, data_dir: &Path, discards: bool) -> (Vec<Damage>, Vec<String>) {
     storage.load_damaged_segments();
     let mut ids = storage.log_ids();
     ids.sort_unstable();
-    let mut found = Vec::new();
+    let (mut found, mut failures) = (Vec::new(), Vec::new());
     for log in ids.into_iter().filter(|id| *id != LogId::METADATA).filter_map(|id| storage.log(id)) {
         let id = log.id();
         let directory = data_dir.join("topics").join(id.topic.to_string()).join(id.partition.to_string());
-        for base in log.segments(now_ms())? {
-            let damage = examine(storage, &log, base, discards)?;
-            found.extend(damage.map(|(offset, cause, discarded)| Damage {
-                directory: directory.clone(),
-                offset,
-                cause,
-                discarded,
-            }));
+        let bases = log.segments(now_ms()).inspect_err(|error| failures.push(error.to_string()));
+        for base in bases.unwrap_or_default() {
+            match examine(storage, &log, base, discards) {
+                Ok(Some((offset, cause, discarded))) => {
+                    found.push(Damage { directory: directory.clone(), offset, cause, discarded })
+                }
+                Ok(None) => {}
+                Err(error) => failures.push(format!("segment {base} in {}: {error}", directory.display())),
+            }
         }
     }
-    storage.save_damaged_segments()?;
-    Ok(found)
+    if let Err(error) = storage.save_damaged_segments() {
+        failures.push(format!("the list of damaged segments cannot be written: {error}"));
+    }
+    (found, failures)
 }
 
 type Finding = (Offset, String, Vec<Range<Offset>>);

@@ -7,7 +7,9 @@ use chronik_state::partition::compaction::{CopySource, Tombstones};
 
 use super::swap::Rewrite;
 use super::{CompactError, Compaction};
-use crate::disk::{OpenMode, cannot_be_opened, create_log_directory, is_cache_only, unscheduled};
+use crate::disk::{
+    OpenMode, cannot_be_opened, create_log_directory, is_cache_only, unscheduled, write_despite_bad_sector,
+};
 use crate::errors::ReadError;
 use crate::partition::mend::is_damage;
 use crate::partition::{PartitionLog, State};
@@ -173,7 +175,8 @@ impl Rewrite<'_> {
         let temporary = path.with_extension("tmp");
         let written = create_log_directory(disk.as_ref(), &log.directory()).and_then(|()| {
             let file = disk.open(&temporary, OpenMode::Write)?;
-            file.write_at(&[IoSlice::new(fields.as_flattened()), IoSlice::new(&checksum), IoSlice::new(&later)], 0)?;
+            let parts = [IoSlice::new(fields.as_flattened()), IoSlice::new(&checksum), IoSlice::new(&later)];
+            write_despite_bad_sector(file.as_ref(), &parts, 0)?;
             file.sync()?;
             disk.rename(&temporary, &path)
         });

@@ -1,0 +1,98 @@
+//! Makes each file and its copy equal at a start. The file decides, unless it cannot be read.
+
+use std::io::{self, IoSlice};
+use std::path::Path;
+
+use super::{CopyEvent, CopyingDisk, is_current, original_of};
+use crate::disk::{DiskFile, OpenMode, is_bad_sector};
+
+const PIECE_BYTES: usize = 64 << 10;
+/// With less free space the copies are removed: a start has to write a vote.
+const START_BYTES: u64 = 64 << 10;
+/// A new copy leaves this much space free.
+const LEFT_FREE_BYTES: u64 = 1 << 20;
+/// A copy while it is written. It has no file, so the next start removes it.
+const TEMPORARY: &str = ".new.copy";
+
+impl CopyingDisk {
+    /// Fails only if a wrong copy would stay. The reader of a file reports the faults of that file.
+    pub(super) fn reconcile(&self) -> io::Result<()> {
+        let is_full = self.free_bytes() < START_BYTES;
+        for directory in [&self.root, &self.metadata, &self.metadata_log] {
+            let names = self.disk.list(directory).unwrap_or_default();
+            let mut has_changed = false;
+            for name in &names {
+                let path = directory.join(name);
+                match (original_of(name), self.copy_of(&path)) {
+                    (Some(original), _) if !names.iter().any(|name| name == original) => self.remove_copy(&path)?,
+                    (None, Some(copy)) => has_changed |= self.reconcile_file(&path, &copy, is_full)?,
+                    _ => {}
+                }
+            }
+            if has_changed {
+                self.disk.sync_directory(directory)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a name has changed.
+    fn reconcile_file(&self, path: &Path, copy_path: &Path, is_full: bool) -> io::Result<bool> {
+        let Ok(file) = self.disk.open(path, OpenMode::Read) else { return Ok(false) };
+        let copy = self.disk.open(copy_path, OpenMode::Read).ok();
+        if let Some(copy) = copy.filter(|copy| is_current(file.as_ref(), copy.as_ref()).unwrap_or(false)) {
+            match (checksum(file.as_ref()), checksum(copy.as_ref())) {
+                (Ok(one), Ok(other)) if one == other && !is_full => return Ok(false),
+                (Ok(_), _) => {}
+                (Err(error), Ok(_)) if is_bad_sector(&error) => {
+                    copy.sync()?;
+                    self.disk.rename(copy_path, path)?;
+                    (self.report)(CopyEvent::Used(path.to_owned()));
+                }
+                // Each may have the sectors that the other lacks.
+                (Err(_), _) => return Ok(false),
+            }
+        }
+        self.remove_copy(copy_path)?;
+        let temporary = copy_path.with_file_name(TEMPORARY);
+        if let Err(error) = self.write_copy(path, &temporary).and_then(|()| self.disk.rename(&temporary, copy_path)) {
+            self.remove_copy(&temporary)?;
+            (self.report)(CopyEvent::Missing { path: path.to_owned(), cause: error.to_string() });
+        }
+        Ok(true)
+    }
+
+    fn write_copy(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let file = self.disk.open(from, OpenMode::Read)?;
+        if self.free_bytes() < file.length()? + LEFT_FREE_BYTES {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        let copy = self.disk.open(to, OpenMode::Write)?;
+        copy.set_length(0)?;
+        each_piece(file.as_ref(), &mut |piece, position| copy.write_cached(&[IoSlice::new(piece)], position))?;
+        copy.sync()
+    }
+
+    fn free_bytes(&self) -> u64 {
+        self.disk.space(&self.root).map_or(u64::MAX, |space| space.usable_bytes)
+    }
+}
+
+/// Not CRC-32C: a part that ends in its own CRC-32C would not change the result.
+fn checksum(file: &dyn DiskFile) -> io::Result<u32> {
+    let mut hasher = crc32fast::Hasher::new();
+    each_piece(file, &mut |piece, _| {
+        hasher.update(piece);
+        Ok(())
+    })?;
+    Ok(hasher.finalize())
+}
+
+fn each_piece(file: &dyn DiskFile, visit: &mut dyn FnMut(&[u8], u64) -> io::Result<()>) -> io::Result<()> {
+    let (mut buffer, mut position) = (vec![0; PIECE_BYTES.min(file.length()? as usize)], 0);
+    while let count @ 1.. = file.read_at(&mut buffer, position)? {
+        visit(&buffer[..count], position)?;
+        position += count as u64;
+    }
+    Ok(())
+}

@@ -1,0 +1,264 @@
+//! An unreadable sector in any file of a data directory, and a disk without a free byte.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use chronik_log::committed::CommittedIndex;
+use chronik_log::disk::{BLOCK_BYTES, Disk};
+use chronik_log::records::BatchBuilder;
+use chronik_log::snapshot::{self, Snapshot};
+use chronik_log::vote::{self, Vote};
+use chronik_log::{
+    AcceptedLoss, Append, Checked, CopyingDisk, Identity, LogConfig, Place, ReadRequest, Recovered, Storage,
+    StorageError, StorageOptions, SyncClass, mark,
+};
+use chronik_sim::disk::{Faults, SimDisk, Stop};
+use chronik_sim::random::Random;
+use chronik_state::ids::{LogId, TopicId};
+
+const LOG: LogId = LogId { topic: TopicId([5; 16]), partition: 0 };
+const NOW_MS: i64 = 1_000;
+const VOTE: Vote = Vote { term: 3, voted_for: 9 };
+/// The batches of each log that the checkpoint of [`filled`] covers.
+const COVERED: i64 = 12;
+const LARGE_BYTES: usize = 9_000;
+
+#[test]
+fn a_running_node_outlasts_a_bad_sector_anywhere() {
+    for (path, block) in blocks(&filled().0) {
+        let (disk, storage) = filled();
+        spoil(&disk, &path, block);
+        go_on(&disk, storage, &path);
+    }
+}
+
+#[test]
+fn after_a_clean_stop_no_bad_sector_prevents_the_start() {
+    let (stopped, storage) = filled();
+    storage.close(NOW_MS).unwrap();
+    for (path, block) in blocks(&stopped) {
+        let disk = stopped.restart(Stop::PowerCut);
+        spoil(&disk, &path, block);
+        let (storage, recovered) = open(&disk, AcceptedLoss::Nothing).unwrap();
+        assert!(recovered.clean && end(&storage) == COVERED);
+        go_on(&disk, storage, &path);
+    }
+}
+
+#[test]
+fn after_a_crash_only_entries_to_replay_are_lost_and_never_silently() {
+    let (crashed, storage) = filled();
+    (0..3).for_each(|_| append(&storage, LOG, 700));
+    let (mut refusals, mut doubts) = (0, 0);
+    for (path, block) in blocks(&crashed) {
+        let disk = crashed.restart(Stop::PowerCut);
+        spoil(&disk, &path, block);
+        let started = open(&disk, AcceptedLoss::LastCommit);
+        doubts += usize::from(started.as_ref().is_ok_and(|(_, recovered)| recovered.wal_loss.is_some()));
+        let (storage, recovered) = started.unwrap_or_else(|error| {
+            assert!(error.to_string().contains("repair --accept-data-loss"), "{error}");
+            refusals += 1;
+            open(&disk, AcceptedLoss::AllAfterDamage).unwrap()
+        });
+        let is_told = recovered.wal_loss.is_some() && recovered.torn_tail;
+        assert!(end(&storage) == COVERED + 3 || is_told && end(&storage) >= COVERED);
+        go_on(&disk, storage, &path);
+    }
+    // The first two commits; the last one, and the place of the next.
+    assert_eq!((refusals, doubts), (2, 2));
+}
+
+#[test]
+fn a_reused_file_without_a_header_does_not_hide_the_one_before_it() {
+    let (disk, storage) = filled();
+    append(&storage, LOG, 700);
+    let disk = disk.restart(Stop::PowerCut);
+    drop(open(&disk, AcceptedLoss::Nothing).unwrap());
+    spoil(&disk, &last_file(&disk, "wal").0, 0);
+    assert_eq!(end(&open(&disk, AcceptedLoss::Nothing).unwrap().0), COVERED + 1);
+}
+
+#[test]
+fn records_on_a_bad_last_block_are_not_overwritten_by_an_append() {
+    let (disk, storage) = filled();
+    let (path, length) = last_file(&disk, "log");
+    let before = disk.content(&path);
+    spoil(&disk, &path, length / BLOCK_BYTES as u64);
+    append(&storage, LOG, 700);
+    storage.upkeep(NOW_MS, true).unwrap();
+    assert_eq!(storage.damaged_segments().len(), 1);
+    assert!(disk.content(&path) == before);
+}
+
+#[test]
+fn a_batch_that_is_written_once_gets_its_place_behind_a_bad_sector() {
+    let (disk, storage) = filled();
+    storage.allow_references(true);
+    (0..3).for_each(|_| append(&storage, LOG, LARGE_BYTES));
+    let (path, length) = last_file(&disk, "log");
+    spoil(&disk, &path, length / BLOCK_BYTES as u64);
+    append(&storage, LOG, LARGE_BYTES);
+    assert_eq!((last_file(&disk, "log").0, storage.damaged_segments().len()), (path, 1));
+    let (storage, _) = open(&disk.restart(Stop::PowerCut), AcceptedLoss::Nothing).unwrap();
+    assert_eq!(discard(&storage), 1);
+    assert_eq!(end(&storage), COVERED + 4);
+}
+
+#[test]
+fn the_copy_of_a_vote_is_never_older_than_a_vote_that_was_given() {
+    let (before, _storage) = filled();
+    let next = Vote { term: 4, voted_for: 2 };
+    for operations in 1..10 {
+        let disk = before.restart(Stop::PowerCut);
+        disk.set_faults(Faults { cut_at: Some(disk.operations() + operations), ..Faults::default() });
+        let is_given = vote::write(copying(&disk).as_ref(), root(), next).is_ok();
+        let disk = disk.restart(Stop::PowerCut);
+        let (storage, _) = open(&disk, AcceptedLoss::Nothing).unwrap();
+        let found = vote::read(storage.disk(), root()).unwrap();
+        assert!(found == Some(next) || !is_given && found == Some(VOTE));
+        spoil(&disk, &root().join("metadata/vote"), 0);
+        assert_eq!(vote::read(storage.disk(), root()).unwrap(), found);
+    }
+}
+
+#[test]
+fn a_node_without_a_free_byte_starts_and_deletes() {
+    let mut disk = SimDisk::new(Random::new(1));
+    let start = |disk: &SimDisk| {
+        let options = StorageOptions { wal_file_bytes: 1 << 20, ..StorageOptions::new(root()) };
+        Storage::open(copying(disk), options, NOW_MS).unwrap().0
+    };
+    let mut storage = start(&disk);
+    append(&storage, LOG, 200_000);
+    storage.close(NOW_MS).unwrap();
+    for term in 1..6 {
+        // Another program has taken the space that the last start left.
+        disk = disk.restart(Stop::PowerCut);
+        disk.set_faults(Faults { capacity: Some(disk.used_bytes()), ..Faults::default() });
+        storage = start(&disk);
+        vote::write(storage.disk(), root(), Vote { term, ..VOTE }).unwrap();
+        append(&storage, LogId::METADATA, 100);
+        assert!(storage.is_full() && end(&storage) == 1);
+    }
+    storage.delete(LOG).unwrap();
+    let free_bytes = disk.space(root()).unwrap().usable_bytes;
+    let _ = storage.upkeep(NOW_MS, false);
+    assert!(disk.space(root()).unwrap().usable_bytes > free_bytes + 150_000);
+    assert_eq!(storage.log(LogId::METADATA).unwrap().log_end_offset(), 5);
+}
+
+fn root() -> &'static Path {
+    Path::new("/data")
+}
+
+fn options() -> StorageOptions {
+    StorageOptions {
+        wal_file_bytes: 80 << 10,
+        wal_reserve_bytes: 8 << 10,
+        disk_reserve_bytes: 64 << 10,
+        reference_bytes_min: 8 << 10,
+        chunk_bytes: 16 << 10,
+        recent_bytes_max: 0,
+        ..StorageOptions::new(root())
+    }
+}
+
+fn copying(disk: &SimDisk) -> Arc<dyn Disk> {
+    Arc::new(CopyingDisk::new(Arc::new(disk.clone()), root(), drop))
+}
+
+fn open(disk: &SimDisk, accepted_loss: AcceptedLoss) -> Result<(Arc<Storage>, Recovered), StorageError> {
+    Storage::open(copying(disk), StorageOptions { accepted_loss, seed: disk.operations(), ..options() }, NOW_MS)
+}
+
+fn append(storage: &Storage, id: LogId, bytes: usize) {
+    let mut builder = BatchBuilder::new();
+    builder.record(NOW_MS, None, Some(&vec![7; bytes]), &[]);
+    let append = Append { leader_epoch: 1, now_ms: NOW_MS, sync: SyncClass::Commit, privileged: id == LogId::METADATA };
+    storage.create(id, LogConfig::default()).unwrap().append(builder.build().as_valid(), append).unwrap();
+    storage.commit_segments(true, NOW_MS).unwrap();
+}
+
+fn end(storage: &Storage) -> i64 {
+    storage.log(LOG).unwrap().log_end_offset()
+}
+
+/// Returns a running node with every kind of file that a start reads.
+fn filled() -> (SimDisk, Arc<Storage>) {
+    let simulated = SimDisk::new(Random::new(1));
+    let (storage, _) = open(&simulated, AcceptedLoss::Nothing).unwrap();
+    let disk = storage.disk();
+    let identity = Identity { cluster_id: "c".into(), node_id: 1, directory_id: "d".into(), founded_alone: false };
+    identity.format(disk, root(), true).unwrap();
+    [Vote::default(), VOTE].into_iter().for_each(|given| vote::write(disk, root(), given).unwrap());
+    CommittedIndex::open(disk, root()).unwrap().note(7, true).unwrap();
+    mark::CLEAN.leave(disk, root(), 5).unwrap();
+    let image = Snapshot { end_offset: 0, epoch: 1, membership: None, payload: vec![1; 5_000] };
+    snapshot::write(disk, root(), &image, false).unwrap();
+    for _ in 0..COVERED {
+        [LOG, LogId::METADATA].into_iter().for_each(|id| append(&storage, id, 700));
+        storage.upkeep(NOW_MS, true).unwrap();
+    }
+    (simulated, storage)
+}
+
+fn blocks(disk: &SimDisk) -> Vec<(PathBuf, u64)> {
+    let of_file = |(path, length): (PathBuf, u64)| {
+        (0..length.div_ceil(BLOCK_BYTES as u64)).map(move |block| (path.clone(), block))
+    };
+    disk.files_below(root()).into_iter().flat_map(of_file).collect()
+}
+
+fn last_file(disk: &SimDisk, extension: &str) -> (PathBuf, u64) {
+    disk.files_below(root())
+        .into_iter()
+        .rfind(|(path, _)| path.extension().is_some_and(|own| own == extension))
+        .unwrap()
+}
+
+fn spoil(disk: &SimDisk, path: &Path, block: u64) {
+    println!("block {block} of {}", path.display());
+    disk.set_faults(Faults { bad_block: disk.block_of(path, block), ..Faults::default() });
+}
+
+/// Gives up the damaged records, and returns their number.
+fn discard(storage: &Storage) -> usize {
+    let log = storage.log(LOG).unwrap();
+    let lost = |base| match log.check(Place::start_of(base), u64::MAX, NOW_MS).unwrap() {
+        Checked::Damaged(place) => log.discard_damaged(place, NOW_MS).unwrap(),
+        _ => Vec::new(),
+    };
+    log.segments(NOW_MS).unwrap().into_iter().flat_map(lost).flatten().count()
+}
+
+/// Changes every file, restarts, and reads everything. Only records on the sector in `spoiled` may be gone.
+fn go_on(simulated: &SimDisk, storage: Arc<Storage>, spoiled: &Path) {
+    let (disk, end_offset) = (storage.disk(), end(&storage) + 8);
+    assert_eq!(vote::read(disk, root()).unwrap(), Some(VOTE));
+    let mut committed = CommittedIndex::open(disk, root()).unwrap();
+    assert_eq!(committed.index(), 7);
+    for term in 10..18 {
+        vote::write(disk, root(), Vote { term, ..VOTE }).unwrap();
+        committed.note(term, true).unwrap();
+        [LOG, LogId::METADATA].into_iter().for_each(|id| append(&storage, id, 700));
+        storage.upkeep(NOW_MS, true).unwrap();
+    }
+    storage.close(NOW_MS).unwrap();
+    let restarted = simulated.restart(Stop::PowerCut);
+    restarted.set_faults(simulated.faults());
+    assert!(Identity::read(copying(&restarted).as_ref(), root(), 1).unwrap().is_some());
+    let (storage, _) = open(&restarted, AcceptedLoss::Nothing).unwrap();
+    let disk = storage.disk();
+    assert_eq!(vote::read(disk, root()).unwrap(), Some(Vote { term: 17, ..VOTE }));
+    assert_eq!(CommittedIndex::open(disk, root()).unwrap().index(), 17);
+    assert_eq!(mark::CLEAN.take(disk, root()).unwrap(), Some(5));
+    assert_eq!(snapshot::read_latest(disk, root()).unwrap().unwrap().payload, [1; 5_000]);
+    let has_records = spoiled.ends_with(format!("{}/0/{:020}.log", LOG.topic, 0));
+    assert!(if has_records { 1..=7 } else { 0..=0 }.contains(&discard(&storage)));
+    for (id, end_offset) in [(LOG, end_offset), (LogId::METADATA, COVERED + 8)] {
+        for offset in 0..end_offset {
+            let request = ReadRequest { offset, max_bytes: 1, end_offset, at_least_one: true, now_ms: NOW_MS };
+            assert!(!storage.log(id).unwrap().read(request).unwrap().to_vec().unwrap().is_empty());
+        }
+    }
+}
