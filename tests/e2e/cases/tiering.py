@@ -339,3 +339,17 @@ def java_clients_read_every_byte(cx):
     java.wait_for("written")
     topic.seal()
     java.wait_for("all records are equal")
+
+
+@tiering_case
+def a_lost_segment_is_reported_without_a_reader(cx):
+    store = Directory(cx)
+    node, topic = single_node(cx, store), TieredTopic(cx, store)
+    topic.fill(150)
+    segment = (store.path / min(topic.keys())).parent
+    away = segment.rename(cx.directory / "away")
+    eventually(lambda: segment.name in problem(node, "TIER_FAILING"), "the status names the segment", timeout_s=60)
+    away.rename(segment)
+    eventually(lambda: not problem(node, "TIER_FAILING"), "the segment is back", timeout_s=60)
+    node.stop()
+    assert "not examined: the object store" in commands.run(cx, "repair", "-d", node.data_dir, bootstrap=False).out

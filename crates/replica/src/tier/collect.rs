@@ -1,14 +1,16 @@
 //! Deletes the objects that the metadata no longer refers to. The leader of a partition sweeps its directory, and the
-//! metadata leader removes the directories of topics.
+//! metadata leader removes the directories of topics. A sweep also fails while the store lacks a segment that it should have.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::rc::Rc;
 use std::time::Instant;
 
 use chronik_state::ids::LogId;
+use chronik_state::tier::TieredLog;
 use chronik_state::tier::collect::{is_dead_segment, is_dead_topic};
+use chronik_tier::ErrorKind;
 use chronik_tier::segment::{TierError, claim, names};
 use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -74,15 +76,55 @@ impl Collector<'_> {
         let parent = if log == ROOT { names::root(image.tier()) } else { names::partition(image.tier(), log) };
         let Some(parent) = parent else { return Ok(()) };
         claim(store, image.tier(), random()).await?;
-        let dead = store.directories(&parent).await?.into_iter().filter_map(|name| match log == ROOT {
-            true => names::parse_topic(&name)
+        let listed = store.directories(&parent).await?;
+        let dead = listed.iter().filter_map(|name| match log == ROOT {
+            true => names::parse_topic(name)
                 .filter(|(topic, generation)| is_dead_topic(&image, *topic, *generation))
                 .map(|(topic, generation)| names::topic(&parent, topic, generation)),
-            false => names::parse_segment(&name)
+            false => names::parse_segment(name)
                 .filter(|id| is_dead_segment(&image, log, *id))
                 .map(|id| names::segment(&parent, id)),
         });
-        self.delete_all(dead.collect(), if log == ROOT { 2 } else { 0 }).await
+        self.delete_all(dead.collect(), if log == ROOT { 2 } else { 0 }).await?;
+        match image.tier().log(log) {
+            Some(tiered) => self.find_lost(log, tiered, &parent, &listed).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Looks for the segments of `tiered` among the directories that were `listed` afterwards.
+    async fn find_lost(
+        &self,
+        log: LogId,
+        tiered: &TieredLog,
+        parent: &str,
+        listed: &[String],
+    ) -> Result<(), TierError> {
+        let listed: BTreeSet<_> = listed.iter().map(|name| format!("{parent}/{name}")).collect();
+        for segment in tiered.segments_from(tiered.start_offset()) {
+            let directory = names::segment(parent, segment.id);
+            if listed.contains(&directory) {
+                continue;
+            }
+            // Some stores list a new object late.
+            match self.worker.store.head(&names::index(&directory)).await {
+                Err(error) if error.kind != ErrorKind::NotFound => return Err(error.into()),
+                Err(_)
+                    if self
+                        .worker
+                        .manager
+                        .metadata
+                        .image()
+                        .tier()
+                        .log(log)
+                        .is_some_and(|now| now.contains(segment.id)) =>
+                {
+                    return Err(TierError::Lost { directory, end_offset: segment.end_offset });
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// A failure does not stop the deletions in progress, but no further one begins.

@@ -29,6 +29,11 @@ pub enum TierError {
     Store(#[from] StoreError),
     #[error("the object {0} is damaged or has an unknown version")]
     Damaged(String),
+    #[error(
+        "the store has lost the segment {directory}. Restore its objects, or give up the records before offset \
+         {end_offset} with DeleteRecords"
+    )]
+    Lost { directory: String, end_offset: i64 },
     #[error("the store did not answer in time")]
     TimedOut,
     #[error("{0}")]

@@ -43,7 +43,8 @@ pub(super) fn part(segment: &str, number: u32) -> String {
     format!("{segment}/{number:05}.part")
 }
 
-pub(super) fn index(segment: &str) -> String {
+/// Returns the key of the index in the directory of an upload.
+pub fn index(segment: &str) -> String {
     format!("{segment}/index")
 }
 
