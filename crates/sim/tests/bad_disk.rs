@@ -133,7 +133,7 @@ fn a_node_without_a_free_byte_starts_and_deletes() {
     storage.close(NOW_MS).unwrap();
     for term in 1..6 {
         // Another program has taken the space that the last start left.
-        disk = disk.restart(Stop::PowerCut);
+        disk = disk.restart(Stop::Kill);
         disk.set_faults(Faults { capacity: Some(disk.used_bytes()), ..Faults::default() });
         storage = start(&disk);
         vote::write(storage.disk(), root(), Vote { term, ..VOTE }).unwrap();

@@ -211,7 +211,7 @@ def backups_share_chunks_and_damage_is_named(cx):
     equal(backups("verify", code=FAILED)["damaged"], [damaged, missing])
     assert damaged in backups.run("restore", "--prefix", "a.", code=FAILED).error
     assert_closed(cx.port, f"a.{topic}")
-    assert "not complete" in backups.run("create", "--dry-run").error
+    assert "not complete" in backups.run("create", "--dry-run", code=11).out
     commands.run(cx, "topic", "delete", f"a.{topic}", "--yes")
     faults = [store.fail(kind, methods=("PUT",), path=path, times=1) for kind in ("cut", "lose") for path in ("/data/", ".manifest")]
     newest = backups("create", "--full")["backup"]
