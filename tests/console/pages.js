@@ -21,7 +21,7 @@ const MAIN_VIEWS = {
 
 /** @type {typeof MAIN_VIEWS} */
 const OTHER_VIEWS = {
-  "all-records": ["records", /^[\d,]+ records$/],
+  "all-records": ["records", /^At least [\d,]+ records$/, "An open transaction withholds"],
   record: ["records?topic=orders&q=4711&record=orders:0:120", "Neighbours", "Passed", "Not yet"],
   "odd-records": ["records?topic=odd", "tombstone"],
   "decoded-record": ["records?topic=shipments&record=shipments:0:1", "AVRO, schema"],

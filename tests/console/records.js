@@ -36,10 +36,10 @@ export async function oddRecords(ui) {
  */
 export async function keyboard(ui) {
   const { page } = ui;
-  await ui.visit("records", "Complete");
+  await ui.visit("records", "An open transaction withholds");
   await page.keyboard.press("/");
   await page.keyboard.type("order_id:4711\n");
-  await ui.sees(/^2 records$/);
+  await ui.sees(/^At least 2 records$/);
   await ui.settle();
   const isOnHit = () => page.evaluate(() => Boolean(document.activeElement?.closest(".hits")));
   for (let presses = 0; !(await isOnHit()); presses++) {
@@ -56,7 +56,7 @@ export async function keyboard(ui) {
 /** @param {Console} ui */
 export async function narrowing(ui) {
   const { page } = ui;
-  await ui.visit("records", "Complete");
+  await ui.visit("records", "An open transaction withholds");
   await ui.press("All topics");
   await page.getByRole("checkbox", { name: "orders" }).check();
   await ui.sees(/^3,000 records$/);
@@ -93,6 +93,21 @@ export async function narrowing(ui) {
   assert.equal(await page.locator(".wrong-query").innerText(), "region:[eu us] ");
   assert.match(await page.locator(".wrong-query mark").innerText(), /^u/);
   await ui.check("wrong-query");
+}
+
+/**
+ * A query in another notation leads to its records, and a piece of JSON that is no query finds them.
+ * @param {Console} ui
+ */
+export async function pastedText(ui) {
+  await ui.visit("records?topic=payments&q=order_id%3D4711", "1 record matches a similar query", "as written");
+  await ui.check("suggestion");
+  await ui.press("Show them");
+  await ui.sees(/^1 record$/);
+  await ui.fill({ Query: '"order_id": 4711,' });
+  await ui.page.keyboard.press("Enter");
+  await ui.sees("The text was searched as it is");
+  await ui.sees(/^1 record$/);
 }
 
 /**

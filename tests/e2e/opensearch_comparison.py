@@ -26,11 +26,13 @@ from opensearchpy import OpenSearch, TransportError
 
 INDEX, RECORDS, PARTITIONS = "orders", 400, 3
 DAY_MS = 86_400_000
-WORDS = ["card", "declined", "timeout", "gift", "wrap", "Müller", "door", "call", "delivery", "second", "attempt", "REFUND", "refunded", "404", "retry", "北京"]
+WORDS = ["card", "declined", "timeout", "gift", "wrap", "Müller", "door", "call", "delivery", "second", "attempt", "REFUND", "refunded", "404", "retry"]
+WORDS += ["card_declined", "192.0.2.1", "192.0.2.10", "gift.example", "北京"]
 STATUSES = ["Paid", "paid", "Shipped", "In Transit", "cancelled"]
 SKUS = [f"SKU-{number}" for number in range(12)]
 # The types that Chronik reports for these fields. Dynamic mapping would choose by the first value.
 MAPPING = {"@timestamp": "date", "due": "date", "amount": "double", "_key": "keyword"}
+COUNTS = Path(__file__).resolve().parents[2] / "crates/query/tests/engine/elastic-counts.json"
 SORT = [{"@timestamp": "desc"}]
 
 
@@ -127,6 +129,7 @@ class Generator:
         return self.pick([
             self.limits(time) | {"format": "epoch_millis"},
             self.limits(lambda: time() // 1000) | {"format": "epoch_second"},
+            self.limits(time),
             self.limits(lambda: iso(time())),
             self.limits(lambda: iso(time())[:10]),
             self.limits(lambda: iso(time())[:16]),
@@ -141,7 +144,7 @@ class Generator:
                 word, f"note:{word}", f'"{" ".join(self.words(2))}"', f'customer.name:"{word}"', f"note:{word[:3]}*",
                 f"tags:{word[0]}?{word[2:]}", f'status.keyword:"{self.pick(STATUSES)}"', f"count:{low % 10}", "express:true",
                 f"amount:[{low} TO {low + 9}}}", f"amount:>={low}", f"count:[* TO {low % 10}]", "_exists_:due", "tags:*",
-                f"note:({word} OR {self.pick(WORDS[:-1])})",
+                f"note:({word} OR {self.pick(WORDS[:-1])})", f"due:{iso(self.pick(self.times))[:10]}",
             ])  # fmt: skip
 
         parts = [f"({self.lucene(depth + 1)})" if depth < 1 and self.random.random() < 0.2 else term() for _ in range(self.random.randint(1, 3))]
@@ -205,12 +208,14 @@ class Generator:
 
     def body(self):
         body = {"query": self.query(), "size": RECORDS, "sort": SORT, "_source": False}
+        # Without a total, OpenSearch 3.5 lets `search_after` replace the end of a lone range of times, and returns hits beyond it.
+        tracks = [True, "@timestamp" in json.dumps(body["query"])]
         return body | self.pick([
             {}, {}, {},
             {"size": 0, "aggs": {"outer": self.aggregation()}},
             {"size": 0, "aggs": {"outer": self.aggregation()}},
             {"size": 5, "from": self.random.randint(0, 9), "sort": [{"@timestamp": {"order": "asc"}}], "_source": True},
-            {"size": 3, "search_after": [self.pick(self.times)], "track_total_hits": self.pick([True, False])},
+            {"size": 3, "search_after": [self.pick(self.times)], "track_total_hits": self.pick(tracks)},
             {"size": 3, "_source": self.pick([["customer.*", "note"], {"includes": ["items"], "excludes": ["*.sku"]}, "status"])},
             {"size": 3, "fields": ["note", "customer.*", "items.quantity", {"field": "@timestamp", "format": "epoch_millis"}]},
         ])  # fmt: skip
@@ -250,13 +255,25 @@ def difference(ours, theirs, path=""):
     return None if ours == theirs or is_close else f"{path}: Chronik {str(ours)[:300]}, OpenSearch {str(theirs)[:300]}"
 
 
+def wrong_counts(opensearch):
+    """Returns the counts of the engine's tests that OpenSearch, with dynamic mapping, does not confirm."""
+    cases, wrong = json.loads(COUNTS.read_text()), []
+    for document in cases["documents"]:
+        opensearch.index(index="counts", body=document, refresh=True)
+    for expected, query in cases["counts"]:
+        count = opensearch.count(index="counts", body={"query": {"query_string": {"query": query}} if isinstance(query, str) else query})["count"]
+        if count != expected:
+            wrong.append(f"{query}\n    {COUNTS.name} has {expected}, OpenSearch {count}")
+    return wrong
+
+
 def compare(cx, server, options):
     generator, opensearch = Generator(options.seed), server.client()
     load(cx, generator, opensearch)
     chronik = OpenSearch(f"http://127.0.0.1:{cx.broker.http_port}/es", timeout=120)
     known = {"query": {"term": {"status": "Paid"}}, "size": 0}
     assert difference(response(chronik, known), response(opensearch, known)), "a documented difference goes unnoticed"
-    differences, selective, refused = [], 0, 0
+    differences, selective, refused = wrong_counts(opensearch), 0, 0
     for _ in range(options.requests):
         body = generator.body()
         ours, theirs = response(chronik, body), response(opensearch, body)

@@ -142,7 +142,11 @@ impl<'a> Cluster<'a> {
             not_examined: &report.not_examined,
             version: VERSION,
             chronik_version: report.chronik_version,
-            metadata: Metadata { leader: health.metadata_leader, term: report.term, leaderless_ms: report.leaderless_ms },
+            metadata: Metadata {
+                leader: health.metadata_leader,
+                term: report.term,
+                leaderless_ms: report.leaderless_ms,
+            },
             topics: counts.topics,
             partitions: counts.partitions,
             offline_partitions: counts.offline,

@@ -76,9 +76,13 @@ pub(crate) fn foreign_owner(data_dir: &Path) -> Option<u32> {
 }
 
 pub(crate) fn not_ours(command: &str, data_dir: &Path, owner: u32) -> Exit {
-    let problem = Problem::error(Code::Denied, format!("{} belongs to user {owner}", data_dir.join(IDENTITY).display()))
-        .why("no node runs in this directory, and the node could not open files that another user creates")
-        .fix(format!("{command} as that user: sudo -u '#{owner}' chronik-server {command} -d {}", data_dir.display()));
+    let problem =
+        Problem::error(Code::Denied, format!("{} belongs to user {owner}", data_dir.join(IDENTITY).display()))
+            .why("no node runs in this directory, and the node could not open files that another user creates")
+            .fix(format!(
+                "{command} as that user: sudo -u '#{owner}' chronik-server {command} -d {}",
+                data_dir.display()
+            ));
     print::problems(&[problem]);
     Exit::Denied
 }
@@ -86,7 +90,8 @@ pub(crate) fn not_ours(command: &str, data_dir: &Path, owner: u32) -> Exit {
 fn tell(done: &Compaction, is_running: bool, output: Output) {
     let Compaction { node_id, before, after, topics, duration } = done;
     if output != Output::Table {
-        let wal_use = |wal: &chronik_node::WalUse| json!({ "file_bytes": wal.file_bytes, "replay_bytes": wal.replay_bytes });
+        let wal_use =
+            |wal: &chronik_node::WalUse| json!({ "file_bytes": wal.file_bytes, "replay_bytes": wal.replay_bytes });
         let document = json!({
             "node_id": node_id,
             "was_running": is_running,
@@ -110,8 +115,14 @@ fn tell(done: &Compaction, is_running: bool, output: Output) {
         row("replayed at start", before.replay_bytes, after.replay_bytes),
     ];
     if let Some(topics) = topics.filter(|topics| topics.partitions > 0) {
-        let columns = [Column::left("COMPACTED PARTITIONS"), Column::right("BEFORE"), Column::right("AFTER"), Column::right("DIRTY")];
-        let mut row = row(&topics.partitions.to_string(), topics.bytes.saturating_add(topics.removed_bytes), topics.bytes);
+        let columns = [
+            Column::left("COMPACTED PARTITIONS"),
+            Column::right("BEFORE"),
+            Column::right("AFTER"),
+            Column::right("DIRTY"),
+        ];
+        let mut row =
+            row(&topics.partitions.to_string(), topics.bytes.saturating_add(topics.removed_bytes), topics.bytes);
         row.push(print::bytes(topics.dirty_bytes));
         print::out(&format!("{}\n", print::aligned(&columns, &[row])));
     }
@@ -119,7 +130,11 @@ fn tell(done: &Compaction, is_running: bool, output: Output) {
         print::out("not compacted: topics with cleanup.policy=compact, which need a running node and chronik.version 4\n\n");
     }
     let state = if is_running { "running" } else { "stopped" };
-    print::out(&format!("{}\nnode {node_id} ({state}), compacted in {:.2} s\n", print::aligned(&columns, &rows), duration.as_secs_f64()));
+    print::out(&format!(
+        "{}\nnode {node_id} ({state}), compacted in {:.2} s\n",
+        print::aligned(&columns, &rows),
+        duration.as_secs_f64()
+    ));
 }
 
 pub(crate) fn explain(error: CompactError, config: &Config) -> (Problem, Exit) {
@@ -129,7 +144,9 @@ pub(crate) fn explain(error: CompactError, config: &Config) -> (Problem, Exit) {
             let fix = "give the data directory of a node, -d DIR, or its configuration file, -c FILE";
             (problem(Code::NoDataDirectory).why("the directory contains no node.properties").fix(fix), Exit::NotFound)
         }
-        CompactError::Denied(_) => (problem(Code::Denied).fix("run the command as the user who runs the node, or as root"), Exit::Denied),
+        CompactError::Denied(_) => {
+            (problem(Code::Denied).fix("run the command as the user who runs the node, or as root"), Exit::Denied)
+        }
         CompactError::InUse(_) => {
             let why = "two processes that write to the same log would corrupt it";
             let fix = "retry once the node has started, or stop the node: a clean stop compacts as well";

@@ -88,13 +88,16 @@ fn disk(error: &dyn std::error::Error, path: &Path, source: &io::Error) -> Probl
     let directory = path.parent().unwrap_or(path).display();
     let fix = match source.kind() {
         ErrorKind::PermissionDenied => {
-            format!("give the user who runs the node read and write access to {directory}, or choose another --data-dir")
+            format!(
+                "give the user who runs the node read and write access to {directory}, or choose another --data-dir"
+            )
         }
         ErrorKind::AlreadyExists | ErrorKind::NotADirectory => {
             format!("{directory} is not a directory: move that file away, or choose another --data-dir")
         }
         ErrorKind::ReadOnlyFilesystem => {
-            "choose a writable data_dir; a systemd service can write only where its unit allows it (ReadWritePaths=)".to_owned()
+            "choose a writable data_dir; a systemd service can write only where its unit allows it (ReadWritePaths=)"
+                .to_owned()
         }
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
             "free disk space, or choose a --data-dir on a disk with more space".to_owned()
@@ -131,10 +134,15 @@ mod tests {
     fn advice_for_lost_files_depends_on_the_nodes_that_have_copies() {
         let lost = || RunError::Start(StartError::Storage(StorageError::Lost { path: "data".into() }));
         let damaged = |what: &str| {
-            RunError::Start(StartError::Storage(StorageError::Damaged { path: "data/wal".into(), position: 0, what: what.to_owned() }))
+            RunError::Start(StartError::Storage(StorageError::Damaged {
+                path: "data/wal".into(),
+                position: 0,
+                what: what.to_owned(),
+            }))
         };
         let listen = ([127, 0, 0, 1], 0).into();
-        let one_leader = |part| Config { one_leader: Some(OneLeader { part, replica_lag_max_ms: 1 }), ..Config::default() };
+        let one_leader =
+            |part| Config { one_leader: Some(OneLeader { part, replica_lag_max_ms: 1 }), ..Config::default() };
         for (config, advice) in [
             (Config::default(), "restore a backup of the whole data directory"),
             (
@@ -155,8 +163,14 @@ mod tests {
     #[test]
     fn what_to_do_about_a_directory_depends_on_how_it_was_refused() {
         for (error, fix) in [
-            (refused(ErrorKind::PermissionDenied), "give the user who runs the node read and write access to data, or choose another"),
-            (refused(ErrorKind::NotADirectory), "data is not a directory: move that file away, or choose another --data-dir"),
+            (
+                refused(ErrorKind::PermissionDenied),
+                "give the user who runs the node read and write access to data, or choose another",
+            ),
+            (
+                refused(ErrorKind::NotADirectory),
+                "data is not a directory: move that file away, or choose another --data-dir",
+            ),
             (
                 refused(ErrorKind::ReadOnlyFilesystem),
                 "choose a writable data_dir; a systemd service can write only where its unit allows it (ReadWritePaths=)",

@@ -80,8 +80,13 @@ fn an_address_to_listen_on_must_be_known_here() {
 fn an_unknown_variable_is_a_warning_and_with_strict_an_error() {
     let variable = [("CHRONIK_ADVERTIZE", "x")];
     let texts = ["unknown environment variable CHRONIK_ADVERTIZE", "did you mean CHRONIK_ADVERTISE?"];
-    Workplace::new().run(&["config", "check"], &variable).says(0, &[&["warning[CHK0108]", "no setting has this name, so the variable has no effect"], &texts[..]].concat());
-    Workplace::new().run(&["config", "check", "--strict"], &variable).says(3, &[&["error[CHK0108]"], &texts[..]].concat());
+    Workplace::new().run(&["config", "check"], &variable).says(
+        0,
+        &[&["warning[CHK0108]", "no setting has this name, so the variable has no effect"], &texts[..]].concat(),
+    );
+    Workplace::new()
+        .run(&["config", "check", "--strict"], &variable)
+        .says(3, &[&["error[CHK0108]"], &texts[..]].concat());
     let far = [("CHRONIK_FROBNICATE", "x")];
     Workplace::new().run(&["config", "check"], &far).says(0, &["config env` lists every variable"]);
 }
@@ -133,9 +138,18 @@ fn bad_values_of_several_names_are_told_at_once() {
     let run = Workplace::new().run(&["config", "check", "--data-dir", "", "--wal-followers", "x"], &variables);
     run.says(3, &["6 errors; the server was not started"]);
     for texts in [
-        ["error[CHK0105]: CHRONIK_NODE_ID: 99999999999999999999 is outside the range", "give a number from 0 to 2147483647"],
-        ["error[CHK0103]: CHRONIK_KAFKA__DELETE__TOPIC__ENABLE: expected true or false, found `yes`", "write true or false"],
-        ["error[CHK0103]: CHRONIK_RAFT_ELECTION_TIMEOUT_MS: expected a whole number", "set CHRONIK_RAFT__ELECTION_TIMEOUT_MS instead"],
+        [
+            "error[CHK0105]: CHRONIK_NODE_ID: 99999999999999999999 is outside the range",
+            "give a number from 0 to 2147483647",
+        ],
+        [
+            "error[CHK0103]: CHRONIK_KAFKA__DELETE__TOPIC__ENABLE: expected true or false, found `yes`",
+            "write true or false",
+        ],
+        [
+            "error[CHK0103]: CHRONIK_RAFT_ELECTION_TIMEOUT_MS: expected a whole number",
+            "set CHRONIK_RAFT__ELECTION_TIMEOUT_MS instead",
+        ],
         ["error[CHK0109]: the value is empty", "give a value, or unset CHRONIK_METRICS_PORT"],
         ["error[CHK0109]: the value is empty", "give a value, or remove --data-dir"],
         ["error[CHK0106]: --wal-followers: `x` has no port", "use `followers` in [replication] of the file instead"],
@@ -172,10 +186,32 @@ fn a_node_id_without_a_cluster_is_honoured_with_a_warning() {
 #[test]
 fn variables_of_a_cluster_are_not_passed_over_by_a_single_node() {
     for (name, value, texts) in [
-        ("CHRONIK_CLUSTER_DISCOVERY_MODE", "static", ["error[CHK0201]: `cluster.discovery.mode` applies only to the nodes of a cluster", "[[peers]]"]),
-        ("CHRONIK_CLUSTER_DNS_SERVICE", "x", ["error[CHK0201]: `cluster.discovery.dns_service` applies only to the nodes of a cluster", "CHRONIK_CLUSTER_PEERS"]),
-        ("CHRONIK_RAFT_ADDR", "localhost:1", ["error[CHK0201]: `node.addresses.raft` applies only to", "CHRONIK_RAFT_ADDR"]),
-        ("CHRONIK_RAFT_PEERS", "2@x:1", ["warning[CHK0301]: CHRONIK_RAFT_PEERS is an old name; it still works", "error[CHK0209]: `node_id` is not set, so this node could be any of [2]"]),
+        (
+            "CHRONIK_CLUSTER_DISCOVERY_MODE",
+            "static",
+            ["error[CHK0201]: `cluster.discovery.mode` applies only to the nodes of a cluster", "[[peers]]"],
+        ),
+        (
+            "CHRONIK_CLUSTER_DNS_SERVICE",
+            "x",
+            [
+                "error[CHK0201]: `cluster.discovery.dns_service` applies only to the nodes of a cluster",
+                "CHRONIK_CLUSTER_PEERS",
+            ],
+        ),
+        (
+            "CHRONIK_RAFT_ADDR",
+            "localhost:1",
+            ["error[CHK0201]: `node.addresses.raft` applies only to", "CHRONIK_RAFT_ADDR"],
+        ),
+        (
+            "CHRONIK_RAFT_PEERS",
+            "2@x:1",
+            [
+                "warning[CHK0301]: CHRONIK_RAFT_PEERS is an old name; it still works",
+                "error[CHK0209]: `node_id` is not set, so this node could be any of [2]",
+            ],
+        ),
     ] {
         Workplace::new().run(&["start"], &[(name, value)]).says(3, &texts);
     }
@@ -232,17 +268,48 @@ fn old_names_that_mean_something_on_one_node_work_with_a_warning() {
     show(&[], &[("CHRONIK_ADMIN_PORT", "7")], "set CHRONIK_NODE__ADDRESSES__HTTP=HOST:PORT", http, "[::]:7");
     show(&[], &[("CHRONIK_METRICS_PORT", "7")], "set CHRONIK_NODE__ADDRESSES__METRICS=HOST:PORT", metrics, "[::]:7");
     let peers = [("CHRONIK_CLUSTER_PEERS", "localhost:1:2:3,localhost:4:5:6"), ("CHRONIK_NODE_ID", "1")];
-    let in_cluster = |name, value, warning, key, shown| show(&[], &[&peers[..], &[(name, value)]].concat(), warning, key, shown);
+    let in_cluster =
+        |name, value, warning, key, shown| show(&[], &[&peers[..], &[(name, value)]].concat(), warning, key, shown);
     let (wal, raft) = ("node.addresses.wal", "node.addresses.raft");
-    in_cluster("CHRONIK_WAL_RECEIVER_ADDR", "127.0.0.1:7", "CHRONIK_NODE__ADDRESSES__WAL=HOST:PORT", wal, "127.0.0.1:7");
+    in_cluster(
+        "CHRONIK_WAL_RECEIVER_ADDR",
+        "127.0.0.1:7",
+        "CHRONIK_NODE__ADDRESSES__WAL=HOST:PORT",
+        wal,
+        "127.0.0.1:7",
+    );
     in_cluster("CHRONIK_WAL_RECEIVER_PORT", "7", "CHRONIK_NODE__ADDRESSES__WAL=HOST:PORT", wal, "0.0.0.0:7");
     in_cluster("CHRONIK_RAFT_ADDR", "127.0.0.1:7", "CHRONIK_NODE__ADDRESSES__RAFT=HOST:PORT", raft, "127.0.0.1:7");
-    in_cluster("CHRONIK_RAFT_SNAPSHOT_SIZE_MB", "9", "CHRONIK_RAFT__SNAPSHOT_MAX_LOG_SIZE_MB", "raft.snapshot_max_log_size_mb", "9");
+    in_cluster(
+        "CHRONIK_RAFT_SNAPSHOT_SIZE_MB",
+        "9",
+        "CHRONIK_RAFT__SNAPSHOT_MAX_LOG_SIZE_MB",
+        "raft.snapshot_max_log_size_mb",
+        "9",
+    );
     let discovery = "replication.discovery_interval_secs";
-    in_cluster("CHRONIK_FOLLOWER_DISCOVERY_INTERVAL_SECS", "7", "CHRONIK_REPLICATION__DISCOVERY_INTERVAL_SECS", discovery, "7");
+    in_cluster(
+        "CHRONIK_FOLLOWER_DISCOVERY_INTERVAL_SECS",
+        "7",
+        "CHRONIK_REPLICATION__DISCOVERY_INTERVAL_SECS",
+        discovery,
+        "7",
+    );
     let followers = "replication.fetch_from_followers";
-    in_cluster("CHRONIK_FETCH_FROM_FOLLOWERS", "false", "CHRONIK_REPLICATION__FETCH_FROM_FOLLOWERS", followers, "false");
-    in_cluster("CHRONIK_RAFT_ELECTION_TIMEOUT_MS", "900", "CHRONIK_RAFT__ELECTION_TIMEOUT_MS", "raft.election_timeout_ms", "900");
+    in_cluster(
+        "CHRONIK_FETCH_FROM_FOLLOWERS",
+        "false",
+        "CHRONIK_REPLICATION__FETCH_FROM_FOLLOWERS",
+        followers,
+        "false",
+    );
+    in_cluster(
+        "CHRONIK_RAFT_ELECTION_TIMEOUT_MS",
+        "900",
+        "CHRONIK_RAFT__ELECTION_TIMEOUT_MS",
+        "raft.election_timeout_ms",
+        "900",
+    );
     let before = workplace.run(&["--kafka-port", "21100", "config", "show"], &[]);
     before.says(0, &["warning[CHK0301]: --kafka-port"]);
 }
@@ -260,8 +327,14 @@ fn old_names_that_cannot_be_honoured_stop_the_start() {
     let start = |arguments: &[&str], texts: &[&str]| {
         Workplace::new().run(&[&["start"], arguments].concat(), &[]).says(3, texts);
     };
-    start(&["--raft-addr", "x:1"], &["error[CHK0201]: `node.addresses.raft` applies only to", "command line: --raft-addr"]);
-    start(&["--admin-port", "1", "--search-port", "2"], &["error[CHK0110]: --admin-port and --search-port both set `node.addresses.http`"]);
+    start(
+        &["--raft-addr", "x:1"],
+        &["error[CHK0201]: `node.addresses.raft` applies only to", "command line: --raft-addr"],
+    );
+    start(
+        &["--admin-port", "1", "--search-port", "2"],
+        &["error[CHK0110]: --admin-port and --search-port both set `node.addresses.http`"],
+    );
     start(&["--advertised-port", "1"], &["an advertised port needs a host", "--advertise HOST:PORT"]);
     start(
         &["--kafka-port", "1", "--bind", "127.0.0.1:2"],
@@ -275,7 +348,11 @@ fn commands_of_a_cluster_and_old_commands_are_answered() {
     let run = |arguments: &[&str]| Workplace::new().run(arguments, &[]);
     run(&["cluster"]).says(
         3,
-        &["error[CHK0302]: `cluster` cannot start: no peers are listed", "chronik-server start --config FILE", "chronik-server cluster status"],
+        &[
+            "error[CHK0302]: `cluster` cannot start: no peers are listed",
+            "chronik-server start --config FILE",
+            "chronik-server cluster status",
+        ],
     );
     run(&["raft-cluster", "--node-id", "1", "--bootstrap"])
         .says(3, &["error[CHK0302]: `raft-cluster` cannot start: no peers are listed", "CHRONIK_CLUSTER_PEERS"]);
@@ -356,8 +433,10 @@ fn a_switch_that_says_what_the_list_of_peers_says_does_nothing() {
     check(&[("CHRONIK_CLUSTER_ENABLED", "true")]).says(0, &[needless, "if and only if its peers are listed"]);
     check(&[("CHRONIK_CLUSTER_ENABLED", "false")]).says(0, &[needless]);
     check(&[("CHRONIK_CLUSTER_ENABLED", "true"), peers, ("CHRONIK_NODE_ID", "1")]).says(0, &[needless]);
-    check(&[("CHRONIK_CLUSTER_ENABLED", "false"), peers, ("CHRONIK_NODE_ID", "1")])
-        .says(3, &["error[CHK0113]: the cluster is disabled, but its peers are listed", "CHRONIK_CLUSTER_ENABLED=false"]);
+    check(&[("CHRONIK_CLUSTER_ENABLED", "false"), peers, ("CHRONIK_NODE_ID", "1")]).says(
+        3,
+        &["error[CHK0113]: the cluster is disabled, but its peers are listed", "CHRONIK_CLUSTER_ENABLED=false"],
+    );
     check(&[("CHRONIK_CLUSTER_ENABLED", "maybe")]).says(3, &["expected true or false, found `maybe`"]);
 }
 
@@ -369,7 +448,8 @@ fn a_comma_may_end_a_list() {
     assert_eq!(peers, "n2:3");
     let twice = [("CHRONIK_CLUSTER_PEERS", "n1:1:2:3,,n2:1:2:3"), ("CHRONIK_NODE_ID", "1")];
     workplace.run(&["config", "check"], &twice).says(3, &["CHRONIK_CLUSTER_PEERS: "]);
-    let (followers, _) = shown(&workplace, &[], &[("CHRONIK_REPLICATION__FOLLOWERS", "a:1,b:2,")], "/replication/followers");
+    let (followers, _) =
+        shown(&workplace, &[], &[("CHRONIK_REPLICATION__FOLLOWERS", "a:1,b:2,")], "/replication/followers");
     assert_eq!(followers, serde_json::json!(["a:1", "b:2"]));
     let status = workplace.run(&["cluster", "status", "-b", "127.0.0.1:1,"], &[]);
     assert!(!status.stderr.contains("has no host"), "{}", status.stderr);
@@ -381,7 +461,20 @@ fn options_may_stand_before_the_command() {
     for arguments in [
         &["--data-dir", "D", "-c", "chronik.toml", "--log-level", "warn", "config", "show", "-o", "json"][..],
         &["--data-dir", "D", "config", "show", "-o", "json", "-c", "chronik.toml", "--log-level", "warn"],
-        &["--data-dir", "elsewhere", "-c", "chronik.toml", "--log-level", "warn", "config", "show", "-o", "json", "-d", "D"],
+        &[
+            "--data-dir",
+            "elsewhere",
+            "-c",
+            "chronik.toml",
+            "--log-level",
+            "warn",
+            "config",
+            "show",
+            "-o",
+            "json",
+            "-d",
+            "D",
+        ],
     ] {
         let run = workplace.run(arguments, &[]);
         run.says(0, &[]);
@@ -393,8 +486,12 @@ fn options_may_stand_before_the_command() {
     let address = taken.local_addr().expect("bound").to_string();
     let run = workplace.run(&["--data-dir", "D", "--bind", &address, "standalone"], &[]);
     run.says(1, &["`standalone` is an old name", &format!("cannot listen on {address}")]);
-    workplace.run(&["--data-dir", "D", "version"], &[]).says(2, &["the option --data-dir does not apply to this command"]);
-    workplace.run(&["-c", "chronik.toml", "start", "--dev"], &[]).says(2, &["the option --config does not apply to this command"]);
+    workplace
+        .run(&["--data-dir", "D", "version"], &[])
+        .says(2, &["the option --data-dir does not apply to this command"]);
+    workplace
+        .run(&["-c", "chronik.toml", "start", "--dev"], &[])
+        .says(2, &["the option --config does not apply to this command"]);
 }
 
 #[test]
@@ -404,7 +501,8 @@ fn a_port_of_http_alone_is_opened_where_clients_come_in() {
     assert_eq!(http(&["--bind-addr", "127.0.0.1", "--admin-port", "7001"]), "127.0.0.1:7001");
     assert_eq!(http(&["--admin-port", "7001"]), "[::]:7001");
     assert_eq!(http(&["-c", "chronik.toml", "--bind-addr", "127.0.0.1", "--admin-port", "7001"]), "127.0.0.9:7001");
-    let metrics = shown(&workplace, &["--bind-addr", "127.0.0.1", "--metrics-port", "7002"], &[], "/node/addresses/metrics").0;
+    let metrics =
+        shown(&workplace, &["--bind-addr", "127.0.0.1", "--metrics-port", "7002"], &[], "/node/addresses/metrics").0;
     assert_eq!(metrics, "127.0.0.1:7002");
 }
 
@@ -425,13 +523,24 @@ fn the_http_port_keeps_its_released_names() {
         assert_eq!((run.exit, run.stderr.as_str()), (Some(0), ""), "{arguments:?} {variables:?}");
         let shown: Value = serde_json::from_str(&run.stdout).expect("JSON");
         let addresses = &shown["node"]["addresses"];
-        assert_eq!((&addresses["http"], &addresses["search"]), (&expected.into(), &expected.into()), "{arguments:?} {variables:?}");
+        assert_eq!(
+            (&addresses["http"], &addresses["search"]),
+            (&expected.into(), &expected.into()),
+            "{arguments:?} {variables:?}"
+        );
     }
     let table = workplace.run(&["config", "show", "-c", "chronik.toml"], &[]).stdout;
     assert!(table.contains("node.addresses.http") && !table.contains("search"), "{table}");
-    let run = workplace.run(&["config", "check"], &[("CHRONIK_NODE__ADDRESSES__HTTP", "localhost:1"), (former, "localhost:2")]);
+    let run = workplace
+        .run(&["config", "check"], &[("CHRONIK_NODE__ADDRESSES__HTTP", "localhost:1"), (former, "localhost:2")]);
     run.says(3, &["CHRONIK_NODE__ADDRESSES__HTTP and CHRONIK_NODE__ADDRESSES__SEARCH both set `node.addresses.http`"]);
-    run.says(3, &["environment: CHRONIK_NODE__ADDRESSES__SEARCH=localhost:2", "for example remove CHRONIK_NODE__ADDRESSES__SEARCH"]);
+    run.says(
+        3,
+        &[
+            "environment: CHRONIK_NODE__ADDRESSES__SEARCH=localhost:2",
+            "for example remove CHRONIK_NODE__ADDRESSES__SEARCH",
+        ],
+    );
 
     let both = |search: &str| {
         let text = format!("[node.addresses]\nsearch = \"{search}\"\nhttp = \"127.0.0.1:7001\"\n");

@@ -153,7 +153,10 @@ fn the_image_is_built_from_what_is_there_and_runs_the_binary() {
     assert!(patched.count() == 0 || copied.iter().any(|name| name == "vendor"), "vendor is not copied into the build");
     let build = of("RUN").into_iter().find(|run| run.starts_with("cargo ship ")).expect("it is built");
     let alias = read(".cargo/config.toml");
-    assert!(copied.iter().any(|name| name == ".cargo") && alias.contains("ship = [\"build\", \"--profile\", \"dist\","), "there is such a command");
+    assert!(
+        copied.iter().any(|name| name == ".cargo") && alias.contains("ship = [\"build\", \"--profile\", \"dist\","),
+        "there is such a command"
+    );
     assert!(read("Cargo.toml").contains("[profile.dist]"));
     assert!(
         build.contains("--package chronik-cli") && read("crates/cli/Cargo.toml").contains("name = \"chronik-cli\"")
@@ -198,7 +201,9 @@ fn the_compose_file_of_three_nodes_is_a_cluster_that_clients_on_the_host_reach()
         value.to_owned()
     };
     let cluster: Vec<(&str, String)> =
-        ["CHRONIK_CLUSTER_PEERS", "CHRONIK_REPLICATION_FACTOR", "CHRONIK_MIN_INSYNC_REPLICAS"].map(|name| (name, after(0, name))).to_vec();
+        ["CHRONIK_CLUSTER_PEERS", "CHRONIK_REPLICATION_FACTOR", "CHRONIK_MIN_INSYNC_REPLICAS"]
+            .map(|name| (name, after(0, name)))
+            .to_vec();
     for id in 1..=3 {
         let service = items.iter().position(|line| *line == format!("chronik-{id}:")).expect("a service for each node");
         let mut variables = cluster.clone();
@@ -208,7 +213,11 @@ fn the_compose_file_of_three_nodes_is_a_cluster_that_clients_on_the_host_reach()
         run.says(0, &[]);
         let shown: serde_json::Value = serde_json::from_str(&run.stdout).expect("JSON");
         assert_eq!((&shown["node_id"], shown["peers"].as_array().map(Vec::len)), (&id.into(), Some(3)));
-        assert_eq!(shown["peers"][id - 1]["raft"], format!("chronik-{id}:5001"), "it is found by the name of its service");
+        assert_eq!(
+            shown["peers"][id - 1]["raft"],
+            format!("chronik-{id}:5001"),
+            "it is found by the name of its service"
+        );
         // What clients are told is where the host has the port on which the node listens.
         let told = shown["node"]["advertise"]["kafka"].as_str().expect("an address").to_owned();
         let listens = shown["node"]["addresses"]["kafka"].as_str().expect("an address").to_owned();

@@ -9,7 +9,7 @@ use crate::fields::Fields;
 use crate::hit::{Hit, Mark, Order, PartitionId};
 use crate::offsets;
 use crate::partial::{Cost, Outcome, Partial};
-use crate::query::Field;
+use crate::query::{self, Expr, Field, Test};
 use crate::request::Request;
 use crate::source::Reason;
 
@@ -36,6 +36,8 @@ pub struct Answer {
     pub fields: Fields,
     /// The work for this page.
     pub cost: Cost,
+    /// Whether a node before version 0.12 has searched some of the partitions. A warning says what that leaves open.
+    pub has_earlier_rules: bool,
 }
 
 impl Answer {
@@ -92,11 +94,17 @@ impl Partial {
             cursor: (!tasks.is_empty()).then_some(Cursor { counted, has_gaps, tasks, ..*cursor }),
             fields: self.fields,
             cost: self.cost,
+            has_earlier_rules: self.has_earlier_rules,
         }
     }
 
     fn warnings(&self, request: &Request, cursor: &Cursor) -> Vec<String> {
         let mut warnings = request.query.warnings.clone();
+        if self.has_earlier_rules {
+            let text = "a node before version 0.12 has searched some partitions: it leaves out keys with a schema, undecodable \
+                        values and records behind an open transaction without naming them; upgrade all nodes";
+            warnings.push(text.to_owned());
+        }
         let has_searched = self.cost.scanned_bytes > 0 || self.cost.runs > 0;
         if !has_searched || cursor.counted > 0 {
             return warnings;
@@ -107,6 +115,13 @@ impl Partial {
             let similar = self.fields.similar_to(path).map(|name| format!("; did you mean `{name}`?"));
             warnings.push(format!("no searched record has the field `{path}`{}", similar.unwrap_or_default()));
         }
+        request.query.root.for_each_clause(&mut |clause| {
+            if self.count == 0 && matches!(clause, Expr::Content(_, Test::Range(query::Range::Texts(..)))) {
+                warnings.push(format!(
+                    "`{clause}` compares texts by their bytes, because an end is neither a number nor a time"
+                ));
+            }
+        });
         warnings.dedup();
         warnings
     }

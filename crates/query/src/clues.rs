@@ -91,12 +91,15 @@ pub(crate) enum Lookup {
         low: f64,
         high: f64,
     },
+    /// A text in this field.
+    Text(String),
 }
 
 impl fmt::Display for Lookup {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Term(term) => term.fmt(out),
+            Self::Text(path) => write!(out, "text in {path}"),
             Self::Numbers { path, low, high } => write!(out, "{path} from {low} to {high}"),
         }
     }
@@ -108,6 +111,8 @@ pub(crate) struct Needle {
     pub(crate) bytes: Vec<u8>,
     /// Whether the bytes may be part of the canonical spelling of a number.
     pub(crate) may_be_number: bool,
+    /// Whether characters beyond ASCII may stand for the bytes, as `ü` does for `u`.
+    pub(crate) may_have_accents: bool,
     /// If the bytes end the name of a field: the lowest and the highest number that a hit has in it.
     pub(crate) numbers: Option<[f64; 2]>,
 }
@@ -144,9 +149,10 @@ fn lookups_of_clause(field: &Field, test: &Test) -> Tree<Lookup> {
     match (field, test) {
         (Field::Key, Test::Equals(literal)) => term(Term::Key(literal.bytes.clone())),
         (Field::Header(_) | Field::AnyHeader, Test::Equals(literal)) => term(Term::Header(literal.bytes.clone())),
-        (Field::Path(path), Test::Range(Range::Numbers(low, high))) => {
+        (Field::Path(path), Test::Range(range @ (Range::Numbers(low, high) | Range::NumbersOrTimes(low, high)))) => {
             let [low, high] = approximate_ends(low, high);
-            Tree::Clue(Lookup::Numbers { path: path.clone(), low, high })
+            let times = matches!(range, Range::NumbersOrTimes(..)).then(|| Lookup::Text(path.clone()));
+            Tree::any([Lookup::Numbers { path: path.clone(), low, high }].into_iter().chain(times).map(Tree::Clue))
         }
         _ => match Evidence::of(test) {
             Evidence { may_be_number: true, .. } => Tree::OPEN,
@@ -177,10 +183,18 @@ fn terms_of(words: &[Glob]) -> Tree<Lookup> {
 
 /// Returns the end of the field's name with its closing quote, for a range of numbers.
 fn needle_of_range(field: &Field, test: &Test) -> Option<Tree<Needle>> {
-    let (Field::Path(path), Test::Range(Range::Numbers(low, high))) = (field, test) else { return None };
+    let (Field::Path(path), Test::Range(Range::Numbers(low, high) | Range::NumbersOrTimes(low, high))) = (field, test)
+    else {
+        return None;
+    };
     let end = path.rsplit(|character: char| !character.is_ascii_alphanumeric()).next().filter(|end| !end.is_empty())?;
     let numbers = Some(approximate_ends(low, high));
-    Some(Tree::Clue(Needle { bytes: format!("{end}\"").into(), may_be_number: false, numbers }))
+    Some(Tree::Clue(Needle {
+        bytes: format!("{end}\"").into(),
+        may_be_number: false,
+        may_have_accents: false,
+        numbers,
+    }))
 }
 
 /// Rounding keeps the order, so these ends, both included, hold the approximation of every number of the range.
@@ -190,6 +204,13 @@ fn approximate_ends(low: &Option<Limit<Number>>, high: &Option<Limit<Number>>) -
 }
 
 fn needles_of_test(test: &Test) -> Tree<Needle> {
+    if let Test::Contains(fragment) = test {
+        let mut runs: Vec<&[u8]> = fragment.ascii_runs().collect();
+        runs.sort_by_key(|run| std::cmp::Reverse(run.len()));
+        let needle =
+            |run: &[u8]| Needle { bytes: run.to_vec(), may_be_number: false, may_have_accents: true, numbers: None };
+        return Tree::all(runs.into_iter().take(WORDS_USED_MAX).map(needle).map(Tree::Clue));
+    }
     let Evidence { words, number, may_be_number } = Evidence::of(test);
     let as_number = number.map(|number| number.canonical.trim_start_matches('-').as_bytes());
     if let (Some(digits), [word]) = (as_number, words.as_slice())
@@ -210,7 +231,9 @@ fn needle(word: &[u8], may_be_number: bool) -> Tree<Needle> {
     let word = String::from_utf8_lossy(word);
     let stable = word.split(|character: char| !character.is_ascii() && !is_caseless(character));
     match stable.max_by_key(|part| part.len()) {
-        Some(part) if !part.is_empty() => Tree::Clue(Needle { bytes: part.into(), may_be_number, numbers: None }),
+        Some(part) if !part.is_empty() => {
+            Tree::Clue(Needle { bytes: part.into(), may_be_number, may_have_accents: false, numbers: None })
+        }
         _ => Tree::OPEN,
     }
 }
@@ -242,6 +265,7 @@ impl<'a> Evidence<'a> {
             Test::Equals(Literal { bytes, number }) => {
                 return Self { words: words_of(&Glob::literal(bytes)), number: number.as_ref(), may_be_number: false };
             }
+            Test::Phrase(phrase) if !phrase.tokens.is_empty() => words_of(&phrase.written),
             Test::Phrase(phrase) => phrase.words.clone(),
             Test::Glob { glob, .. } => words_of(glob),
             Test::Pattern(pattern) => {
@@ -251,7 +275,7 @@ impl<'a> Evidence<'a> {
                 }
                 words_of(&glob)
             }
-            Test::Range(_) | Test::Exists | Test::Null => Vec::new(),
+            Test::Contains(_) | Test::Range(_) | Test::Exists | Test::Null => Vec::new(),
         };
         let may_be_number = words.iter().flat_map(Glob::parts).all(|part| match part {
             Part::Bytes(bytes) => bytes.iter().all(|&byte| byte.is_ascii_digit() || byte == b'e'),

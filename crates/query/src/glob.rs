@@ -1,5 +1,6 @@
 //! Text with wildcards.
 
+use crate::meter::Meter;
 use crate::words::{character_at, fold};
 
 /// A part of a [`Glob`].
@@ -82,6 +83,11 @@ impl Glob {
     /// Whether the whole of `text` matches. Only the latest `*` is tried again, so the time is at most the product of
     /// the two lengths.
     pub(crate) fn matches(&self, text: &[u8]) -> bool {
+        self.matches_metered(text, &mut Meter::new(&mut |_| false))
+    }
+
+    /// As [`Glob::matches`], but false if the meter stops it.
+    pub(crate) fn matches_metered(&self, text: &[u8], meter: &mut Meter<'_>) -> bool {
         let after_character = |at: usize| at + character_at(text, at).map_or(1, char::len_utf8);
         let (mut index, mut at) = (0, 0);
         let mut retry = None;
@@ -99,6 +105,7 @@ impl Glob {
             };
             (index, at) = match (next, &mut retry) {
                 (Some(next), _) => (index + 1, next),
+                (None, _) if meter.spend(1 + index) => return false,
                 (None, Some((index, at))) if *at < text.len() => {
                     *at = if self.parts[*index] == Part::One { after_character(*at) } else { *at + 1 };
                     (*index, *at)

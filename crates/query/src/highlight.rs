@@ -3,11 +3,15 @@
 use std::ops::{ControlFlow, Range};
 
 use crate::json::{Scalar, Walker};
+use crate::meter::Meter;
 use crate::query::{Expr, Field, Query, Scratch, Test};
 use crate::record::{self, Decoder, Place, Record};
 
 /// The scalars of a record that get highlights, and the places within one.
 const HIGHLIGHTS_MAX: usize = 64;
+/// The work on one record: so many steps, and so many more for each of its bytes. Later scalars get no highlights.
+const STEPS_MIN: usize = 256 << 10;
+const STEPS_PER_BYTE: usize = 32;
 
 /// A scalar that passes a condition of the query.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,16 +41,23 @@ impl Query {
         let mut clauses = Vec::new();
         add_positive(&self.root, false, &mut clauses);
         let (mut highlights, mut scratch) = (Vec::new(), Scratch::default());
+        let steps_max = STEPS_MIN + STEPS_PER_BYTE * record.value.map_or(0, <[u8]>::len);
+        let mut stops = |steps| steps > steps_max;
+        let mut meter = Meter::new(&mut stops);
         // Without its schema, a value has no highlights.
-        let _ = record::walk(record, &mut Walker::default(), decoder, |place, scalar| {
+        record::walk(record, &mut Walker::default(), decoder, |place, scalar| {
             let passes = |(field, test): &&(&Field, &Test)| {
-                field.contains(place) && test.passes(scalar, &mut scratch) == Some(true)
+                field.contains(place) && test.passes(scalar, &mut scratch, &mut meter) == Some(true)
             };
             let tests: Vec<&Test> = clauses.iter().filter(passes).map(|(_, test)| *test).collect();
             if !tests.is_empty() {
-                highlights.extend(highlight(place, scalar, &tests));
+                highlights.extend(highlight(place, scalar, &tests, &mut scratch, &mut meter));
             }
-            if highlights.len() < HIGHLIGHTS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            if highlights.len() < HIGHLIGHTS_MAX && !meter.has_stopped() {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
         });
         highlights
     }
@@ -61,7 +72,13 @@ fn add_positive<'a>(expr: &'a Expr, is_negated: bool, clauses: &mut Vec<(&'a Fie
     }
 }
 
-fn highlight(place: Place<'_>, scalar: Scalar<'_>, tests: &[&Test]) -> Option<Highlight> {
+fn highlight(
+    place: Place<'_>,
+    scalar: Scalar<'_>,
+    tests: &[&Test],
+    scratch: &mut Scratch,
+    meter: &mut Meter<'_>,
+) -> Option<Highlight> {
     let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let text = match scalar {
         Scalar::Text(text) | Scalar::Number(text) => lossy(text),
@@ -72,15 +89,19 @@ fn highlight(place: Place<'_>, scalar: Scalar<'_>, tests: &[&Test]) -> Option<Hi
     for test in tests {
         match (test, scalar) {
             (Test::Phrase(phrase), Scalar::Text(_)) => {
-                let next = |from: usize| {
+                let mut next = |from: usize| {
                     phrase
-                        .find(&text.as_bytes()[from..], &mut Vec::new())
+                        .find(&text.as_bytes()[from..], &mut scratch.folded, meter)
                         .map(|span| from + span.start..from + span.end)
                 };
                 spans.extend(std::iter::successors(next(0), |last| next(last.end)).take(HIGHLIGHTS_MAX));
             }
             (Test::Pattern(pattern), Scalar::Text(_)) => {
-                spans.extend(pattern.regex.find_iter(&text).take(HIGHLIGHTS_MAX).map(|found| found.range()));
+                spans.extend(pattern.spans(&text, HIGHLIGHTS_MAX, &mut scratch.caches, meter));
+            }
+            (Test::Contains(fragment), _) => {
+                let wanted = lossy(&fragment.written).to_ascii_lowercase();
+                spans.push(text.to_ascii_lowercase().find(&wanted).map_or(0..text.len(), |at| at..at + wanted.len()));
             }
             _ => spans.push(0..text.len()),
         }
@@ -93,7 +114,7 @@ fn highlight(place: Place<'_>, scalar: Scalar<'_>, tests: &[&Test]) -> Option<Hi
         overlaps
     });
     let location = match place {
-        Place::Key => Location::Key,
+        Place::Key | Place::DecodedKey => Location::Key,
         Place::Header(name) => Location::Header(lossy(name)),
         Place::Value(path) => Location::Value(lossy(path)),
     };

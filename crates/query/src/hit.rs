@@ -95,6 +95,11 @@ impl Hit {
         Record { offset, timestamp, key: self.key.as_deref(), value: self.value.as_deref(), headers: &self.headers }
     }
 
+    /// Replaces the key, for a response that shows it decoded.
+    pub fn set_key(&mut self, key: Vec<u8>) {
+        self.key = Some(key);
+    }
+
     /// Replaces the value, for a response that shows it decoded.
     pub fn set_value(&mut self, value: Vec<u8>) {
         self.value = Some(value);

@@ -26,6 +26,8 @@ pub(crate) struct Walker {
     path: Vec<u8>,
     objects: Vec<OpenObject>,
     unescaped: Vec<u8>,
+    /// The JSON of a key or value with a schema.
+    pub(crate) decoded: String,
 }
 
 struct OpenObject {

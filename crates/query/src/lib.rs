@@ -6,17 +6,18 @@
 //! 2. [`Cursor::start`] names the partitions, and [`Cursor::split`] divides them among nodes and threads.
 //! 3. [`search`] reads each partition through a [`Source`], and returns a [`Partial`].
 //! 4. [`Partial::merge`] adds these up, and [`Partial::finish`] returns the [`Answer`].
+//! 5. [`readings`] returns the queries for records that show the text of the query, and are no hits.
 //!
 //! [`RunBuilder`] and [`merge_runs`] return the files of the index, and [`Run::open`] reads them.
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `limits`, `number`, `offsets`, `time`, `vector`, `words`
+//! - `limits`, `meter`, `number`, `offsets`, `time`, `vector`, `words`
 //! - `glob`, `json`
 //! - `fields`, `record`, `topics`
 //! - `hit`, `query`, `terms`
 //! - `clues`, `highlight`, `matcher`, `parse`
-//! - `aggregate`, `explain`, `prefilter`, `run`
+//! - `aggregate`, `explain`, `prefilter`, `readings`, `run`
 //! - `request`, `source`
 //! - `cursor`
 //! - `partial`
@@ -36,12 +37,14 @@ mod hit;
 mod json;
 pub mod limits;
 mod matcher;
+mod meter;
 mod number;
 mod offsets;
 mod parse;
 mod partial;
 mod prefilter;
 mod query;
+mod readings;
 mod record;
 mod request;
 mod run;
@@ -66,7 +69,8 @@ pub use parse::QueryError;
 pub use partial::{Cost, Partial, PartialError};
 pub use query::Query;
 pub use query::clause::plain_time;
-pub use record::{Batch, Decoder, Record, SchemaUnavailable, ValueWalker};
+pub use readings::{Reading, ReadingKind, Suggestion, readings};
+pub use record::{Batch, Decoder, Decoding, Part, Record};
 pub use request::{Request, RequestError};
 pub use run::{Run, RunBuilder, RunError, RunFile, RunInfo, RunOptions, RunOwner, merge_runs, runs_to_merge};
 pub use scan::search;

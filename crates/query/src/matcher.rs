@@ -4,9 +4,10 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use crate::json::Walker;
+use crate::json::{Scalar, Walker};
+use crate::meter::Meter;
 use crate::query::{Coordinate, Expr, Field, Query, Scratch, Test};
-use crate::record::{self, Decoder, PathLengths, Record};
+use crate::record::{self, Decoder, PathLengths, Record, Undecoded};
 
 /// The result for one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,8 +16,10 @@ pub(crate) enum Verdict {
     Miss,
     /// The result depends on a value that is too large for a pattern.
     TooLarge,
-    /// The result depends on a value whose schema is not available.
+    /// The result depends on a key or value that cannot be decoded.
     SchemaUnavailable,
+    /// The meter has stopped the work.
+    Stopped,
 }
 
 pub(crate) struct Matcher<'q> {
@@ -30,6 +33,7 @@ pub(crate) struct Matcher<'q> {
     lengths: PathLengths,
     walker: Walker,
     scratch: Scratch,
+    displayed: Vec<u8>,
 }
 
 /// AND is the minimum, and OR the maximum.
@@ -57,23 +61,32 @@ impl<'q> Matcher<'q> {
         query.root.for_each_clause(&mut |clause| has_positions |= !matches!(clause, Expr::Content(..)));
         let results = vec![Truth::Unknown; clauses.len()];
         let lengths = clauses.iter().fold(PathLengths::NONE, |lengths, (field, _)| field.add_lengths(lengths));
-        let (walker, scratch) = Default::default();
-        Self { root, clauses, results, undecided: Vec::new(), has_positions, lengths, walker, scratch }
+        let (walker, scratch, displayed) = Default::default();
+        Self { root, clauses, results, undecided: Vec::new(), has_positions, lengths, walker, scratch, displayed }
     }
 
-    pub(crate) fn decide(&mut self, partition: i32, record: &Record<'_>, decoder: Option<&dyn Decoder>) -> Verdict {
-        let Self { root, clauses, results, undecided, has_positions, lengths, walker, scratch } = self;
+    pub(crate) fn decide(
+        &mut self,
+        partition: i32,
+        record: &Record<'_>,
+        decoder: Option<&dyn Decoder>,
+        meter: &mut Meter<'_>,
+    ) -> Verdict {
+        let Self { root, clauses, results, undecided, has_positions, lengths, walker, scratch, displayed } = self;
         results.fill(Truth::Unknown);
         undecided.clear();
         let mut truth = if *has_positions { root.truth(partition, record, results) } else { Truth::Unknown };
-        let mut walked = Ok(());
+        let mut undecoded = Undecoded::default();
         if truth == Truth::Unknown {
-            walked = record::walk_some(record, walker, decoder, *lengths, &mut |place, scalar| {
+            undecoded = record::walk_some(record, walker, decoder, *lengths, &mut |place, scalar| {
+                if meter.spend(clauses.len()) {
+                    return ControlFlow::Break(());
+                }
                 for (index, (field, test)) in clauses.iter().enumerate() {
                     if !field.contains(place) || results[index] == Truth::True {
                         continue;
                     }
-                    match test.passes(scalar, scratch) {
+                    match test.passes(scalar, scratch, meter) {
                         Some(false) => continue,
                         Some(true) => results[index] = Truth::True,
                         None => undecided.push(index),
@@ -87,8 +100,17 @@ impl<'q> Matcher<'q> {
             });
         }
         if truth == Truth::Unknown {
-            for (index, (field, _)) in clauses.iter().enumerate() {
-                let has_seen_all = (walked.is_ok() || field.is_whole()) && !undecided.contains(&index);
+            displayed.clear();
+            for (index, (field, test)) in clauses.iter().enumerate() {
+                if results[index] == Truth::Unknown && matches!((field, test), (Field::Any, Test::Contains(_))) {
+                    if displayed.is_empty() {
+                        record::display(record, walker, decoder, displayed);
+                    }
+                    if test.passes(Scalar::Text(displayed), scratch, meter) == Some(true) {
+                        results[index] = Truth::True;
+                    }
+                }
+                let has_seen_all = !field.reaches(undecoded) && !undecided.contains(&index) && !meter.has_stopped();
                 if has_seen_all && results[index] == Truth::Unknown {
                     results[index] = Truth::False;
                 }
@@ -98,7 +120,8 @@ impl<'q> Matcher<'q> {
         match truth {
             Truth::True => Verdict::Hit,
             Truth::False => Verdict::Miss,
-            Truth::Unknown if walked.is_err() => Verdict::SchemaUnavailable,
+            Truth::Unknown if meter.has_stopped() => Verdict::Stopped,
+            Truth::Unknown if undecoded.any() => Verdict::SchemaUnavailable,
             Truth::Unknown => Verdict::TooLarge,
         }
     }

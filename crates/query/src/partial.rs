@@ -56,6 +56,8 @@ pub struct Partial {
     pub(crate) unseen_fields: Vec<u32>,
     pub(crate) fields: Fields,
     pub(crate) cost: Cost,
+    /// Whether a node before version 0.12 has searched some of the partitions.
+    pub(crate) has_earlier_rules: bool,
 }
 
 /// The result for one partition, apart from its hits.
@@ -96,6 +98,7 @@ impl Partial {
             unseen_fields: (0..request.query.paths().len() as u32).collect(),
             fields: Fields::default(),
             cost: Cost::default(),
+            has_earlier_rules: false,
         }
     }
 
@@ -114,6 +117,7 @@ impl Partial {
         self.outcomes.append(&mut other.outcomes);
         self.count = self.count.saturating_add(other.count);
         self.has_skipped |= other.has_skipped;
+        self.has_earlier_rules |= other.has_earlier_rules;
         for ((tally, added), aggregation) in self.tallies.iter_mut().zip(other.tallies).zip(&request.aggregations) {
             tally.merge(added, aggregation);
         }

@@ -19,11 +19,13 @@ const NEEDLE_BYTES_MAX: usize = 32;
 pub(crate) struct Prefilter {
     root: Node,
     has_numbers: bool,
+    has_accents: bool,
     /// Whether only an escape of an ASCII character can hide a needle.
     is_ascii: bool,
     escapes: Finder<'static>,
     next_escape: Option<usize>,
     next_exponent: Option<usize>,
+    next_multibyte: Option<usize>,
 }
 
 enum Node {
@@ -39,17 +41,19 @@ impl Prefilter {
         Self {
             root: Node::of(needles),
             has_numbers: all.iter().any(|needle| needle.may_be_number),
-            is_ascii: all.iter().all(|needle| needle.bytes.is_ascii()),
+            has_accents: all.iter().any(|needle| needle.may_have_accents),
+            is_ascii: all.iter().all(|needle| needle.bytes.is_ascii() && !needle.may_have_accents),
             escapes: Finder::new(b"\\u"),
             next_escape: None,
             next_exponent: None,
+            next_multibyte: None,
         }
     }
 
     /// Begins a batch.
     pub(crate) fn reset(&mut self) {
         self.root.reset();
-        (self.next_escape, self.next_exponent) = (None, None);
+        (self.next_escape, self.next_exponent, self.next_multibyte) = (None, None, None);
     }
 
     /// Returns a position such that no record from `from` on that ends at or before it is a hit. The search may stop as
@@ -59,6 +63,9 @@ impl Prefilter {
         if next > from {
             let find = || find_escape(&self.escapes, bytes, from, self.is_ascii);
             next = next.min(remembered(&mut self.next_escape, from, find));
+            if self.has_accents {
+                next = next.min(remembered(&mut self.next_multibyte, from, || vector::find_multibyte(bytes, from)));
+            }
             if self.has_numbers {
                 next = next.min(remembered(&mut self.next_exponent, from, || find_exponent(bytes, from)));
             }

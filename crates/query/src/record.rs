@@ -69,7 +69,29 @@ impl<'a> Record<'a> {
     }
 }
 
-/// Reads values that were written with a schema.
+/// The key or the value of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Part {
+    /// The key.
+    Key,
+    /// The value.
+    Value,
+}
+
+/// The result of [`Decoder::decode`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decoding {
+    /// The part has no schema, and is searched as it is stored.
+    Plain,
+    /// The decoder has written its JSON.
+    Json,
+    /// Its schema is unknown, or does not fit. The record is missing, unless its stored bytes decide the query.
+    Failed,
+    /// The registry cannot be read at present. The record is missing, unless its other parts decide the query.
+    Unavailable,
+}
+
+/// Reads keys and values that were written with a schema.
 pub trait Decoder {
     /// Identifies the rules of decoding, and is not 0. A run is used only with the version that built it.
     fn version(&self) -> u32;
@@ -89,48 +111,38 @@ pub trait Decoder {
         self.for_topic(topic_id)
     }
 
-    /// Whether the value has the framing of a schema. Other values are searched as JSON or text. The scan asks this for
-    /// every record.
+    /// Whether the key or the value has the framing of a schema. The scan asks this for every record.
     fn claims(&self, record: &Record<'_>) -> bool;
 
-    /// Whether a claimed value is always walked alike. That is not so while its schema is unknown, and the index then leaves
+    /// Whether a claimed record is always walked alike. That is not so while its schema is unknown, and the index then leaves
     /// its block to the scan.
     fn is_settled(&self, _record: &Record<'_>) -> bool {
         true
     }
 
-    /// Visits each scalar of a claimed value with its path (names joined by dots), until `visit` breaks.
-    ///
-    /// # Errors
-    ///
-    /// The schema cannot be had at present. The answer then lists the record as missing.
-    fn walk(
-        &self,
-        record: &Record<'_>,
-        visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>,
-    ) -> Result<(), SchemaUnavailable>;
+    /// Writes the JSON of a part into `json`, which is empty.
+    fn decode(&self, record: &Record<'_>, part: Part, json: &mut String) -> Decoding;
 }
 
-/// Walks JSON or text like a value without a schema, for a [`Decoder`]. It keeps its buffers between values.
-#[derive(Default)]
-pub struct ValueWalker(Walker);
+/// The parts of a record that a walk could not decode.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Undecoded {
+    pub(crate) key: bool,
+    pub(crate) value: bool,
+}
 
-impl ValueWalker {
-    /// Visits each scalar of `bytes` with its path, until `visit` breaks.
-    pub fn walk(&mut self, bytes: &[u8], mut visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>) {
-        let _ = self.0.walk(bytes, &mut visit);
+impl Undecoded {
+    pub(crate) fn any(self) -> bool {
+        self.key || self.value
     }
 }
-
-/// The schema of a record cannot be had at present.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the schema of the record is not available")]
-pub struct SchemaUnavailable;
 
 /// The part of a record that contains a scalar.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place<'a> {
     Key,
+    /// The JSON of a key with a schema, or one of its scalars. Always a text.
+    DecodedKey,
     /// With the name of the header.
     Header(&'a [u8]),
     /// With the path, which is empty for a value that is only text.
@@ -139,14 +151,24 @@ pub(crate) enum Place<'a> {
 
 /// The lengths of the paths that a walk is for, as a bit for each length modulo 64. Most scalars fail this one test.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct PathLengths(u64);
+pub(crate) struct PathLengths {
+    bits: u64,
+    decodes_key: bool,
+}
 
 impl PathLengths {
-    pub(crate) const ANY: Self = Self(u64::MAX);
-    pub(crate) const NONE: Self = Self(0);
+    pub(crate) const NONE: Self = Self { bits: 0, decodes_key: false };
 
     pub(crate) fn with(self, path: &str) -> Self {
-        Self(self.0 | 1 << (path.len() % 64))
+        Self { bits: self.bits | 1 << (path.len() % 64), ..self }
+    }
+
+    pub(crate) fn with_all_paths(self) -> Self {
+        Self { bits: u64::MAX, ..self }
+    }
+
+    pub(crate) fn with_key(self) -> Self {
+        Self { decodes_key: true, ..self }
     }
 }
 
@@ -156,8 +178,8 @@ pub(crate) fn walk(
     walker: &mut Walker,
     decoder: Option<&dyn Decoder>,
     mut visit: impl FnMut(Place<'_>, Scalar<'_>) -> ControlFlow<()>,
-) -> Result<(), SchemaUnavailable> {
-    walk_some(record, walker, decoder, PathLengths::ANY, &mut visit)
+) -> Undecoded {
+    walk_some(record, walker, decoder, PathLengths::NONE.with_all_paths().with_key(), &mut visit)
 }
 
 /// As [`walk`], without the scalars of the value whose paths have other lengths.
@@ -167,25 +189,70 @@ pub(crate) fn walk_some(
     decoder: Option<&dyn Decoder>,
     lengths: PathLengths,
     visit: &mut dyn FnMut(Place<'_>, Scalar<'_>) -> ControlFlow<()>,
-) -> Result<(), SchemaUnavailable> {
-    let headers = record.headers().map(|(name, value)| (Place::Header(name), value));
-    for (place, bytes) in std::iter::once((Place::Key, record.key)).chain(headers) {
-        if visit(place, bytes.map_or(Scalar::Null, Scalar::Text)).is_break() {
-            return Ok(());
+) -> Undecoded {
+    let decoder = decoder.filter(|decoder| decoder.claims(record));
+    let (mut undecoded, mut json) = (Undecoded::default(), std::mem::take(&mut walker.decoded));
+    let mut walk_parts = || -> ControlFlow<()> {
+        let headers = record.headers().map(|(name, value)| (Place::Header(name), value));
+        for (place, bytes) in std::iter::once((Place::Key, record.key)).chain(headers) {
+            visit(place, bytes.map_or(Scalar::Null, Scalar::Text))?;
         }
-    }
-    let Some(value) = record.value.filter(|_| lengths.0 != 0) else { return Ok(()) };
-    let mut visit = |path: &[u8], scalar: Scalar<'_>| match lengths.0 >> (path.len() % 64) & 1 {
-        0 => ControlFlow::Continue(()),
-        _ => visit(Place::Value(path), scalar),
+        match decode(record, Part::Key, decoder.filter(|_| lengths.decodes_key), &mut json) {
+            Decoding::Plain => {}
+            Decoding::Json => walk_key(json.as_bytes(), walker, visit)?,
+            Decoding::Failed | Decoding::Unavailable => undecoded.key = true,
+        }
+        let Some(stored) = record.value.filter(|_| lengths.bits != 0) else { return ControlFlow::Continue(()) };
+        let decoding = decode(record, Part::Value, decoder, &mut json);
+        undecoded.value = matches!(decoding, Decoding::Failed | Decoding::Unavailable);
+        let value = match decoding {
+            Decoding::Json => json.as_bytes(),
+            Decoding::Plain | Decoding::Failed => stored,
+            Decoding::Unavailable => return ControlFlow::Continue(()),
+        };
+        walker.walk(value, &mut |path, scalar| match lengths.bits >> (path.len() % 64) & 1 {
+            0 => ControlFlow::Continue(()),
+            _ => visit(Place::Value(path), scalar),
+        })
     };
-    match decoder.filter(|decoder| decoder.claims(record)) {
-        Some(decoder) => decoder.walk(record, &mut visit),
-        None => {
-            let _ = walker.walk(value, &mut visit);
-            Ok(())
+    let _ = walk_parts();
+    walker.decoded = json;
+    undecoded
+}
+
+/// Writes the text that is displayed for a record: its key, its value, and its headers as the console and the commands join them.
+pub(crate) fn display(record: &Record<'_>, walker: &mut Walker, decoder: Option<&dyn Decoder>, out: &mut Vec<u8>) {
+    out.clear();
+    for (part, stored) in [(Part::Key, record.key), (Part::Value, record.value)] {
+        let is_decoded = decode(record, part, decoder, &mut walker.decoded) == Decoding::Json;
+        out.extend_from_slice(if is_decoded { walker.decoded.as_bytes() } else { stored.unwrap_or_default() });
+        out.push(b' ');
+    }
+    for (between, after) in [(b" ", b" "), (b":", b" "), (b"=", b",")] {
+        for (name, value) in record.headers() {
+            for bytes in [name, &between[..], value.unwrap_or_default(), &after[..]] {
+                out.extend_from_slice(bytes);
+            }
         }
     }
+}
+
+#[inline]
+fn decode(record: &Record<'_>, part: Part, decoder: Option<&dyn Decoder>, json: &mut String) -> Decoding {
+    json.clear();
+    decoder.map_or(Decoding::Plain, |decoder| decoder.decode(record, part, json))
+}
+
+fn walk_key(
+    json: &[u8],
+    walker: &mut Walker,
+    visit: &mut dyn FnMut(Place<'_>, Scalar<'_>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    visit(Place::DecodedKey, Scalar::Text(json))?;
+    walker.walk(json, &mut |_, scalar| match scalar {
+        Scalar::Text(text) | Scalar::Number(text) if text != json => visit(Place::DecodedKey, Scalar::Text(text)),
+        _ => ControlFlow::Continue(()),
+    })
 }
 
 /// The outer option is `None` for malformed bytes, the inner one for null.

@@ -17,6 +17,12 @@ pub trait Source {
         true
     }
 
+    /// Returns the end of the records that were committed when the search began. An open transaction withholds those after
+    /// [`Source::offsets`], and a search up to the end of the log reports them.
+    fn committed_end(&self) -> i64 {
+        0
+    }
+
     /// Visits the batches that overlap `offsets`, in order, until `visit` breaks. It leaves out control batches and
     /// aborted ones.
     ///
@@ -68,16 +74,25 @@ pub enum Reason {
     NotStable,
     /// The stored batches are damaged.
     Damaged,
-    /// A batch, or a value to which a pattern applies, exceeds its [limit](crate::limits).
+    /// A batch, or a value to which a pattern applies, exceeds its [limit](crate::limits); or one record needs more than the budget.
     TooLarge,
-    /// The schema of a value is not available.
+    /// A key or value cannot be decoded: its schema is not available, or does not fit.
     SchemaUnavailable,
+    /// The records belong to an open transaction, or follow one. It may stay open for long, so the cursor does not wait.
+    OpenTransaction,
 }
 
 impl Reason {
     /// All reasons.
-    pub const ALL: [Self; 6] =
-        [Self::Budget, Self::Unavailable, Self::NotStable, Self::Damaged, Self::TooLarge, Self::SchemaUnavailable];
+    pub const ALL: [Self; 7] = [
+        Self::Budget,
+        Self::Unavailable,
+        Self::NotStable,
+        Self::Damaged,
+        Self::TooLarge,
+        Self::SchemaUnavailable,
+        Self::OpenTransaction,
+    ];
 
     /// Whether the cursor of the answer tries the offsets again. Otherwise a client that follows cursors would not end.
     pub fn is_retried(self) -> bool {
@@ -93,6 +108,7 @@ impl Reason {
             Self::Damaged => "damaged",
             Self::TooLarge => "too_large",
             Self::SchemaUnavailable => "schema_unavailable",
+            Self::OpenTransaction => "open_transaction",
         }
     }
 }

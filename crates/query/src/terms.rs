@@ -92,7 +92,7 @@ pub(crate) fn for_each_hash(place: Place<'_>, scalar: Scalar<'_>, buffer: &mut V
         Scalar::Null => return,
     };
     match place {
-        Place::Key => add(top(XxHash3_64::oneshot_with_seed(KEY_SEED, text))),
+        Place::Key | Place::DecodedKey => add(top(XxHash3_64::oneshot_with_seed(KEY_SEED, text))),
         Place::Header(_) => add(top(XxHash3_64::oneshot_with_seed(HEADER_SEED, text))),
         Place::Value(_) => {}
     }

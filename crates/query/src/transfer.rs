@@ -18,6 +18,8 @@ use crate::partial::{Cost, Outcome, Partial, PartialError};
 use crate::source::Reason;
 
 const VERSION: u8 = 1;
+/// Since 1, a node decodes keys, and lists the records that it cannot decode or that a transaction withholds.
+const RULES: u32 = 1;
 
 impl Cursor {
     /// Returns the cursor as text that needs no escaping in a URL.
@@ -67,6 +69,7 @@ impl Partial {
             field_types: self.fields.types.values().map(|types| types.0).collect(),
             has_more_fields: self.fields.is_partial,
             cost: self.cost.counters().map(|counter| *counter).to_vec(),
+            rules: if self.has_earlier_rules { 0 } else { RULES },
         })
     }
 
@@ -129,6 +132,7 @@ fn partial_of(message: PartialMessage) -> Option<Partial> {
         unseen_fields: message.unseen_fields,
         fields,
         cost,
+        has_earlier_rules: message.rules < RULES,
     })
 }
 
@@ -229,6 +233,8 @@ struct PartialMessage {
     /// In the order of `Cost::counters`.
     #[prost(uint64, repeated, tag = "12")]
     cost: Vec<u64>,
+    #[prost(uint32, tag = "13")]
+    rules: u32,
 }
 
 #[derive(Message)]

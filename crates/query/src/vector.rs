@@ -1,6 +1,6 @@
-//! The two loops that pass over every byte of a scan.
+//! The loops that pass over every byte of a scan.
 //!
-//! Both are plain Rust without branches per byte, which the compiler turns into vector instructions. On x86-64 each is
+//! They are plain Rust without branches per byte, which the compiler turns into vector instructions. On x86-64 two are
 //! also compiled for AVX2, which halves its instructions; calling that version is the only `unsafe` code of the crate.
 //! `memchr` cannot ignore case, and a folded copy for it doubles the cost of a scan.
 
@@ -36,6 +36,11 @@ pub(crate) fn find_exponent(bytes: &[u8], from: usize, accepts: impl Fn(usize) -
         return unsafe { wide(bytes, from, accepts) };
     }
     exponent_loop(bytes, from, accepts)
+}
+
+/// Returns the first position from `from` on at which a character of several bytes may begin.
+pub(crate) fn find_multibyte(bytes: &[u8], from: usize) -> Option<usize> {
+    find_marked(bytes, from, [1, 1], |first, second, _| (first >= 0xc2) & (second & 0xc0 == 0x80), |_| true)
 }
 
 #[inline(always)]

@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use unicode_segmentation::UnicodeSegmentation;
+
 /// The version of the rule and of the compiler's Unicode tables. A run with another version is built again.
 pub(crate) const RULE_VERSION: [u8; 4] = [1, char::UNICODE_VERSION.0, char::UNICODE_VERSION.1, char::UNICODE_VERSION.2];
 
@@ -73,6 +75,30 @@ impl Iterator for Words<'_> {
         self.at = at;
         Some(start..at)
     }
+}
+
+/// Returns the positions of the tokens of Elasticsearch's standard analyzer (Unicode's annex 29), for which `10.0.0.7` and
+/// `payment_failed` are one token each. A token consists of whole words, so the index serves it too.
+pub(crate) fn tokens(text: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let mut next_chunk = 0;
+    let segments = text.utf8_chunks().flat_map(move |chunk| {
+        let start = next_chunk;
+        next_chunk += chunk.valid().len() + chunk.invalid().len();
+        chunk.valid().split_word_bound_indices().map(move |(at, segment)| (start + at, segment))
+    });
+    let mut segments = segments.filter(|(_, segment)| segment.contains(char::is_alphanumeric)).peekable();
+    let joins = |character| class_of(character) == Class::Joining;
+    std::iter::from_fn(move || {
+        let (start, mut last) = segments.next()?;
+        let mut end = start + last.len();
+        // The annex leaves scripts without spaces, such as Thai, in single letters.
+        while let Some((_, next)) =
+            segments.next_if(|(at, next)| *at == end && last.ends_with(joins) && next.starts_with(joins))
+        {
+            (last, end) = (next, end + next.len());
+        }
+        Some(start..end)
+    })
 }
 
 /// The part of a character in words.

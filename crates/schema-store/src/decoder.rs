@@ -1,30 +1,34 @@
-//! Gives search the fields of values that were written with a schema.
+//! Gives search the JSON of keys and values that were written with a schema.
 //!
 //! All readers of a topic share its index, so the index has only the fields of the topic's own schemas. It leaves a value with
 //! another schema to the scan, which has the rights of one client.
 
 use std::cell::{OnceCell, RefCell};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chronik_query::{Decoder, Record, Scalar, SchemaUnavailable, ValueWalker};
-use chronik_schema::{Framed, Schema, SchemaId, VALUE_HEADER};
+use chronik_query::{Decoder, Decoding, Part, Record};
+use chronik_schema::{Framed, KEY_HEADER, Schema, SchemaId};
 use chronik_state::ids::TopicId;
 use rustc_hash::FxHashMap;
 
-use crate::records::{LOAD_TIMEOUT, last_header};
+use crate::records::{LOAD_TIMEOUT, last_header, names_of};
 use crate::store::SchemaStore;
 use crate::topic;
 
 /// The ids that one decoder remembers. Binary values can look like millions of ids.
 const CACHED_MAX: usize = 32;
-/// The buffer for JSON that one thread keeps.
-const KEPT_BYTES_MAX: usize = 1 << 20;
+/// Registries count their ids upwards, and stay far below this one.
+const PLAUSIBLE_ID_END: i32 = 1 << 24;
 /// The rules of decoding. Another number makes the nodes build their search indexes again.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
-thread_local!(static BUFFERS: RefCell<(String, ValueWalker)> = RefCell::default());
+/// The registry cannot be read at present.
+#[derive(Clone, Copy)]
+struct SchemaUnavailable;
+
+/// `None` for an id that the registry lacks, or that the client may not read.
+type Found = Option<Arc<Schema>>;
 
 /// Whether a client may read the schemas of a topic.
 type MayRead<'a> = Box<dyn Fn(&str) -> bool + 'a>;
@@ -38,8 +42,7 @@ pub struct TopicDecoder<'a> {
     /// The last ticket before the creation. A round with a later one has the ids of all these values.
     last_ticket: u64,
     caught_up: OnceCell<Result<(), SchemaUnavailable>>,
-    /// `None` for an id that the registry lacks, or that the client may not read.
-    schemas: RefCell<FxHashMap<SchemaId, Option<Arc<Schema>>>>,
+    schemas: RefCell<FxHashMap<(SchemaId, Part), Found>>,
 }
 
 impl SchemaStore {
@@ -58,14 +61,14 @@ impl SchemaStore {
 }
 
 impl TopicDecoder<'_> {
-    fn schema(&self, id: SchemaId) -> Result<Option<Arc<Schema>>, SchemaUnavailable> {
+    fn schema(&self, id: SchemaId, part: Part) -> Result<Found, SchemaUnavailable> {
         let mut schemas = self.schemas.borrow_mut();
-        if let Some(known) = schemas.get(&id) {
+        if let Some(known) = schemas.get(&(id, part)) {
             return Ok(known.clone());
         }
         let mut schema = None;
         if topic::exists(&self.store.0.handles.metadata.image()) {
-            let subject = format!("{}-value", self.topic);
+            let subject = self.subject(part);
             let may_read = |topic: &str| self.may_read.as_ref().is_some_and(|may_read| may_read(topic));
             schema = self.store.find_schema(id, &subject, &may_read);
             if schema.is_none() {
@@ -79,8 +82,18 @@ impl TopicDecoder<'_> {
         if schemas.len() >= CACHED_MAX {
             schemas.clear();
         }
-        schemas.insert(id, schema.clone());
+        schemas.insert((id, part), schema.clone());
         Ok(schema)
+    }
+
+    fn subject(&self, part: Part) -> String {
+        format!("{}-{}", self.topic, names_of(part).1)
+    }
+
+    /// Whether a client with the right to all schemas could decode the key.
+    fn fits_any_schema(&self, key: &Framed<'_>) -> bool {
+        let schema = self.store.find_schema(key.id, &self.subject(Part::Key), &|_| true);
+        schema.is_some_and(|schema| schema.decode(key, &mut String::new()).is_ok())
     }
 
     /// Blocks the thread. After a failed round it does not wait: the follower keeps trying by itself.
@@ -106,31 +119,31 @@ impl Decoder for TopicDecoder<'_> {
     }
 
     fn claims(&self, record: &Record<'_>) -> bool {
-        framed(record).is_some()
+        has_framing(record)
     }
 
     fn is_settled(&self, record: &Record<'_>) -> bool {
-        framed(record).is_none_or(|framed| self.may_read.is_none() && matches!(self.schema(framed.id), Ok(Some(_))))
+        let is_settled = |part| {
+            framed(record, part).is_none_or(|framed| match self.schema(framed.id, part) {
+                Ok(Some(_)) => true,
+                Ok(None) => is_plain_key(record, part, framed.id) && !self.fits_any_schema(&framed),
+                Err(SchemaUnavailable) => false,
+            })
+        };
+        self.may_read.is_none() && is_settled(Part::Key) && is_settled(Part::Value)
     }
 
-    /// A value with an unknown id, or one that does not fit its schema, is searched like a value without a schema.
-    fn walk(
-        &self,
-        record: &Record<'_>,
-        visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>,
-    ) -> Result<(), SchemaUnavailable> {
-        let (Some(value), Some(framed)) = (record.value, framed(record)) else { return Ok(()) };
-        let schema = self.schema(framed.id)?;
-        BUFFERS.with_borrow_mut(|buffers| {
-            let (json, walker) = buffers;
-            json.clear();
-            let is_decoded = schema.is_some_and(|schema| schema.decode(&framed, json).is_ok());
-            walker.walk(if is_decoded { json.as_bytes() } else { value }, visit);
-            if json.capacity() > KEPT_BYTES_MAX {
-                *buffers = Default::default();
-            }
-        });
-        Ok(())
+    fn decode(&self, record: &Record<'_>, part: Part, json: &mut String) -> Decoding {
+        let Some(framed) = framed(record, part) else { return Decoding::Plain };
+        match self
+            .schema(framed.id, part)
+            .map(|schema| schema.is_some_and(|schema| schema.decode(&framed, json).is_ok()))
+        {
+            Ok(true) => Decoding::Json,
+            Ok(false) if is_plain_key(record, part, framed.id) => Decoding::Plain,
+            Ok(false) => Decoding::Failed,
+            Err(SchemaUnavailable) => Decoding::Unavailable,
+        }
     }
 }
 
@@ -155,25 +168,35 @@ impl Decoder for SchemaStore {
     }
 
     fn claims(&self, record: &Record<'_>) -> bool {
-        framed(record).is_some()
+        has_framing(record)
     }
 
     fn is_settled(&self, _: &Record<'_>) -> bool {
         false
     }
 
-    fn walk(
-        &self,
-        record: &Record<'_>,
-        visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>,
-    ) -> Result<(), SchemaUnavailable> {
-        self.decoder("".into(), None).walk(record, visit)
+    fn decode(&self, record: &Record<'_>, part: Part, json: &mut String) -> Decoding {
+        self.decoder("".into(), None).decode(record, part, json)
     }
+}
+
+#[inline]
+fn has_framing(record: &Record<'_>) -> bool {
+    framed(record, Part::Value).is_some() || framed(record, Part::Key).is_some()
 }
 
 /// Small big-endian numbers look like the id 0, which the registry never gives.
 #[inline]
-fn framed<'a>(record: &Record<'a>) -> Option<Framed<'a>> {
-    let framed = Framed::read(record.value?, last_header(record.headers(), VALUE_HEADER))?;
+fn framed<'a>(record: &Record<'a>, part: Part) -> Option<Framed<'a>> {
+    let data = if part == Part::Key { record.key } else { record.value }?;
+    let framed = Framed::read(data, last_header(record.headers(), names_of(part).0))?;
     (!matches!(framed.id, SchemaId::Id(..=0))).then_some(framed)
+}
+
+/// Whether a part that no schema decodes is a key that only looks framed: a long, a UUID or a hash that begins with 0 or 1.
+/// Otherwise a topic with such keys would have neither an index nor a complete answer.
+fn is_plain_key(record: &Record<'_>, part: Part, id: SchemaId) -> bool {
+    part == Part::Key
+        && last_header(record.headers(), KEY_HEADER).is_none()
+        && (matches!(record.key.map(<[u8]>::len), Some(8 | 16)) || !matches!(id, SchemaId::Id(..PLAUSIBLE_ID_END)))
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use chronik_query::Part;
 use chronik_schema::{Format, Framed, KEY_HEADER, RecordError, Schema, SchemaId, VALUE_HEADER};
 use chronik_schema_registry::{ApiError, Code, Subject};
 use tokio::time::Instant;
@@ -14,13 +15,6 @@ use crate::topic;
 
 /// The longest time that a reader of records waits for the registry.
 pub(crate) const LOAD_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The key or the value of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
-    Key,
-    Value,
-}
 
 /// A key or value that was written with a schema.
 pub struct Decoded {
@@ -91,7 +85,7 @@ impl SchemaStore {
         headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
         may_read: &dyn Fn(&str) -> bool,
     ) -> Option<Decoded> {
-        let (header, suffix) = if part == Part::Key { (KEY_HEADER, "key") } else { (VALUE_HEADER, "value") };
+        let (header, suffix) = names_of(part);
         let framed = Framed::read(data, last_header(headers, header))?;
         let schema = self.find_schema(framed.id, &format!("{topic}-{suffix}"), may_read)?;
         let mut json = String::new();
@@ -115,6 +109,12 @@ impl SchemaStore {
             find(&format!("{}-{part}", image.subject_alias(topic)?))
         })
     }
+}
+
+/// Returns the header that names the schema of a part, and the end of the name of its subject.
+#[inline]
+pub(crate) fn names_of(part: Part) -> (&'static str, &'static str) {
+    if part == Part::Key { (KEY_HEADER, "key") } else { (VALUE_HEADER, "value") }
 }
 
 #[inline]

@@ -14,6 +14,7 @@
 //! - `follower`, `source`, `stable`
 //! - `local`
 //! - `search`
+//! - `suggest`
 
 mod error;
 mod follower;
@@ -26,6 +27,7 @@ mod reader;
 mod search;
 mod source;
 mod stable;
+mod suggest;
 
 pub use chronik_controller::messages::Origin;
 pub use chronik_query::Reason;
@@ -34,3 +36,4 @@ pub use follower::is_status_frame;
 pub use index::{IndexLag, SharedDecoder};
 pub use question::{ElasticEndpoint, Native, Question};
 pub use search::{LogStatus, PageOptions, PartitionStatus, ReadableTopic, Search, SearchHandles, SearchMetrics};
+pub use suggest::Answered;

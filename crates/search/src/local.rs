@@ -76,7 +76,7 @@ impl LocalSearch {
             return Err(Refusal::NotLeader);
         }
         let admission = self.pool.admit().ok_or(Refusal::Busy)?;
-        let logs = self.until_ready(share, found, deadlines, terms.reads_uncommitted).await;
+        let logs = self.until_ready(share, found, deadlines, terms).await;
         let (width, mut count) = (self.pool.width(), 0);
         let parts = share.split(|_| {
             count += 1;
@@ -156,7 +156,7 @@ impl LocalSearch {
         share: &Cursor,
         found: Vec<Option<Arc<Partition>>>,
         deadlines: Deadlines,
-        reads_uncommitted: bool,
+        terms: Terms,
     ) -> BTreeMap<PartitionId, ReadyLog> {
         let leadership = match (self.has_elections, self.metadata.image().is_level_6()) {
             (false, _) => Leadership::Fixed,
@@ -179,7 +179,7 @@ impl LocalSearch {
             }
         }
         for (number, (id, end)) in (1..).zip(pending) {
-            if let Some(log) = end.ready(deadlines, reads_uncommitted).await {
+            if let Some(log) = end.ready(deadlines, terms).await {
                 logs.insert(id.clone(), log);
             }
             if number % PARTITIONS_PER_TURN == 0 {
@@ -209,13 +209,14 @@ impl Scan {
         let is_late = || Instant::now() >= self.deadline || place.is_cancelled() || self.shutdown.is_stopping();
         let reader = Reader::new(&is_late);
         let mut open = |id: &PartitionId, _: [u8; 16]| {
-            let ReadyLog { partition, is_end_known, start_offset_min } =
+            let ReadyLog { partition, is_end_known, start_offset_min, committed_end } =
                 self.logs.get(id).ok_or(Reason::Unavailable)?;
             let start = partition.start_offset().max(*start_offset_min);
             let source: Box<dyn Source> = Box::new(PartitionSource {
                 partition,
                 offsets: start..readable_end(partition, self.terms.reads_uncommitted).max(start),
                 is_end_known: *is_end_known,
+                committed_end: *committed_end,
                 index: &self.index,
                 reader: &reader,
                 is_late: &is_late,

@@ -50,6 +50,9 @@ pub(crate) struct Terms {
     /// The node refuses the whole share unless it leads all of its partitions, and the sender divides it again.
     #[prost(bool, tag = "5")]
     pub(crate) needs_all: bool,
+    /// The result lists the offsets that an open transaction withholds. A sender before version 0.12 could not read that reason.
+    #[prost(bool, tag = "6")]
+    pub(crate) lists_withheld: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

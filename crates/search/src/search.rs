@@ -35,7 +35,7 @@ use crate::question::Question;
 
 const BUDGET_MAX: Duration = Duration::from_secs(60);
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// A result may come this much after the budget. One large record under many patterns can delay it further.
+/// A result may come this much after the budget.
 const GRACE: Duration = Duration::from_secs(1);
 /// The time for the metadata to name a new leader, before a share is sent again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -94,6 +94,8 @@ pub struct PageOptions {
     pub store_bytes: u64,
     /// The page also covers open transactions. Aborted ones are left out all the same.
     pub reads_uncommitted: bool,
+    /// The page lists the offsets that an open transaction withholds as missing, after a short wait for its end.
+    pub lists_withheld: bool,
 }
 
 /// A partition, as its leader reports it.
@@ -109,7 +111,9 @@ pub struct PartitionStatus {
 pub struct LogStatus {
     /// From the start of the log to its last stable offset.
     pub offsets: Range<i64>,
-    /// How many of them the index covers.
+    /// An open transaction withholds the records from the end of `offsets` to here.
+    pub high_watermark: i64,
+    /// How many of `offsets` the index covers.
     pub indexed_offsets: u64,
     pub index_bytes: u64,
     /// The size of the batches on the leader's disk.
@@ -129,7 +133,12 @@ type Attempt = (Cursor, Terms, Result<Partial, Refusal>);
 
 impl Default for PageOptions {
     fn default() -> Self {
-        PageOptions { budget: Duration::from_secs(3), store_bytes: 1 << 30, reads_uncommitted: false }
+        PageOptions {
+            budget: Duration::from_secs(3),
+            store_bytes: 1 << 30,
+            reads_uncommitted: false,
+            lists_withheld: true,
+        }
     }
 }
 
@@ -226,7 +235,16 @@ impl Search {
         cursor: Cursor,
         options: PageOptions,
     ) -> BoxFuture<'a, Result<Answer, SearchError>> {
-        Box::pin(self.search_page(origin, question, cursor, options))
+        Box::pin(async move {
+            let began = Instant::now();
+            let answer = self.search_page(origin, question, cursor, options, u64::MAX).await?;
+            self.metrics.duration.observe(began.elapsed());
+            self.metrics.unindexed_bytes.add(answer.cost.unindexed_bytes);
+            for (reason, counter) in Reason::ALL.iter().zip(&self.metrics.incomplete) {
+                counter.add(answer.missing.iter().any(|missing| missing.reason == *reason).into());
+            }
+            Ok(answer)
+        })
     }
 
     /// Asks the leaders for the state of the partitions. It leaves out those that do not exist or that the client may not read.
@@ -296,12 +314,14 @@ impl Search {
         })
     }
 
-    async fn search_page(
+    /// Returns a page that ends after `scanned_bytes`, and that the metrics do not count.
+    pub(crate) async fn search_page(
         &self,
         origin: &Origin,
         question: &Question,
         mut cursor: Cursor,
         options: PageOptions,
+        scanned_bytes: u64,
     ) -> Result<Answer, SearchError> {
         let (began, image) = (Instant::now(), self.image()?);
         let request = Arc::new(question.request(cursor.now_ms())?);
@@ -310,18 +330,23 @@ impl Search {
             let may_read = self.local.policy.rights(origin);
             cursor.retain(|id, topic_id| may_read(&id.topic) && exists(&image, id, topic_id));
         }
-        let scanned_bytes = self.local.policy.allowance(origin).map_err(SearchError::Throttled)?;
-        let PageOptions { budget, store_bytes, reads_uncommitted } = options;
+        let scanned_bytes = self.local.policy.allowance(origin).map_err(SearchError::Throttled)?.min(scanned_bytes);
+        let PageOptions { budget, store_bytes, reads_uncommitted, lists_withheld } = options;
         let page = Page { origin, question, request, deadline: began + budget.min(BUDGET_MAX) };
-        let terms = Terms { budget_ms: 0, store_bytes, scanned_bytes, reads_uncommitted, needs_all: true };
+        let terms =
+            Terms { budget_ms: 0, store_bytes, scanned_bytes, reads_uncommitted, needs_all: true, lists_withheld };
         let mut answer = self.gather(&page, &cursor, terms).await?.finish(&page.request, &cursor);
         answer.warnings.extend(self.level_warning(&image, &answer));
-        self.local.policy.charge(origin, answer.cost.scanned_bytes);
-        self.metrics.duration.observe(began.elapsed());
-        self.metrics.unindexed_bytes.add(answer.cost.unindexed_bytes);
-        for (reason, counter) in Reason::ALL.iter().zip(&self.metrics.incomplete) {
-            counter.add(answer.missing.iter().any(|missing| missing.reason == *reason).into());
+        let is_unavailable = answer.missing.iter().any(|missing| missing.reason == Reason::Unavailable);
+        if is_unavailable
+            && !image.is_level_10()
+            && matches!(question, Question::Native(native) if native.query.contains("~\""))
+        {
+            answer
+                .warnings
+                .push("a leader before version 0.12 cannot search for `~\"text\"`; upgrade all nodes".to_owned());
         }
+        self.local.policy.charge(origin, answer.cost.scanned_bytes);
         Ok(answer)
     }
 
@@ -435,6 +460,7 @@ impl Search {
                     if let Some((_, status)) = statuses.get_mut(log.number as usize) {
                         *status = Some(LogStatus {
                             offsets: log.start_offset..log.stable_offset,
+                            high_watermark: log.high_watermark,
                             indexed_offsets: log.indexed_offsets,
                             index_bytes: log.index_bytes,
                             log_bytes: log.log_bytes,

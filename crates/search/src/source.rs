@@ -15,6 +15,7 @@ pub(crate) struct PartitionSource<'a> {
     pub(crate) partition: &'a Partition,
     pub(crate) offsets: Range<Offset>,
     pub(crate) is_end_known: bool,
+    pub(crate) committed_end: Offset,
     pub(crate) index: &'a Index,
     pub(crate) reader: &'a Reader<'a>,
     /// Returns whether the time of the search is over.
@@ -31,6 +32,10 @@ impl Source for PartitionSource<'_> {
 
     fn is_end_known(&self) -> bool {
         self.is_end_known
+    }
+
+    fn committed_end(&self) -> i64 {
+        self.committed_end
     }
 
     fn read(&self, offsets: Range<i64>, visit: &mut dyn FnMut(Item<'_>) -> ControlFlow<()>) -> Result<(), Reason> {

@@ -14,7 +14,7 @@ use chronik_state::ids::Offset;
 use chronik_state::partition::leader::Proof;
 use tokio::time::{Instant, timeout_at};
 
-use crate::messages::LogState;
+use crate::messages::{LogState, Terms};
 
 /// The longest wait for the echoes of followers, for a configured leader and for records in flight, also within a shorter budget.
 const ECHO_TIMEOUT: Duration = Duration::from_millis(500);
@@ -62,6 +62,8 @@ pub(crate) struct ReadyLog {
     pub(crate) is_end_known: bool,
     /// The leader has deleted the records before this offset, which a read-only follower may still have.
     pub(crate) start_offset_min: Offset,
+    /// See [`chronik_query::Source::committed_end`].
+    pub(crate) committed_end: Offset,
 }
 
 impl PendingEnd {
@@ -91,7 +93,8 @@ impl PendingEnd {
     }
 
     /// Returns `None` if the partition cannot be read at present.
-    pub(crate) async fn ready(self, deadlines: Deadlines, reads_uncommitted: bool) -> Option<ReadyLog> {
+    pub(crate) async fn ready(self, deadlines: Deadlines, terms: Terms) -> Option<ReadyLog> {
+        let Terms { reads_uncommitted, lists_withheld, .. } = terms;
         let PendingEnd { partition, named_end, arrival_end, probe, leader_offsets } = self;
         if partition.settings().is_restoring || partition.rebuilds_transactions() {
             return None;
@@ -103,9 +106,13 @@ impl PendingEnd {
         let has_committed = || partition.high_watermark_is_known() && partition.high_watermark() >= arrival_end;
         until(&partition, deadlines.echoes, has_committed).await;
         until(&partition, deadlines.named, || readable_end(&partition, reads_uncommitted) >= named_end).await;
+        // Most transactions end within this wait, so that a topic that always has an open one still gets complete answers.
+        let committed_end = if lists_withheld { arrival_end.min(partition.high_watermark()) } else { 0 };
+        let is_stable = || readable_end(&partition, reads_uncommitted) >= committed_end;
+        until(&partition, deadlines.echoes.min(deadlines.named), is_stable).await;
         let Range { start, end } = leader_offsets.unwrap_or_default();
         let is_end_known = is_leader && partition.high_watermark_is_known() && partition.high_watermark() >= end;
-        Some(ReadyLog { partition, is_end_known, start_offset_min: start })
+        Some(ReadyLog { partition, is_end_known, start_offset_min: start, committed_end })
     }
 }
 

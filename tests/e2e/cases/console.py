@@ -32,7 +32,7 @@ def every_view_works_empty_dark_and_narrow(cx):
 @case(fresh=True, only_chronik=True, timeout_s=600)
 def records_are_found_followed_and_exported(cx):
     Shop(cx, cx.broker).fill()
-    drive(cx.broker, "keyboard", "narrowing", "linkAndExport", "liveTail", "foreignPage")
+    drive(cx.broker, "keyboard", "narrowing", "pastedText", "linkAndExport", "liveTail", "foreignPage")
 
 
 @breadth

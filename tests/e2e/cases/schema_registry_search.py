@@ -25,6 +25,13 @@ def fields_are_found_on_three_nodes(cx):
     check_fields(cx)
 
 
+def undecodable(answer):
+    """Returns the partition and the first offset of each missing range."""
+    ranges = answer["coverage"]["missing"]
+    assert all(missing["reason"] == "schema_unavailable" for missing in ranges) and not answer["cursor"], answer
+    return [(missing["partition"], missing["start_offset"]) for missing in ranges]
+
+
 def check_fields(cx):
     nodes, topic = nodes_of(cx), cx.topic(2)
     registry, api = Registry(nodes[0]), SearchApi(nodes[-1])
@@ -44,12 +51,14 @@ def check_fields(cx):
     write(cx, topic, records)
 
     def found(query):
-        return sorted(keys(api.hits(topics=[topic], query=query)))
+        """Returns the keys of the hits, and the partitions that have an undecodable record."""
+        answer = api.search(topics=[topic], query=query)
+        return sorted(keys(answer["hits"])), [partition for partition, _ in undecodable(answer)]
 
     def check():
-        equal(found("item:tea"), ["guid", "header", "json", "prefix"])
-        # A value that cannot be decoded is searched as bytes.
-        equal((found("leftover"), found("unknown"), found("note:unknown")), (["broken"], ["later"], []))
+        equal(found("item:tea"), (["guid", "header", "json", "prefix"], [0, 1]))
+        # A value that cannot be decoded is searched as bytes, and is missing unless they decide.
+        equal((found("leftover"), found("unknown"), found("note:unknown")), ((["broken"], [1]), (["later"], [0]), ([], [0, 1])))
 
     check()
     set_index(cx, topic)
@@ -62,7 +71,7 @@ def check_fields(cx):
     registry.register("imported", avro("Later", "item", "note"), id=77, version=1)
     for node in nodes:
         Registry(node)("GET", "/subjects")
-    equal(found("item:tea note:unknown"), ["later"])
+    equal(found("item:tea note:unknown"), (["later"], [0]))
 
     # An id is that of the context in which the topic's subject has it.
     staged = cx.topic()
@@ -102,7 +111,9 @@ def check_foreign_id(cx):
 
     def check(may_read):
         def offsets(query):
-            return sorted(hit["offset"] for hit in app.hits(topics=[topic], query=query))
+            answer = app.search(topics=[topic], query=query)
+            equal(undecodable(answer), [] if may_read or query == "ab" else [(0, 1)], query)
+            return sorted(hit["offset"] for hit in answer["hits"])
 
         equal((offsets("item:ab"), offsets("salary:ab"), offsets("ab")), ([0], [1] if may_read else [], [0, 1]))
         for path in ("/api/v1/topics/{}/search?q=ab", "/api/v1/topics/{}/fields", "/es/{}/_search", "/es/{}/_mapping"):

@@ -167,7 +167,7 @@ def unusual_records_are_searched_or_reported(cx):
     equal([entry for page in pages for entry in page["coverage"]["missing"] if not entry["is_retried"]], [missing])
     assert not any(page["is_count_exact"] for page in pages[-1:]), pages[-1]
     ended = command(cx, topic, "/ne+dle/", "-f", "%k ", code=INCOMPLETE)
-    assert ended.out == "escape deep broken binary " and f"{topic}/0, 4 to 4: a batch, or a value" in ended.error, ended
+    assert ended.out == "escape deep broken binary " and f"{topic}/0, 4 to 4: a batch is too large" in ended.error, ended
     equal(command(cx, topic, "/ne+dle/", "--offsets", code=INCOMPLETE).out, "")
     lines = [json.loads(line) for line in api.send("GET", "/api/v1/search/export", q="/ne+dle/").text.splitlines()]
     equal([line["missing"] for line in lines if "missing" in line], [missing])

@@ -159,6 +159,9 @@ impl Call<'_> {
         let response = blocking(move || {
             // As JSON, a value with a schema keeps its nesting in `_source`.
             for hit in &mut answer.hits {
+                if let Some(decoded) = decoding.decode(&hit.place.partition.topic, Part::Key, &hit.record()) {
+                    hit.set_key(decoded.json.into_bytes());
+                }
                 if let Some(decoded) = decoding.decode(&hit.place.partition.topic, Part::Value, &hit.record()) {
                     hit.set_value(decoded.json.into_bytes());
                 }

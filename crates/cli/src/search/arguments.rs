@@ -19,7 +19,7 @@ pub(crate) struct SearchArguments {
     /// Topics, separated by commas. 'logs-*' searches all that match, and '*' all that the user may read
     #[arg(value_name = "TOPIC")]
     pub(crate) topics: String,
-    /// Words, "phrases", field:value, field:>=100, prefix*, /pattern/, OR, NOT and parentheses [default: every record]
+    /// Words, "phrases", ~"any text", field:value, field:>=100, prefix*, /pattern/, OR, NOT and parentheses [default: every record]
     #[arg(value_name = "QUERY")]
     pub(crate) query: Vec<String>,
     /// Only records from this time on: 2026-12-20, 2026-12-20T10:00:00Z, milliseconds, or -48h (ago)

@@ -36,6 +36,7 @@ pub(super) async fn run(arguments: &SearchArguments, mut pages: Pages) -> Result
         let mut earlier = request.clone();
         earlier["coverage"] = "partitions".into();
         let result = hits::run(&mut pages, earlier, true, &mut output).await?;
+        pages.leave_withheld_to_tail();
         has_gaps = pages.finish(&result) != Exit::Done;
         request["as_of"] = positions(pages.ends());
     }

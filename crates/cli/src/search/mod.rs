@@ -8,10 +8,9 @@ mod offsets;
 mod output;
 mod pages;
 mod summary;
+mod syntax;
 
 use chronik_command::http::HttpClient;
-use chronik_config::{Code, Place, Problem};
-use chronik_query::Query;
 
 use self::arguments::SearchArguments;
 use self::output::Output;
@@ -19,22 +18,15 @@ use self::pages::Pages;
 use crate::arguments::OldFlags;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::position;
 
 pub(crate) fn run(arguments: &SearchArguments, old: &OldFlags) -> Exit {
-    if let Err(failure) = check(&arguments.query()) {
+    // A node searches a wrong query as text, and refuses it if no record has that. New records give no such evidence.
+    if arguments.follow
+        && let Err(failure) = syntax::check(&arguments.query())
+    {
         return failure.print();
     }
     arguments.http.run(&arguments.connection, old, async |client| search(arguments, client).await)
-}
-
-/// A wrong query needs no server to be explained.
-fn check(query: &str) -> Result<(), Failure> {
-    let Err(error) = Query::parse(query, position::now_ms()) else { return Ok(()) };
-    let excerpt = error.excerpt(query).replace('\n', "\n      ");
-    let what = format!("the query is wrong at character {}: {}", error.character, error.message);
-    let problem = Problem::error(Code::Argument, what).at(Place::Given(excerpt)).fix(error.hint);
-    Err(Failure::new(problem, Exit::Usage))
 }
 
 async fn search(arguments: &SearchArguments, client: HttpClient) -> Result<Exit, Failure> {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use chronik_command::http::{HttpClient, Method};
 use serde_json::{Value as Json, json};
 
+use super::syntax;
 use crate::arguments::Output;
 use crate::connection::Failure;
 use crate::consume::arguments::RecordOutput;
@@ -38,6 +39,8 @@ pub(super) struct Pages {
     warnings: BTreeSet<String>,
     cost: BTreeMap<String, u64>,
     explanation: Json,
+    /// The first page's suggestion, if it has records.
+    pub(super) suggestion: Json,
     partitions: usize,
     /// By topic and partition, the offset after those that the pages had to cover, if the request has asked for it.
     ends: BTreeMap<(String, i64), i64>,
@@ -80,6 +83,7 @@ impl Pages {
             warnings: BTreeSet::new(),
             cost: BTreeMap::new(),
             explanation: Json::Null,
+            suggestion: Json::Null,
             partitions: 0,
             ends: BTreeMap::new(),
             is_cut_short: false,
@@ -132,6 +136,9 @@ impl Pages {
             }
             let body = Some(("application/json", request.to_string().into_bytes()));
             let response = self.client.send(Method::POST, PATH, body).await?;
+            if response.status == 400 {
+                syntax::check(request["query"].as_str().unwrap_or_default())?;
+            }
             if ![429, 503].contains(&response.status) {
                 return response.into_json();
             }
@@ -150,10 +157,21 @@ impl Pages {
         // A later page sees only a part of the records, so its warning about a field may be wrong.
         if self.cost.is_empty() {
             self.warnings = list(&body["warnings"]).iter().filter_map(Json::as_str).map(str::to_owned).collect();
+            if body["suggestion"]["count"].as_u64().is_some_and(|count| count > 0) {
+                self.suggestion = body["suggestion"].take();
+            }
+            if body["searched_as"].is_string() && body["count"] == 0 && !body["cursor"].is_null() {
+                // A mistyped query should not read a large topic in silence.
+                std::mem::take(&mut self.warnings)
+                    .iter()
+                    .for_each(|warning| print::remark(&format!("warning: {warning}")));
+            }
             self.explanation = body["explain"].take();
             self.partitions = body["coverage"]["partition_count"].as_u64().unwrap_or_default() as usize;
         } else if body["count"] != 0 {
-            self.warnings.retain(|warning| list(&body["warnings"]).iter().any(|again| again == warning));
+            self.warnings.retain(|warning| {
+                self.suggestion["message"] == *warning || list(&body["warnings"]).iter().any(|again| again == warning)
+            });
         }
         self.cursor = body["cursor"].take();
         for (name, value) in body["cost"].as_object().into_iter().flatten() {
@@ -177,6 +195,11 @@ impl Pages {
 
     pub(super) fn is_complete(&self) -> bool {
         self.lost.is_empty() && self.pending.is_empty() && !self.is_cut_short
+    }
+
+    /// Takes the offsets behind open transactions for covered, because a live tail follows.
+    pub(super) fn leave_withheld_to_tail(&mut self) {
+        self.lost.retain(|range| range.reason != "open_transaction");
     }
 
     pub(super) fn ends(&self) -> &BTreeMap<(String, i64), i64> {
@@ -261,9 +284,12 @@ impl Range {
                 "the leader or the object store does not answer, or this follower is behind; see chronik-server cluster status"
             }
             "not_stable" => "a transaction is open there",
+            "open_transaction" => {
+                "a transaction is open; --uncommitted searches them, and chronik-server transaction list shows it"
+            }
             "damaged" => "the stored batches are damaged; see the log of the leader",
-            "too_large" => "a batch, or a value to which a pattern applies, is too large",
-            "schema_unavailable" => "the schema of a value is not available",
+            "too_large" => "a batch is too large, or a record is too large for this query",
+            "schema_unavailable" => "a key or value cannot be decoded: its schema is unknown, denied or does not fit",
             other => other,
         };
         let last = self.end.map_or_else(|| "the end".to_owned(), |end| (end - 1).to_string());

@@ -56,7 +56,7 @@ pub(super) async fn run(arguments: &SearchArguments, pages: &mut Pages) -> Resul
     }
     match arguments.output {
         _ if arguments.explain => {}
-        RecordOutput::Json => print::document(&summary.document(arguments, pages.is_complete()), Output::Json),
+        RecordOutput::Json => print::document(&summary.document(arguments, pages), Output::Json),
         RecordOutput::Text => print::out(&summary.text(arguments)),
     }
     if summary.bars_left_out > 0 {
@@ -88,8 +88,11 @@ impl Summary {
         }
     }
 
-    fn document(&self, arguments: &SearchArguments, is_complete: bool) -> Json {
-        let mut document = json!({"count": self.count, "complete": is_complete});
+    fn document(&self, arguments: &SearchArguments, pages: &Pages) -> Json {
+        let mut document = json!({"count": self.count, "complete": pages.is_complete()});
+        if !pages.suggestion.is_null() {
+            document["suggestion"] = pages.suggestion.clone();
+        }
         if arguments.histogram.is_some() {
             let bars = self.bars.iter().map(|(start_ms, count)| json!({"start": rfc3339(*start_ms), "count": count}));
             let interval_ms = (!self.bars.is_empty()).then_some(self.interval_ms);

@@ -88,7 +88,14 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
         Hangup::Ignored => {}
         Hangup::Stops => config.stops_on_hangup = true,
         Hangup::Reloads => {
-            let reload = Reload { node: node.clone(), old: old.clone(), running: loaded.settings.clone(), file, log_level, observer: observer.clone() };
+            let reload = Reload {
+                node: node.clone(),
+                old: old.clone(),
+                running: loaded.settings.clone(),
+                file,
+                log_level,
+                observer: observer.clone(),
+            };
             if let Err(error) = reload.spawn() {
                 warn!("the handler for SIGHUP could not be installed, so SIGHUP will stop this node: {error}");
             }
@@ -120,7 +127,11 @@ fn tell_ready(loaded: &LoadedConfig, config: &Config, ready: &Ready, ports: &htt
     if let Some((cluster, address)) = config.cluster.as_mut().zip(ready.wal_listening) {
         cluster.wal_listen = address;
     }
-    let card = Card { http: ports.told.clone(), console: ports.console.clone(), ..Card::new(config, &ready.listening, &ready.cluster_id, print::source(loaded)) };
+    let card = Card {
+        http: ports.told.clone(),
+        console: ports.console.clone(),
+        ..Card::new(config, &ready.listening, &ready.cluster_id, print::source(loaded))
+    };
     if logging::is_json(&loaded.settings) || child::is_one() {
         // The card as one line of the log: what reads the log expects nothing else.
         info!(

@@ -9,7 +9,7 @@ use crate::json::{Scalar, Walker};
 use crate::limits::{BUCKETS_MAX, FACET_VALUE_BYTES_MAX, VALUES_PER_RECORD_MAX};
 use crate::number;
 use crate::query::{Coordinate, Target};
-use crate::record::{self, Decoder, PathLengths, Record};
+use crate::record::{self, Decoder, PathLengths, Place, Record};
 
 /// A bucket counts once more for each so many bytes of its value, which bounds the memory of a facet.
 const BUCKET_BYTES: usize = 128;
@@ -74,8 +74,9 @@ impl<'a> Collector<'a> {
             }
         }
         let Some(lengths) = lengths else { return };
-        let walked = record::walk_some(record, walker, decoder, lengths, &mut |place, scalar| {
-            for input in inputs.iter_mut() {
+        let undecoded = record::walk_some(record, walker, decoder, lengths, &mut |place, scalar| {
+            // A record has one key, so a facet counts only its stored form.
+            for input in inputs.iter_mut().filter(|_| place != Place::DecodedKey) {
                 if matches!(input.target, Target::Content(field) if field.contains(place)) {
                     input.push(scalar, buffer);
                 }
@@ -85,7 +86,7 @@ impl<'a> Collector<'a> {
         for input in inputs {
             input.values.sort_unstable();
             input.left_out +=
-                u64::from(walked.is_err() && matches!(input.target, Target::Content(field) if !field.is_whole()));
+                u64::from(undecoded.value && matches!(input.target, Target::Content(field) if !field.is_whole()));
         }
     }
 }

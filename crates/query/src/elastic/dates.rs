@@ -110,12 +110,18 @@ impl Dates {
             let unit_ms = self.epoch_unit_ms.unwrap_or(1);
             return number.checked_mul(unit_ms)?.checked_add(if rounds_up { unit_ms - 1 } else { 0 });
         }
-        let time_ms = time::absolute(text)?;
+        // A month stands for its first day.
+        let time_ms = match text.len() {
+            7 => time::absolute(&format!("{text}-01")),
+            13 => time::absolute(&format!("{text}:00")),
+            _ => time::absolute(text),
+        }?;
         let rest = text.get(10..).unwrap_or_default();
         let zone = rest.find(['Z', 'z', '+', '-']);
         // The parts that are left out are as high as they can be.
         let unit_ms = match zone.unwrap_or(rest.len()) {
             0 => DAY_MS,
+            3 => 3_600_000,
             6 => 60_000,
             9 => 1000,
             _ => 1,

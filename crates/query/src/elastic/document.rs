@@ -237,7 +237,7 @@ fn source_of(record: &Record<'_>, decoder: Option<&dyn Decoder>) -> Map<String, 
 /// Visits the scalars other than null whose paths are short enough for a list of fields.
 fn for_each_scalar(record: &Record<'_>, decoder: Option<&dyn Decoder>, mut visit: impl FnMut(String, Value)) {
     // Without its schema, a value has no fields.
-    let _ = record::walk(record, &mut Walker::default(), decoder, |place, scalar| {
+    record::walk(record, &mut Walker::default(), decoder, |place, scalar| {
         let lossy = |bytes: &[u8]| Value::from(String::from_utf8_lossy(bytes));
         match (place, scalar) {
             (Place::Value(path), _) if path.len() > FIELD_NAME_BYTES_MAX => {}
@@ -254,7 +254,7 @@ fn for_each_scalar(record: &Record<'_>, decoder: Option<&dyn Decoder>, mut visit
 
 fn name_of(place: Place<'_>) -> String {
     match place {
-        Place::Key => names::KEY.to_owned(),
+        Place::Key | Place::DecodedKey => names::KEY.to_owned(),
         Place::Header(name) => format!("{}.{}", names::HEADERS, String::from_utf8_lossy(name)),
         Place::Value([]) => names::VALUE.to_owned(),
         Place::Value(path) => String::from_utf8_lossy(path).into_owned(),

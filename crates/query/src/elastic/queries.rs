@@ -7,8 +7,8 @@ use super::node::Node;
 use crate::glob::{Glob, Part};
 use crate::limits::{CLAUSES_MAX, DEPTH_MAX};
 use crate::parse::{Lucene, Name};
-use crate::query::clause::{self, Refusal};
-use crate::query::{ClauseCount, Expr, Limit, Range, Target, Test};
+use crate::query::clause::{self, Joining, Refusal};
+use crate::query::{ClauseCount, Expr, Limit, Phrase, Range, Target, Test};
 use crate::words::Words;
 
 const QUERIES: &str = "match_all, match_none, match, match_phrase, multi_match, term, terms, range, prefix, wildcard, exists, \
@@ -116,16 +116,29 @@ impl Translator {
     fn text(&self, name: &Name, text: &str, is_phrase: bool, needs_all: bool) -> Result<Expr, Refusal> {
         let text = Glob::literal(text.as_bytes());
         match &name.target {
-            Target::Content(field) if !name.is_whole && is_phrase => {
-                Ok(clause::phrase(field, text)?.unwrap_or(Expr::NOTHING))
+            Target::Content(field) if !name.is_whole => {
+                clause::tokens(field, text, Joining::of(is_phrase, needs_all), &self.time_of())
             }
-            Target::Content(field) if !name.is_whole => clause::words(field, text, needs_all),
             target => self.whole(target, text, false),
         }
     }
 
     fn whole(&self, target: &Target, text: Glob, ignores_case: bool) -> Result<Expr, Refusal> {
-        clause::whole(target, text, ignores_case, &|limit, is_upper| Dates::plain(self.now_ms).limit(limit, is_upper))
+        clause::whole(target, text, ignores_case, &self.time_of())
+    }
+
+    /// Compares the whole value; without `.keyword`, also as a date.
+    fn equals(&self, name: &Name, text: Glob, ignores_case: bool) -> Result<Expr, Refusal> {
+        let date = match &name.target {
+            Target::Content(field) if !name.is_whole => clause::date(field, &text, &self.time_of()),
+            _ => None,
+        };
+        Ok(Expr::any([self.whole(&name.target, text, ignores_case)?].into_iter().chain(date).collect()))
+    }
+
+    fn time_of(&self) -> impl Fn(&Limit<Vec<u8>>, bool) -> Option<i64> + use<> {
+        let dates = Dates::plain(self.now_ms);
+        move |limit, is_upper| dates.limit(limit, is_upper)
     }
 
     fn query_string(&self, body: &Node<'_>) -> Result<Expr, Error> {
@@ -156,13 +169,17 @@ impl Translator {
             glob.push(Part::Many);
         }
         let ignores_case = options.read("case_insensitive", Node::boolean)? == Some(true);
-        let whole = options.refused(self.whole(&name.target, glob.clone(), ignores_case))?;
-        // On a text field, Elasticsearch applies a prefix or a wildcard to each word.
+        let whole = options.refused(self.equals(&name, glob.clone(), ignores_case))?;
+        // On a text field, Elasticsearch applies a prefix or a wildcard to each token.
         let is_in_word =
             |part: &Part| !matches!(part, Part::Bytes(bytes) if Words::of(bytes).next() != Some(0..bytes.len()));
+        let is_in_token = Phrase::fits_token(&glob) || glob.parts().iter().all(is_in_word);
         match &name.target {
-            Target::Content(field) if kind != "term" && !name.is_whole && glob.parts().iter().all(is_in_word) => {
-                Ok(options.refused(clause::phrase(field, glob))?.unwrap_or(whole))
+            Target::Content(field) if kind != "term" && !name.is_whole && is_in_token => {
+                match options.refused(clause::tokens(field, glob, Joining::Phrase, &self.time_of()))? {
+                    Expr::Any(parts) if parts.is_empty() => Ok(whole),
+                    tokens => Ok(tokens),
+                }
             }
             _ => Ok(whole),
         }
@@ -174,7 +191,7 @@ impl Translator {
             return Err(values.error("must be an array; a lookup of terms is not supported"));
         }
         let equals =
-            |value: &Node<'_>| value.refused(self.whole(&name.target, Glob::literal(value.text()?.as_bytes()), false));
+            |value: &Node<'_>| value.refused(self.equals(&name, Glob::literal(value.text()?.as_bytes()), false));
         values.elements().iter().take(CLAUSES_MAX + 1).map(equals).collect::<Result<_, _>>().map(Expr::any)
     }
 
@@ -204,9 +221,13 @@ impl Translator {
                 };
                 Ok(Expr::Content(field.clone(), Test::Range(Range::Times(time(low, false)?, time(high, true)?))))
             }
-            target => {
-                options.refused(clause::range(target, low, high, &|limit, is_upper| dates.limit(limit, is_upper)))
-            }
+            target => options.refused(clause::range(
+                target,
+                low,
+                high,
+                &|limit, is_upper| dates.limit(limit, is_upper),
+                Range::elastic,
+            )),
         }
     }
 }

@@ -175,11 +175,16 @@ fn total_max(node: &Node<'_>) -> Result<Option<u64>, Error> {
 /// Returns the order, and the number of values in the `sort` of a hit: its time, and its place as a tiebreaker.
 fn sort(node: &Node<'_>) -> Result<(Order, usize), Error> {
     let (mut order, mut keys) = (Order::Newest, 0);
+    let mut fields = Vec::new();
     for element in node.elements() {
-        let (field, options) = match element.value {
-            Value::String(field) => (field.as_str(), None),
-            _ => element.only_member(&[]).map(|(field, options)| (field, Some(options)))?,
-        };
+        match element.value {
+            Value::String(field) => fields.push((field.as_str(), None, element)),
+            // The members come in the order of their names, which puts the time before its tiebreakers.
+            _ => fields
+                .extend(element.members()?.into_iter().map(|(field, options)| (field, Some(options), element.clone()))),
+        }
+    }
+    for (field, options, element) in fields {
         let direction = match options {
             Some(options) if options.value.is_object() => {
                 options.check_keys("order", "unmapped_type missing mode numeric_type format")?;

@@ -5,8 +5,8 @@
 
 use super::error::QueryError;
 use super::{Name, Parser};
-use crate::query::clause::{self, Refusal, TimeOf};
-use crate::query::{Expr, Target};
+use crate::query::clause::{self, Joining, Refusal, TimeOf};
+use crate::query::{Expr, Range, Target};
 
 /// The options of a `query_string`.
 pub(crate) struct Lucene<'a> {
@@ -88,6 +88,12 @@ impl Parser<'_> {
 
     pub(super) fn lucene_value(&mut self, lucene: &Lucene<'_>, name: Option<&Name>) -> Result<Expr, QueryError> {
         let start = self.scanner.at();
+        let names = name.map_or(lucene.default_names, std::slice::from_ref);
+        if let Some((low, high)) = self.range()? {
+            let clause =
+                |name: &Name| clause::range(&name.target, low.clone(), high.clone(), lucene.time_of, Range::elastic);
+            return self.refused_from(start, names.iter().map(clause).collect::<Result<_, _>>().map(Expr::any));
+        }
         if self.scanner.rest().starts_with('/') {
             let message = "regular expressions are not supported in query_string";
             return Err(self.scanner.error_here(message, "put a path in quotes, or use a wildcard"));
@@ -95,13 +101,14 @@ impl Parser<'_> {
         let text = self.operand("^~")?;
         let clause = |name: &Name| match &name.target {
             target if text.glob.is_everything() => Ok(clause::exists(target)),
-            Target::Content(field) if !name.is_whole && text.is_quoted() => {
-                Ok(clause::phrase(field, text.glob.clone())?.unwrap_or(Expr::NOTHING))
-            }
-            Target::Content(field) if !name.is_whole => clause::words(field, text.glob.clone(), lucene.needs_all),
+            Target::Content(field) if !name.is_whole => clause::tokens(
+                field,
+                text.glob.clone(),
+                Joining::of(text.is_quoted(), lucene.needs_all),
+                lucene.time_of,
+            ),
             target => clause::whole(target, text.glob.clone(), false, lucene.time_of),
         };
-        let names = name.map_or(lucene.default_names, std::slice::from_ref);
         self.refused_from(start, names.iter().map(clause).collect::<Result<_, _>>().map(Expr::any))
     }
 }

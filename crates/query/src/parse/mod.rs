@@ -4,7 +4,7 @@
 //! query   = all { "OR" all }
 //! all     = unary { ["AND"] unary }
 //! unary   = ("NOT" | "-") unary | [name ":"] ("(" query ")" | value)
-//! value   = text | "/" pattern "/" | "=" text | (">" | ">=" | "<" | "<=") text
+//! value   = text | "/" pattern "/" | "~" quoted | "=" text | (">" | ">=" | "<" | "<=") text
 //!         | ("[" | "{") text "TO" text ("]" | "}") | "IN" "[" { text } "]"
 //! ```
 

@@ -5,25 +5,26 @@ use super::scanner::Text;
 use super::{Name, Parser};
 use crate::limits::CLAUSES_MAX;
 use crate::query::clause::{self, Refusal};
-use crate::query::{Expr, Field, Limit, Pattern, Target, Test};
+use crate::query::{Expr, Field, Limit, Pattern, Range, Target, Test};
 
 type End = Option<Limit<Vec<u8>>>;
 
 impl<'a> Parser<'a> {
     /// `name` is the field, if the clause has one.
     pub(super) fn value(&mut self, name: Option<&Name>) -> Result<Expr, QueryError> {
+        if let Some(lucene) = self.lucene {
+            return self.lucene_value(lucene, name);
+        }
         let start = self.scanner.at();
         if let Some(name) = name
             && let Some((low, high)) = self.range()?
         {
-            return self.refused_from(start, clause::range(&name.target, low, high, &self.time_of()));
-        }
-        if let Some(lucene) = self.lucene {
-            return self.lucene_value(lucene, name);
+            return self.refused_from(start, clause::range(&name.target, low, high, &self.time_of(), Range::native));
         }
         let rest = self.scanner.rest();
         match name {
             _ if rest.starts_with('/') => self.pattern(name.unwrap_or(&Name::ANY)),
+            _ if rest.starts_with("~\"") => self.fragment(name.unwrap_or(&Name::ANY)),
             Some(name) if rest.strip_prefix("IN").is_some_and(|rest| rest.trim_start().starts_with('[')) => {
                 self.list(name)
             }
@@ -50,9 +51,13 @@ impl<'a> Parser<'a> {
             Target::Content(field) if !is_whole => clause::phrase(field, text.glob)?.ok_or_else(|| Refusal {
                 message: format!("`{}` has no letter or digit", text.written),
                 hint: match text.written {
-                    "&&" | "||" | "|" | "&" | "!" | "-" => "the operators are AND, OR, NOT, and `-` directly before a condition",
-                    ">" | ">=" | "<" | "<=" | "=" | "==" | "!=" | ":" => "write a comparison without spaces: `amount:>100`",
-                    _ => "search for punctuation with a pattern, such as `/->/`, or for a whole value with `field:=\"…\"`",
+                    "&&" | "||" | "|" | "&" | "!" | "-" => {
+                        "the operators are AND, OR, NOT, and `-` directly before a condition"
+                    }
+                    ">" | ">=" | "<" | "<=" | "=" | "==" | "!=" | ":" => {
+                        "write a comparison without spaces: `amount:>100`"
+                    }
+                    _ => "search for punctuation with `~\"->\"`, or for a whole value with `field:=\"…\"`",
                 },
             }),
             _ => clause::whole(target, text.glob, false, &self.time_of()),
@@ -71,6 +76,16 @@ impl<'a> Parser<'a> {
         };
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
+        }
+    }
+
+    fn fragment(&mut self, name: &Name) -> Result<Expr, QueryError> {
+        let start = self.scanner.at();
+        self.scanner.eat("~");
+        let text = self.operand("")?;
+        match &name.target {
+            Target::Content(field) => Ok(Expr::contains(field.clone(), text.glob.as_literal().unwrap_or_default())),
+            Target::Position(coordinate) => self.refused_from(start, Err(clause::only_values(*coordinate))),
         }
     }
 
@@ -112,7 +127,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads a comparison or a range, if one is next.
-    fn range(&mut self) -> Result<Option<(End, End)>, QueryError> {
+    pub(super) fn range(&mut self) -> Result<Option<(End, End)>, QueryError> {
         for (operator, is_upper) in [(">=", false), (">", false), ("<=", true), ("<", true)] {
             if self.scanner.eat(operator) {
                 let end = self.end("", operator.ends_with('='))?;
@@ -162,12 +177,9 @@ impl<'a> Parser<'a> {
         Ok(text)
     }
 
-    pub(super) fn time_of(&self) -> impl Fn(&Limit<Vec<u8>>, bool) -> Option<i64> + use<'a> {
-        let (now_ms, lucene) = (self.now_ms, self.lucene);
-        move |limit, is_upper| match lucene {
-            Some(lucene) => (lucene.time_of)(limit, is_upper),
-            None => clause::plain_time(&limit.value, now_ms),
-        }
+    fn time_of(&self) -> impl Fn(&Limit<Vec<u8>>, bool) -> Option<i64> + use<'a> {
+        let now_ms = self.now_ms;
+        move |limit, _| clause::plain_time(&limit.value, now_ms)
     }
 
     pub(super) fn refused_from<T>(&self, start: usize, result: Result<T, Refusal>) -> Result<T, QueryError> {

@@ -28,14 +28,48 @@ pub(crate) fn phrase(field: &Field, text: Glob) -> Result<Option<Expr>, Refusal>
     Ok(phrase.map(|phrase| Expr::Content(field.clone(), Test::Phrase(phrase))))
 }
 
-/// Searches for all words of a text or for one of them, in any order. A number stays one value.
-pub(crate) fn words(field: &Field, text: Glob, needs_all: bool) -> Result<Expr, Refusal> {
-    let Some(whole) = phrase(field, text)? else { return Ok(Expr::NOTHING) };
-    let Expr::Content(_, Test::Phrase(Phrase { words, number: None, has_wildcards: false, .. })) = &whole else {
-        return Ok(whole);
-    };
-    let parts = words.iter().filter_map(|word| phrase(field, word.clone()).transpose()).collect::<Result<_, _>>()?;
-    Ok(if needs_all { Expr::all(parts) } else { Expr::any(parts) })
+/// How the tokens of a text are combined.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Joining {
+    Phrase,
+    All,
+    Any,
+}
+
+impl Joining {
+    pub(crate) fn of(is_phrase: bool, needs_all: bool) -> Self {
+        match (is_phrase, needs_all) {
+            (true, _) => Self::Phrase,
+            (false, true) => Self::All,
+            (false, false) => Self::Any,
+        }
+    }
+}
+
+/// Searches for the tokens of a text, as Elasticsearch does. A number or a date stays one value.
+pub(crate) fn tokens(field: &Field, text: Glob, joining: Joining, time_of: TimeOf<'_>) -> Result<Expr, Refusal> {
+    let date = date(field, &text, time_of);
+    let Some(Expr::Content(_, Test::Phrase(whole))) = phrase(field, text)? else { return Ok(Expr::NOTHING) };
+    let whole = whole.by_tokens();
+    if joining == Joining::Phrase || date.is_some() || whole.number.is_some() || whole.has_wildcards {
+        return Ok(Expr::any([Expr::Content(field.clone(), Test::Phrase(whole))].into_iter().chain(date).collect()));
+    }
+    let parts = whole.tokens.into_iter().map(|token| tokens(field, token, Joining::Phrase, time_of));
+    parts
+        .collect::<Result<Vec<_>, _>>()
+        .map(|parts| if joining == Joining::All { Expr::all(parts) } else { Expr::any(parts) })
+}
+
+/// Searches for the times that Elasticsearch reads `text` as: a day stands for all of its times. `None` if it is no date.
+pub(crate) fn date(field: &Field, text: &Glob, time_of: TimeOf<'_>) -> Option<Expr> {
+    let limit = Limit { value: text.as_literal()?.to_vec(), is_included: true };
+    // Other numbers, and the word `now`, are far more often meant as themselves, and then use the index.
+    let is_milliseconds = limit.value.len() == 13 && limit.value[0] == b'1' && *field != Field::Any;
+    if !is_milliseconds && !limit.value.iter().skip(1).any(|byte| b"-+/".contains(byte)) {
+        return None;
+    }
+    let end = |is_upper| time_of(&limit, is_upper).map(|value| Some(Limit { value, is_included: true }));
+    Some(Expr::Content(field.clone(), Test::Range(Range::Times(end(false)?, end(true)?))))
 }
 
 /// Compares the whole value.
@@ -54,15 +88,19 @@ pub(crate) fn whole(target: &Target, text: Glob, ignores_case: bool, time_of: Ti
     }
 }
 
+/// `dialect` is [`Range::native`] or [`Range::elastic`].
 pub(crate) fn range(
     target: &Target,
     low: Option<Limit<Vec<u8>>>,
     high: Option<Limit<Vec<u8>>>,
     time_of: TimeOf<'_>,
+    dialect: fn(Range) -> Range,
 ) -> Result<Expr, Refusal> {
     match target {
         _ if low.is_none() && high.is_none() => Ok(exists(target)),
-        Target::Content(field) => Ok(Expr::Content(field.clone(), Test::Range(Range::new(low, high, time_of)))),
+        Target::Content(field) => {
+            Ok(Expr::Content(field.clone(), Test::Range(dialect(Range::new(low, high, time_of)))))
+        }
         Target::Position(coordinate) => {
             let end = |limit: Option<_>, is_upper| limit.map(|limit| position(*coordinate, &limit, is_upper, time_of));
             Ok(Expr::position(*coordinate, end(low, false).transpose()?, end(high, true).transpose()?))

@@ -1,13 +1,14 @@
 //! The conditions on one scalar. These decide what a query means; the index and the prefilter only save work.
 
+use core::net::IpAddr;
 use std::cmp::Ordering;
 
-use regex_lite::{Regex, RegexBuilder};
-
+use super::fragment::Fragment;
+use super::pattern::{Caches, Pattern};
 use super::phrase::Phrase;
 use crate::glob::Glob;
 use crate::json::Scalar;
-use crate::limits::{COMPILED_PATTERN_BYTES_MAX, PATTERN_BYTES_MAX, PATTERN_INPUT_BYTES_MAX};
+use crate::meter::Meter;
 use crate::number::{self, Number};
 use crate::time;
 use crate::words::fold;
@@ -23,6 +24,8 @@ pub(crate) enum Test {
         glob: Glob,
         ignores_case: bool,
     },
+    /// A part of a scalar; without a field, also of the record as it is displayed.
+    Contains(Fragment),
     Pattern(Pattern),
     Range(Range),
     Exists,
@@ -34,6 +37,7 @@ pub(crate) enum Test {
 pub(crate) struct Scratch {
     pub(crate) number: Vec<u8>,
     pub(crate) folded: Vec<u8>,
+    pub(crate) caches: Caches,
 }
 
 impl Test {
@@ -47,8 +51,11 @@ impl Test {
         }
     }
 
-    /// Returns `None` if the scalar is too large for the test.
-    pub(crate) fn passes(&self, scalar: Scalar<'_>, scratch: &mut Scratch) -> Option<bool> {
+    /// Returns `None` if the scalar is too large for the test. If the meter has stopped, only `Some(true)` is certain.
+    pub(crate) fn passes(&self, scalar: Scalar<'_>, scratch: &mut Scratch, meter: &mut Meter<'_>) -> Option<bool> {
+        if meter.spend(if let Scalar::Text(text) | Scalar::Number(text) = scalar { text.len() } else { 0 }) {
+            return None;
+        }
         let text = match (scalar, self) {
             (Scalar::Null, test) => return Some(matches!(test, Self::Null)),
             (_, Self::Range(range)) => return Some(range.contains(scalar)),
@@ -58,15 +65,16 @@ impl Test {
                     |number: &Number| number::canonical(text, &mut scratch.number) == number.canonical.as_bytes();
                 return Some(number.as_ref().is_some_and(is_equal));
             }
+            (Scalar::Number(text), Self::Contains(_)) => text,
             (scalar, _) => text_of(scalar, &mut scratch.number),
         };
         Some(match self {
-            Self::Phrase(phrase) => phrase.find(text, &mut scratch.folded).is_some(),
+            Self::Phrase(phrase) => phrase.find(text, &mut scratch.folded, meter).is_some(),
             Self::Equals(literal) => literal.bytes == text,
-            Self::Glob { glob, ignores_case: true } => glob.matches(fold(text, &mut scratch.folded)),
-            Self::Glob { glob, ignores_case: false } => glob.matches(text),
-            Self::Pattern(_) if text.len() > PATTERN_INPUT_BYTES_MAX => return None,
-            Self::Pattern(pattern) => pattern.regex.is_match(&String::from_utf8_lossy(text)),
+            Self::Glob { glob, ignores_case: true } => glob.matches_metered(fold(text, &mut scratch.folded), meter),
+            Self::Glob { glob, ignores_case: false } => glob.matches_metered(text, meter),
+            Self::Contains(fragment) => fragment.is_in(text, &mut scratch.folded),
+            Self::Pattern(pattern) => pattern.is_match(text, &mut scratch.caches, meter)?,
             Self::Exists => true,
             Self::Range(_) | Self::Null => false,
         })
@@ -90,37 +98,6 @@ pub(crate) struct Literal {
     pub(crate) number: Option<Number>,
 }
 
-/// A regular expression, which may match anywhere in a value.
-#[derive(Debug, Clone)]
-pub(crate) struct Pattern {
-    pub(crate) regex: Regex,
-}
-
-impl Pattern {
-    /// The error says why the pattern is refused.
-    pub(crate) fn new(source: &str) -> Result<Self, String> {
-        if source.len() > PATTERN_BYTES_MAX {
-            return Err(format!("it is longer than {PATTERN_BYTES_MAX} bytes"));
-        }
-        let built = RegexBuilder::new(source).size_limit(COMPILED_PATTERN_BYTES_MAX).build();
-        built.map(|regex| Self { regex }).map_err(|error| error.to_string())
-    }
-
-    /// Returns ASCII text with which every match begins, apart from case; may be empty.
-    pub(crate) fn literal_start(&self) -> &str {
-        let source = self.regex.as_str();
-        if source.contains('|') {
-            return "";
-        }
-        let source = ["(?i)", "^", "\\b"].iter().fold(source, |rest, start| rest.strip_prefix(start).unwrap_or(rest));
-        let is_literal = |byte: &u8| byte.is_ascii_alphanumeric() || b" -_:,=/@".contains(byte);
-        let length = source.bytes().take_while(is_literal).count();
-        // A repetition may make the last character optional, also from behind a `+` or a group of flags.
-        let is_optional = source[length..].starts_with(['?', '*', '{', '+', '(']);
-        &source[..length.saturating_sub(usize::from(is_optional))]
-    }
-}
-
 /// An end of a range.
 #[derive(Debug, Clone)]
 pub(crate) struct Limit<T> {
@@ -135,6 +112,10 @@ pub(crate) enum Range {
     Numbers(Option<Limit<Number>>, Option<Limit<Number>>),
     /// Holds texts that are times, and numbers as milliseconds since 1970.
     Times(Option<Limit<i64>>, Option<Limit<i64>>),
+    /// As `Numbers`, and holds texts that are times by their milliseconds since 1970, as Elasticsearch does.
+    NumbersOrTimes(Option<Limit<Number>>, Option<Limit<Number>>),
+    /// Holds texts that are IP addresses.
+    Addresses(Limit<IpAddr>, Limit<IpAddr>),
     /// Holds texts, in the order of their bytes.
     Texts(Option<Limit<Vec<u8>>>, Option<Limit<Vec<u8>>>),
 }
@@ -164,6 +145,19 @@ impl Range {
         }
     }
 
+    /// Returns the range as the query language reads it.
+    pub(crate) fn native(self) -> Self {
+        let address =
+            |limit: &Limit<Vec<u8>>| Some(Limit { value: address_of(&limit.value)?, is_included: limit.is_included });
+        let Self::Texts(Some(low), Some(high)) = &self else { return self };
+        address(low).zip(address(high)).map_or(self, |(low, high)| Self::Addresses(low, high))
+    }
+
+    /// Returns the range as Elasticsearch reads it.
+    pub(crate) fn elastic(self) -> Self {
+        if let Self::Numbers(low, high) = self { Self::NumbersOrTimes(low, high) } else { self }
+    }
+
     fn contains(&self, scalar: Scalar<'_>) -> bool {
         match (self, scalar) {
             (Self::Numbers(low, high), _) => {
@@ -173,9 +167,21 @@ impl Range {
                 scalar.time_ms().is_some_and(|time| is_within(low, high, |limit| time.cmp(limit)))
             }
             (Self::Texts(low, high), Scalar::Text(text)) => is_within(low, high, |limit| text.cmp(limit)),
-            (Self::Texts(..), _) => false,
+            (Self::NumbersOrTimes(low, high), _) => {
+                let holds = |text: &[u8]| is_within(low, high, |limit| limit.order_of(text));
+                scalar
+                    .number()
+                    .map_or_else(|| scalar.time_ms().is_some_and(|time| holds(time.to_string().as_bytes())), holds)
+            }
+            (Self::Addresses(low, high), Scalar::Text(text)) => address_of(text)
+                .is_some_and(|address| is_within(&Some(low.clone()), &Some(high.clone()), |limit| address.cmp(limit))),
+            (Self::Texts(..) | Self::Addresses(..), _) => false,
         }
     }
+}
+
+fn address_of(text: &[u8]) -> Option<IpAddr> {
+    str::from_utf8(text).ok()?.parse().ok()
 }
 
 /// `order` compares the value with an end.

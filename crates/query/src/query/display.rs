@@ -30,7 +30,7 @@ impl Display for Expr {
             Self::All(parts) => joined(out, parts, " AND "),
             Self::Any(parts) => joined(out, parts, " OR "),
             Self::Not(inner) => out.write_str("NOT ").and_then(|()| operand(out, inner)),
-            Self::Content(Field::Any, test @ (Test::Phrase(_) | Test::Pattern(_))) => test.fmt(out),
+            Self::Content(Field::Any, test @ (Test::Phrase(_) | Test::Pattern(_) | Test::Contains(_))) => test.fmt(out),
             Self::Content(field, test) => write!(out, "{field}:{test}"),
             Self::Tombstone => out.write_str("value:null"),
             Self::Position(coordinate, range) => {
@@ -70,7 +70,7 @@ impl Display for Field {
             Self::Below(path) => format!("{path}.*"),
             Self::Path(path) => path.clone(),
         };
-        if Target::named(&name) != Target::Content(self.clone()) {
+        if name.is_empty() || Target::named(&name) != Target::Content(self.clone()) {
             name.insert_str(0, "value.");
         }
         let is_plain = name.starts_with(char::is_alphabetic)
@@ -88,7 +88,13 @@ impl Display for Test {
                 write!(out, "={glob}{}", if *ignores_case { " (any case)" } else { "" })
             }
             Self::Pattern(pattern) => write!(out, "/{}/", pattern.regex.as_str().replace('/', "\\/")),
-            Self::Range(Range::Numbers(low, high)) => write_range(out, low, high, |number| number.canonical.clone()),
+            Self::Contains(fragment) => write!(out, "~{}", quoted(&fragment.written)),
+            Self::Range(Range::Addresses(low, high)) => {
+                write_range(out, &Some(low.clone()), &Some(high.clone()), ToString::to_string)
+            }
+            Self::Range(Range::Numbers(low, high) | Range::NumbersOrTimes(low, high)) => {
+                write_range(out, low, high, |number| number.canonical.clone())
+            }
             Self::Range(Range::Times(low, high)) => write_range(out, low, high, |time| time::rfc3339(*time)),
             Self::Range(Range::Texts(low, high)) => write_range(out, low, high, |text| quoted(text)),
             Self::Exists => out.write_str("*"),

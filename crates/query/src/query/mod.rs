@@ -3,14 +3,18 @@
 pub(crate) mod clause;
 mod condition;
 mod display;
+mod fragment;
+mod pattern;
 mod phrase;
 
 use std::ops::RangeInclusive;
 
-pub(crate) use self::condition::{Limit, Literal, Pattern, Range, Scratch, Test};
+pub(crate) use self::condition::{Limit, Literal, Range, Scratch, Test};
+pub(crate) use self::fragment::Fragment;
+pub(crate) use self::pattern::Pattern;
 pub(crate) use self::phrase::Phrase;
 use crate::limits::{CLAUSES_MAX, PATTERNS_MAX};
-use crate::record::{PathLengths, Place};
+use crate::record::{PathLengths, Place, Undecoded};
 
 /// A valid query. `Display` writes it in the query language, with every operator and absolute times.
 #[derive(Debug, Clone)]
@@ -20,6 +24,11 @@ pub struct Query {
 }
 
 impl Query {
+    /// Returns the query for the records that display `text`, whatever it would mean in the language.
+    pub fn of_text(text: &str) -> Self {
+        Self { root: Expr::contains(Field::Any, text.trim().as_bytes()), warnings: Vec::new() }
+    }
+
     /// Restricts the query to records with a timestamp from `from_ms` to before `to_ms`.
     #[must_use]
     pub fn between(self, from_ms: Option<i64>, to_ms: Option<i64>) -> Self {
@@ -70,6 +79,10 @@ impl Expr {
     pub(crate) fn any(parts: Vec<Self>) -> Self {
         let flat = parts.into_iter().flat_map(|part| if let Self::Any(inner) = part { inner } else { vec![part] });
         <[Self; 1]>::try_from(flat.collect::<Vec<_>>()).map_or_else(Self::Any, |[only]| only)
+    }
+
+    pub(crate) fn contains(field: Field, text: &[u8]) -> Self {
+        Self::Content(field, Test::Contains(Fragment::new(text)))
     }
 
     pub(crate) fn negated(self) -> Self {
@@ -158,7 +171,7 @@ impl Field {
     pub(crate) fn contains(&self, place: Place<'_>) -> bool {
         match (self, place) {
             (Self::Path(wanted), Place::Value(path)) => wanted.as_bytes() == path,
-            (Self::Any, _) | (Self::Key, Place::Key) | (Self::AnyHeader, Place::Header(_)) => true,
+            (Self::Any, _) | (Self::Key, Place::Key | Place::DecodedKey) | (Self::AnyHeader, Place::Header(_)) => true,
             (Self::Header(wanted), Place::Header(name)) => wanted.as_bytes() == name,
             (Self::Below(parent), Place::Value(path)) => {
                 parent.is_empty() || matches!(path.strip_prefix(parent.as_bytes()), Some([] | [b'.', ..]))
@@ -171,8 +184,20 @@ impl Field {
     pub(crate) fn add_lengths(&self, lengths: PathLengths) -> PathLengths {
         match self {
             Self::Path(path) => lengths.with(path),
-            Self::Any | Self::Below(_) => PathLengths::ANY,
-            Self::Key | Self::Header(_) | Self::AnyHeader => lengths,
+            Self::Any => lengths.with_all_paths().with_key(),
+            Self::Below(_) => lengths.with_all_paths(),
+            Self::Key => lengths.with_key(),
+            Self::Header(_) | Self::AnyHeader => lengths,
+        }
+    }
+
+    /// Whether the field may have scalars in a part that was not decoded.
+    pub(crate) fn reaches(&self, undecoded: Undecoded) -> bool {
+        match self {
+            Self::Any => undecoded.any(),
+            Self::Key => undecoded.key,
+            Self::Path(_) | Self::Below(_) => undecoded.value,
+            Self::Header(_) | Self::AnyHeader => false,
         }
     }
 

@@ -149,7 +149,7 @@ impl<'a> RunBuilder<'a> {
         if self.decoder.is_some_and(|decoder| decoder.claims(record) && !decoder.is_settled(record)) {
             return self.always_read(block, false);
         }
-        let walked = record::walk(record, walker, self.decoder, |place, scalar| {
+        let undecoded = record::walk(record, walker, self.decoder, |place, scalar| {
             if !matches!((place, scalar), (Place::Value(_), Scalar::Text(text)) if texts.repeats(text)) {
                 terms::for_each_hash(place, scalar, buffer, |hash| postings.add(hash, block));
             }
@@ -158,7 +158,7 @@ impl<'a> RunBuilder<'a> {
             }
             ControlFlow::Continue(())
         });
-        if walked.is_err() || self.postings.is_block_full() {
+        if undecoded.any() || self.postings.is_block_full() {
             self.always_read(block, false);
         }
     }

@@ -177,6 +177,12 @@ impl Run {
                     },
                 )?;
             }
+            Tree::Clue(Lookup::Text(path)) => {
+                let Fields { types, is_partial } = self.fields()?;
+                if is_partial || path.is_empty() || types.get(path).is_some_and(|types| types.contains(Types::TEXT)) {
+                    set = BlockSet::all_of(blocks);
+                }
+            }
             Tree::Clue(Lookup::Numbers { path, low, high }) => match self.column_of(path.as_bytes()) {
                 Some(column) => {
                     for (block, [least, most]) in (0..).zip(self.column(column, read_bytes)?) {

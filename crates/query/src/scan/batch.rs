@@ -6,10 +6,15 @@ use super::Scan;
 use super::lane::Lane;
 use crate::hit::{Hit, Mark};
 use crate::matcher::Verdict;
+use crate::meter::Meter;
 use crate::offsets;
 use crate::prefilter::NOWHERE;
 use crate::record::{Batch, Decoder, Record};
 use crate::source::{Item, Reason};
+
+/// The first record of a page may take so many steps, and so many more for each of its bytes, also beyond the budget.
+const FIRST_RECORD_STEPS: usize = 8 << 20;
+const FIRST_RECORD_STEPS_PER_BYTE: usize = 8;
 
 impl Scan<'_> {
     /// Reads `window`, which is at the lane's edge of `stretch`, moves the lane past it, and returns the bytes read.
@@ -91,27 +96,39 @@ impl Scan<'_> {
             }
             next_offset = record.offset + 1;
             if (is_candidate || decoder.is_some_and(|decoder| decoder.claims(&record)))
-                && self.examine(lane, &record, decoder)
-                && self.budget.spend(size, &self.cost)
+                && let Some(stop) = self.examine(lane, &record, size, decoder)
             {
-                return Some(next_offset);
+                return Some(stop);
             }
         }
         None
     }
 
-    /// Returns whether the record went to the matcher.
+    /// Returns the offset at which the scan stops, if the budget is spent.
     #[inline]
-    fn examine(&mut self, lane: &mut Lane<'_>, record: &Record<'_>, decoder: Option<&dyn Decoder>) -> bool {
+    fn examine(
+        &mut self,
+        lane: &mut Lane<'_>,
+        record: &Record<'_>,
+        size: usize,
+        decoder: Option<&dyn Decoder>,
+    ) -> Option<i64> {
         let mark = Mark { timestamp: record.timestamp, offset: record.offset };
         let offsets = offsets::single(record.offset);
         if !lane.timestamps.contains(&record.timestamp) || !self.needs(lane, &offsets, mark, mark) {
-            return false;
+            return None;
         }
         self.cost.examined_records += 1;
-        match self.matcher.decide(lane.partition.partition, record, decoder) {
+        let granted_steps = FIRST_RECORD_STEPS + FIRST_RECORD_STEPS_PER_BYTE * size;
+        let mut stops = |steps| (self.budget.has_progress || steps > granted_steps) && self.budget.ask_now(&self.cost);
+        let mut meter = Meter::new(&mut stops);
+        let verdict = self.matcher.decide(lane.partition.partition, record, decoder, &mut meter);
+        let steps = meter.steps();
+        match verdict {
             Verdict::Miss => {}
-            Verdict::TooLarge => lane.miss(offsets, Reason::TooLarge),
+            Verdict::Stopped if self.budget.has_progress => return Some(record.offset),
+            // The record has had the whole budget, so a further page would not decide it either.
+            Verdict::Stopped | Verdict::TooLarge => lane.miss(offsets, Reason::TooLarge),
             Verdict::SchemaUnavailable => lane.miss(offsets, Reason::SchemaUnavailable),
             Verdict::Hit => {
                 if !lane.is_counted {
@@ -124,6 +141,6 @@ impl Scan<'_> {
                 }
             }
         }
-        true
+        self.budget.spend(size.max(steps), &self.cost).then_some(record.offset + 1)
     }
 }

@@ -32,7 +32,8 @@ use crate::source::{Reason, Source};
 /// Searches the partitions of `cursor`.
 ///
 /// `open` is called once for each partition, with the id of its topic. `is_spent` is the budget: it is asked before each
-/// read, and after every 64 KiB of records. Once it returns `true`, the offsets that could still change the answer are
+/// read, after every 64 KiB of records, and within a record that takes longer.
+/// Once it returns `true`, the offsets that could still change the answer are
 /// missing. Every search makes some progress first, so a client that follows cursors comes to an end.
 pub fn search<'s>(
     request: &Request,
@@ -62,7 +63,19 @@ pub fn search<'s>(
     let (unseen_fields, fields) = watch.finish();
     let (fingerprint, tallies) = (request.fingerprint(), collector.finish());
     let outcomes = cursor.tasks.keys().cloned().zip(outcomes).collect();
-    Partial { fingerprint, hits, cutoff, count, has_skipped, tallies, outcomes, unseen_fields, fields, cost }
+    Partial {
+        fingerprint,
+        hits,
+        cutoff,
+        count,
+        has_skipped,
+        tallies,
+        outcomes,
+        unseen_fields,
+        fields,
+        cost,
+        has_earlier_rules: false,
+    }
 }
 
 /// Adds a lane for each piece of `task`. Returns the outcome with the offsets that are not stable.
@@ -88,8 +101,12 @@ fn add_lanes<'a>(
             outcome.missing.push((Piece { offsets: unstable, after: *after }, Reason::NotStable));
         }
         let unknown = offsets::intersection(&(asked.start.max(end)..OPEN_END), &scope.offsets);
-        if asked.end == OPEN_END && !unknown.is_empty() && !source.is_end_known() {
-            outcome.missing.push((Piece { offsets: unknown, after: *after }, Reason::Unavailable));
+        let (beyond, reason) = match source.is_end_known() {
+            true => (offsets::intersection(&unknown, &(0..source.committed_end())), Reason::OpenTransaction),
+            false => (unknown, Reason::Unavailable),
+        };
+        if asked.end == OPEN_END && !beyond.is_empty() {
+            outcome.missing.push((Piece { offsets: beyond, after: *after }, reason));
         }
         let piece = Piece { offsets: offsets::intersection(&due, &log), after: *after };
         if !piece.offsets.is_empty() {
@@ -142,7 +159,11 @@ impl Budget<'_> {
 
     fn check(&mut self, cost: &Cost) -> bool {
         self.unchecked_bytes = 0;
-        self.is_spent = self.is_spent || (self.has_progress && (self.ask)(cost));
+        self.has_progress && self.ask_now(cost)
+    }
+
+    fn ask_now(&mut self, cost: &Cost) -> bool {
+        self.is_spent = self.is_spent || (self.ask)(cost);
         self.is_spent
     }
 

@@ -91,7 +91,7 @@ impl FieldWatch {
 
     fn look_at(&mut self, record: &Record<'_>, decoder: Option<&dyn Decoder>, collects: bool) {
         // A record without its schema is reported as missing, and is not searched.
-        let _ = record::walk(record, &mut self.walker, decoder, |place, scalar| {
+        record::walk(record, &mut self.walker, decoder, |place, scalar| {
             self.unseen.retain(|(_, field)| !field.contains(place));
             if let (Place::Value(path), true) = (place, collects) {
                 self.fields.add(path, Types::of(scalar));

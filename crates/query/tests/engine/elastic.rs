@@ -1,7 +1,7 @@
 //! The Elasticsearch subset: requests to queries, answers to responses, and refusals.
 
 use chronik_query::elastic::{self, Endpoint, Error, IndexSummary, Search};
-use chronik_query::{Reason, Request};
+use chronik_query::{Reason, Request, RunOptions};
 use serde_json::{Value, json};
 
 use crate::support::log::{Log, Produced};
@@ -96,6 +96,34 @@ fn queries_become_those_of_the_language() {
     ] {
         assert_eq!(parse(&json!({"query": query})).unwrap().request.query.to_string(), expected, "{query}");
     }
+}
+
+/// `cargo xtask opensearch` confirms the counts of the same file.
+#[test]
+fn tokens_and_dates_are_counted_as_by_opensearch() {
+    let cases: Value = serde_json::from_str(include_str!("elastic-counts.json")).unwrap();
+    let log = Log::of_values(cases["documents"].as_array().unwrap().iter().map(Value::to_string));
+    for logs in [[log.clone()], [log.indexed(RunOptions { block_bytes: 1, hash_bits: 32 })]] {
+        for case in cases["counts"].as_array().unwrap() {
+            let query = if case[1].is_string() { json!({"query_string": {"query": case[1]}}) } else { case[1].clone() };
+            assert_eq!(
+                respond(&parse(&json!({"query": query})).unwrap(), &logs)["hits"]["total"]["value"],
+                case[0],
+                "{query}"
+            );
+        }
+    }
+}
+
+#[test]
+fn one_object_may_hold_several_keys_of_a_sort() {
+    let (time, place) = (json!({"order": "asc", "unmapped_type": "boolean"}), json!({"order": "asc"}));
+    let response = |sort: Value| respond(&parse(&json!({"sort": sort})).unwrap(), &logs());
+    assert_eq!(
+        response(json!({"@timestamp": time, "_doc": place})),
+        response(json!([{"@timestamp": time}, {"_doc": place}]))
+    );
+    assert!(parse(&json!({"sort": {"@timestamp": "asc", "took": "asc"}})).is_err());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use chronik_query::elastic::{Endpoint, Search};
-use chronik_query::{Aggregation, Cursor, Order, Partial, Query, Request, Run, RunOptions, merge_runs};
+use chronik_query::{Aggregation, Cursor, Order, Partial, Query, Request, Run, RunOptions, merge_runs, readings};
 use serde_json::{Value, json};
 
 use crate::support::log::{Log, Produced};
@@ -45,6 +45,8 @@ const TOKENS: &[&str] = &[
     ".",
     "^",
     "~",
+    "~\"",
+    "_",
     "a",
     "ü",
     "北",
@@ -118,6 +120,9 @@ fn any_text_is_a_query_or_an_error_within_it() {
                     String::from_utf8_lossy(&mutate(random, valid.as_bytes())).into_owned()
                 }
             };
+            for reading in [false, true].into_iter().flat_map(|has_hits| readings(&text, NOW_MS, has_hits)) {
+                assert!(Query::parse(&reading.query, NOW_MS).is_ok(), "{text}: {reading:?}");
+            }
             let lucene = Search::parse(b"", &[("q", &text)], NOW_MS).map(|search| search.request);
             let native = Query::parse(&text, NOW_MS).map(Request::new).inspect_err(|error| {
                 assert!(

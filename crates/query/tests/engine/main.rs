@@ -4,6 +4,8 @@
 
 mod agreement;
 mod answers;
+mod budget;
+mod displayed;
 mod elastic;
 mod fuzz;
 mod language;

@@ -45,6 +45,7 @@ const EXAMPLES = [
   ["key:cust-42", "the whole key; also headers.trace-id:ab12"],
   ["partition:3 offset:>100", "a place in the log"],
   ["decl*", "a word that begins so"],
+  ['~"Timeout"', "any piece of a record, also within a word"],
   ["/ref-[0-9]+/", "a regular expression"],
   ["coupon:*", "the field is present; value:null finds tombstones"],
   ["(a OR b) NOT c", "conditions are joined by AND, unless OR stands between them"],

@@ -22,9 +22,10 @@ const REASONS = new Map([
   ["budget", "The search ran out of time"],
   ["unavailable", "No leader or store answered"],
   ["not_stable", "A transaction is still open"],
+  ["open_transaction", "An open transaction withholds the later records"],
   ["damaged", "The stored batch is damaged"],
   ["too_large", "The batch or the value is too large"],
-  ["schema_unavailable", "The schema is not available"],
+  ["schema_unavailable", "A key or value cannot be decoded with its schema"],
 ]);
 
 /** @param {{ label: string, hits: Hit[], showsTopic: boolean, current?: string | null }} props */

@@ -47,7 +47,7 @@ export function RecordsPage({ query }) {
     if (address === linkWith({})) repeat();
     else navigate(address);
   };
-  const narrow = (/** @type {string} */ condition) => search({ q: narrowed(question.query, condition) });
+  const narrow = (/** @type {string} */ condition) => search({ q: narrowed(found.answer?.searched_as ?? question.query, condition) });
   const found = useSearch(isLive ? undefined : { ...question, limit: PAGE_HITS, value_bytes_max: PREVIEW_BYTES, fields: true }, round);
 
   const { dialog, open, close } = useDialog();
@@ -110,16 +110,22 @@ export function RecordsPage({ query }) {
 
 /** @param {ResultsProps} props */
 function Results({ question, found, answer, query, showsTopic, current, onSearch, onNarrow }) {
-  const { hits, coverage, cursor, complete, cost } = answer;
+  const { hits, coverage, cursor, complete, cost, suggestion } = answer;
   const hasHits = hits.length > 0;
   const suggested = useMemo(() => suggestedFacets(hits), [hasHits]);
   const names = query.has("facet") || query.has("facets") ? query.getAll("facet") : suggested;
   // Counting reads every hit, so it does not hold up the list.
-  const counted = useSearch(hasHits ? { ...question, limit: 0, histogram: true, facets: names, facet_size: FACET_SIZE } : undefined, 0);
+  const counted = useSearch(
+    hasHits ? { ...question, limit: 0, suggest: false, histogram: true, facets: names, facet_size: FACET_SIZE } : undefined,
+    0,
+  );
   const summary = counted.answer;
   const more = (/** @type {Search} */ search, /** @type {string} */ text) =>
     html`<${Button} disabled=${search.isLoading} onClick=${search.more}>${text}<//>`;
-  const notices = html`${answer.warnings.map((warning) => html`<${Notice} tone="info" title=${html`<${Prose} text=${sentence(warning)} />`} />`)}
+  const offer = (/** @type {string} */ warning) =>
+    warning === suggestion?.message &&
+    html`<${Button} onClick=${() => onSearch({ q: suggestion.query })}>${suggestion.count ? "Show them" : "Check all records"}<//>`;
+  const notices = html`${answer.warnings.map((warning) => html`<${Notice} tone="info" title=${html`<${Prose} text=${sentence(warning)} />`} actions=${offer(warning)} />`)}
     <${MissingRanges} missing=${coverage.missing} actions=${cursor && more(found, "Continue the search")} />`;
   if (!hasHits)
     return html`${notices}
@@ -177,7 +183,7 @@ function Results({ question, found, answer, query, showsTopic, current, onSearch
 }
 
 /** @param {{ question: Question, answer: Answer, onSearch: (changes: Query) => void }} props */
-function NoHits({ question, answer: { complete, coverage }, onSearch }) {
+function NoHits({ question, answer: { complete, coverage, suggestion }, onSearch }) {
   const hasRange = Boolean(question.from || question.to);
   if (!complete) return html`<${Empty} icon="search" title="No record found so far">The search has not covered all offsets.<//>`;
   if (!hasRange && (!question.query || coverage.partition_count === 0)) {
@@ -189,7 +195,7 @@ function NoHits({ question, answer: { complete, coverage }, onSearch }) {
   }
   const widen = html`${hasRange && html`<${Button} onClick=${() => onSearch({ from: null, to: null })}>Search all time<//>`}
   ${question.topics && html`<${Button} onClick=${() => onSearch({ topic: null })}>Search all topics<//>`}`;
-  return html`<${Empty} icon="search" title="No record matches" actions=${widen}>
+  return html`<${Empty} icon="search" title=${suggestion ? "No record matches the query as written" : "No record matches"} actions=${widen}>
     The search covered ${plural(coverage.partition_count, "partition")} of ${plural(coverage.topics, "topic")} without a
     gap${hasRange && ", within the range of time"}.
   <//>`;

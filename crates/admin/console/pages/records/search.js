@@ -36,6 +36,8 @@ import { oldestFirst } from "./record.js";
  * @property {Facet[]} [facets]
  * @property {{ name: string }[]} [fields]
  * @property {string[]} warnings
+ * @property {string | null} searched_as
+ * @property {{ query: string, count: number, message: string } | null} suggestion
  * @property {{ took_ms: number, scanned_bytes: number }} cost
  */
 

@@ -8,6 +8,7 @@ use chronik_search::{Question, SearchError};
 use serde_json::{Value, json};
 
 use super::parameters::{Format, Order, Parameters, refuse};
+use super::pasted::Pasted;
 use super::record::{self, RecordWriter};
 use super::searcher::{self, Searcher};
 use super::{csv, page};
@@ -37,7 +38,7 @@ struct Export {
 }
 
 pub(super) async fn answer(request: Request) -> Result<Answer, Problem> {
-    let parameters = Parameters::of(&request, None)?;
+    let mut parameters = Parameters::of(&request, None)?;
     parameters.refuse_those_of_pages("an export")?;
     refuse(&[("follow", parameters.follow), ("rate_max", parameters.rate_max.is_some())], "an export")?;
     let limit = parameters.limit.unwrap_or(RECORDS_DEFAULT);
@@ -46,12 +47,17 @@ pub(super) async fn answer(request: Request) -> Result<Answer, Problem> {
             .fix("divide it by `from` and `to`"));
     }
     let (now_ms, searcher) = (searcher::now_ms(), Searcher::of(&request));
+    let pasted = Pasted::replace(&mut parameters.query, now_ms);
     // One hit more shows whether the limit has cut the file.
     let question = parameters.question(now_ms, (limit + 1).min(HITS_MAX as u64) as u32)?;
     let compiled = searcher::compile(&question, now_ms)?;
     let extents = searcher::extents(&searcher.topics(&parameters.topics)?, &parameters)?;
     let first = searcher.page(&question, Cursor::start(&compiled, now_ms, extents), parameters.options()).await?;
     page::check_at_least(&first, &parameters)?;
+    if let Some(pasted) = pasted {
+        // A file has no place for a warning, so a wrong query must not become an empty one.
+        pasted.check(first.count == 0)?;
+    }
     let writer = RecordWriter::new(&request, None, parameters.value_bytes_max);
     let format = parameters.format.unwrap_or(Format::Jsonl);
     let (left, waiting) = (limit as usize, Vec::new());

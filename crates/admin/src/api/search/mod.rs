@@ -8,6 +8,7 @@ mod follow;
 mod neighbours;
 mod page;
 mod parameters;
+mod pasted;
 mod record;
 mod searcher;
 mod topic;

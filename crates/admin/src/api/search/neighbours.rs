@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 
 use chronik_query::limits::HITS_MAX;
 use chronik_query::{Cursor, Extent, Missing, OPEN_END, Query, Reason};
-use chronik_search::{Native, PageOptions, Question};
+use chronik_search::{LogStatus, Native, PageOptions, Question};
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
+use super::pasted::Pasted;
 use super::record::{self, RecordWriter};
 use super::searcher::{self, Searcher};
 use crate::api::{Answer, Problem, Request, response};
@@ -39,8 +40,9 @@ pub(super) async fn answer(request: Request) -> Result<Answer, Problem> {
         Problem::bad_request("the record is not named").fix("give `partition`, and an `offset` from 0")
     })?;
     let (before, after) = (count(&request, "before")?, count(&request, "after")?);
-    let parse = |text| Query::parse(text, searcher::now_ms()).map_err(|error| searcher::wrong_query(&error, text));
-    let query = parse(request.query("q").unwrap_or_default())?;
+    let (mut text, now_ms) = (request.query("q").unwrap_or_default().to_owned(), searcher::now_ms());
+    Pasted::replace(&mut text, now_ms);
+    let query = Query::parse(&text, now_ms).map_err(|error| searcher::wrong_query(&error, &text))?;
     let bytes_max = request.query_as::<usize>("value_bytes_max")?.unwrap_or(usize::MAX).min(NEIGHBOUR_BYTES_MAX);
     let [whole, cut] = [None, Some(bytes_max)].map(|bytes_max| RecordWriter::new(&request, Some(&query), bytes_max));
 
@@ -49,7 +51,7 @@ pub(super) async fn answer(request: Request) -> Result<Answer, Problem> {
     let extent = topic.extents().find(|extent| extent.partition.partition == partition);
     let extent = extent.ok_or_else(|| searcher::unknown_partition(&topic.name, partition))?;
     let log = searcher.status(std::slice::from_ref(&extent)).await?.pop().and_then(|status| status.log);
-    let Some(Range { start, end }) = log.map(|log| log.offsets) else {
+    let Some(LogStatus { offsets: Range { start, end }, high_watermark, .. }) = log else {
         let detail = format!("the leader of partition {partition} of `{}` does not answer", topic.name);
         return Err(Problem::unavailable(detail).fix("try again when the partition has a leader"));
     };
@@ -58,7 +60,12 @@ pub(super) async fn answer(request: Request) -> Result<Answer, Problem> {
     let mut document = json!({"start_offset": record::number(start), "end_offset": record::number(end)});
     document["record"] = reader.nearest(own..next, false, 1, &whole).await?.pop().into();
     document["before"] = reader.nearest(start..own, true, before, &cut).await?.into();
-    document["after"] = reader.nearest(next..end, false, after, &cut).await?.into();
+    let later = reader.nearest(next..end, false, after, &cut).await?;
+    if end < high_watermark && (offset >= end || later.len() < after) {
+        let partition = reader.extent.partition.clone();
+        reader.missing.push(Missing { partition, offsets: end..high_watermark, reason: Reason::OpenTransaction });
+    }
+    document["after"] = later.into();
     document["complete"] = reader.missing.is_empty().into();
     document["missing"] = reader.missing.iter().map(record::missing).collect();
     Ok(response::with(StatusCode::OK, "application/json", record::blocking(move || format!("{document}\n")).await?))

@@ -3,22 +3,26 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use chronik_query::{Cursor, Fields, Query, Reason, Tally, Types};
-use chronik_search::Question;
+use chronik_query::{Cursor, Fields, Query, ReadingKind, Reason, Suggestion, Tally, Types};
+use chronik_search::{Answered, PageOptions, Question};
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
 use super::parameters::{Coverage, Parameters, refuse};
+use super::pasted::Pasted;
 use super::record::{self, RecordWriter};
 use super::searcher::{self, Searcher};
 use crate::api::{Answer, Problem, Request, response};
 
-pub(super) async fn answer(request: &Request, parameters: Parameters) -> Result<Answer, Problem> {
+pub(super) async fn answer(request: &Request, mut parameters: Parameters) -> Result<Answer, Problem> {
     let began = Instant::now();
     refuse(&[("rate_max", parameters.rate_max.is_some()), ("format", parameters.format.is_some())], "a page")?;
     let cursor = parameters.decoded_cursor()?;
     let now_ms = cursor.as_ref().map_or_else(searcher::now_ms, Cursor::now_ms);
-    let question = Question::Native(parameters.native(now_ms)?);
+    let text = parameters.query.clone();
+    let pasted = Pasted::replace(&mut parameters.query, now_ms);
+    let native = parameters.native(now_ms)?;
+    let question = Question::Native(native.clone());
     let compiled = searcher::compile(&question, now_ms)?;
     let searcher = Searcher::of(request);
     let topics = searcher.topics(&parameters.topics)?;
@@ -26,8 +30,22 @@ pub(super) async fn answer(request: &Request, parameters: Parameters) -> Result<
         Some(cursor) => cursor,
         None => Cursor::start(&compiled, now_ms, searcher::extents(&topics, &parameters)?),
     };
-    let mut answer = searcher.page(&question, cursor, parameters.options()).await?;
+    let mut answer = searcher.page(&question, cursor.clone(), parameters.options()).await?;
     check_at_least(&answer, &parameters)?;
+    let suggestion = match options_of_suggestion(&parameters, &answer, began.elapsed()) {
+        Some(options) => {
+            let search = Answered { text: &text, native: &native, cursor: &cursor, answer: &answer, options };
+            searcher.search.suggest(&searcher.origin, search).await
+        }
+        None => None,
+    };
+    if let Some(pasted) = &pasted {
+        let is_displayed =
+            suggestion.as_ref().is_some_and(|found| found.count > 0 && found.reading.kind == ReadingKind::Text);
+        pasted.check(answer.count == 0 && answer.is_count_exact && !is_displayed)?;
+        answer.warnings.push(pasted.warning());
+    }
+    let suggestion = suggestion.map(|suggestion| add_suggestion(&suggestion, &mut answer));
     let highlighted = (parameters.highlights != Some(false)).then_some(&compiled.query);
     let writer = RecordWriter::new(request, highlighted, parameters.value_bytes_max);
     let hits = std::mem::take(&mut answer.hits);
@@ -35,10 +53,37 @@ pub(super) async fn answer(request: &Request, parameters: Parameters) -> Result<
         // One hit at a time, because its JSON values are many times larger than its text.
         let mut body = String::from(r#"{"hits":["#);
         hits.enumerate().for_each(|(index, hit)| body.extend([if index == 0 { "" } else { "," }, &hit.to_string()]));
-        let rest = document(&answer, &parameters, &compiled.query, began.elapsed()).to_string();
-        body + "]," + &rest[1..] + "\n"
+        let mut rest = document(&answer, &parameters, &compiled.query, began.elapsed());
+        rest["suggestion"] = suggestion.into();
+        rest["searched_as"] = pasted.map(|_| parameters.query).into();
+        body + "]," + &rest.to_string()[1..] + "\n"
     });
     Ok(response::with(StatusCode::OK, "application/json", body.await?))
+}
+
+/// Returns `None` if the page gets no suggestion. Only a first page has all offsets, so a later one counts no reading, and only
+/// names one if it ends the search without a hit.
+fn options_of_suggestion(
+    parameters: &Parameters,
+    answer: &chronik_query::Answer,
+    took: Duration,
+) -> Option<PageOptions> {
+    let options = parameters.options();
+    let budget = match parameters.cursor {
+        _ if parameters.suggest == Some(false) => return None,
+        None => options.budget.saturating_sub(took),
+        Some(_) => (answer.count == 0 && answer.cursor.is_none()).then_some(Duration::ZERO)?,
+    };
+    Some(PageOptions { budget, ..options })
+}
+
+/// Returns the document of a suggestion. It becomes a warning if it has records, or if a zero would otherwise look certain.
+fn add_suggestion(suggestion: &Suggestion, answer: &mut chronik_query::Answer) -> Value {
+    let (Suggestion { reading, count, is_count_exact }, message) = (suggestion, suggestion.message(answer.count > 0));
+    if *count > 0 || (answer.count == 0 && answer.missing.iter().all(|missing| missing.reason.is_retried())) {
+        answer.warnings.push(message.clone());
+    }
+    json!({"query": reading.query, "kind": reading.kind.name(), "count": count, "is_count_exact": is_count_exact, "message": message})
 }
 
 /// A producer that names its acknowledged offsets must not take an answer without them for a "no".

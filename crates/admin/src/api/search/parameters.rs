@@ -35,6 +35,7 @@ pub(super) struct Parameters {
     pub(super) explain: bool,
     pub(super) fields: bool,
     pub(super) highlights: Option<bool>,
+    pub(super) suggest: Option<bool>,
     pub(super) value_bytes_max: Option<usize>,
     budget: Option<Budget>,
     isolation: Isolation,
@@ -165,6 +166,7 @@ impl Parameters {
             ("histogram", self.histogram_ms().is_some()),
             ("explain", self.explain),
             ("fields", self.fields),
+            ("suggest", self.suggest == Some(true)),
             ("budget", self.budget.is_some()),
         ];
         refuse(&given, kind)
@@ -199,7 +201,13 @@ impl Parameters {
     pub(super) fn options(&self) -> PageOptions {
         let budget = self.budget.as_ref().map_or(BUDGET_MAX, |budget| Duration::from_millis(budget.time_ms));
         let reads_uncommitted = self.isolation == Isolation::ReadUncommitted;
-        PageOptions { budget: budget.min(BUDGET_MAX), reads_uncommitted, ..PageOptions::default() }
+        // A live tail gets the withheld records in a later round.
+        PageOptions {
+            budget: budget.min(BUDGET_MAX),
+            reads_uncommitted,
+            lists_withheld: !self.follow,
+            ..PageOptions::default()
+        }
     }
 
     /// Returns the length of a bar; 0 if the search chooses it.
@@ -276,7 +284,7 @@ fn of_url(request: &Request) -> Result<Value, Problem> {
             "since" => ("from", text.into()),
             "from" | "to" | "order" | "cursor" | "count" | "isolation" | "coverage" | "format" => (name, text.into()),
             "limit" | "facet_size" | "value_bytes_max" | "rate_max" => (name, number()?.into()),
-            "explain" | "fields" | "highlights" | "follow" => (name, flag()?.into()),
+            "explain" | "fields" | "highlights" | "suggest" | "follow" => (name, flag()?.into()),
             "histogram" if flag().is_ok() => (name, flag()?.into()),
             "histogram" => (name, json!({"interval_ms": number()?})),
             "budget_ms" => ("budget", json!({"time_ms": number()?})),

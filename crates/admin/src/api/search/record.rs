@@ -55,8 +55,9 @@ impl RecordWriter {
     fn document(&self, hit: &Hit, decoding: &mut Decoding) -> Value {
         let (place, record) = (&hit.place, hit.record());
         let [key, value] = [Part::Key, Part::Value].map(|part| decoding.decode(&place.partition.topic, part, &record));
-        // A value that is shown as stored gets no highlights from its schema.
-        let decoder = value.is_some().then(|| self.schemas.decoder(Arc::clone(&place.partition.topic)));
+        // A record that is shown as stored gets no highlights from its schema.
+        let decoder =
+            (key.is_some() || value.is_some()).then(|| self.schemas.decoder(Arc::clone(&place.partition.topic)));
         let header = |(name, value): (&[u8], Option<&[u8]>)| {
             let value = value.map(|bytes| self.plain(bytes));
             json!({"name": String::from_utf8_lossy(name), "value": value})

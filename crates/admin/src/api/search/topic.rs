@@ -22,7 +22,7 @@ pub(super) async fn fields(request: Request) -> Result<Answer, Problem> {
 /// Returns the fields of the newest records, and of the part of the index that their search opens.
 pub(in crate::api) async fn sample_fields(searcher: &Searcher, topic: &ReadableTopic) -> Result<Fields, Problem> {
     let native = Native { limit: SAMPLE_RECORDS, lists_fields: true, ..Native::default() };
-    let options = PageOptions { budget: SAMPLE_BUDGET, ..PageOptions::default() };
+    let options = PageOptions { budget: SAMPLE_BUDGET, lists_withheld: false, ..PageOptions::default() };
     Ok(searcher.first_page(native, topic.extents().collect(), options).await?.fields)
 }
 

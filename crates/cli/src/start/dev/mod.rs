@@ -37,7 +37,8 @@ pub(crate) fn run(arguments: &StartArguments, old: &OldFlags) -> Exit {
             return refuse(vec![problem.fix("give a writable directory: --data-dir DIR")], Exit::Failed);
         }
         Err(NoPlace::Taken(what)) => {
-            let problem = Problem::error(Code::OtherDirectory, what).why("existing files in this directory would be overwritten");
+            let problem =
+                Problem::error(Code::OtherDirectory, what).why("existing files in this directory would be overwritten");
             return refuse(vec![problem.fix("give another directory: --data-dir DIR")], Exit::Configuration);
         }
     };

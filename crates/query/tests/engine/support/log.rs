@@ -5,8 +5,7 @@ use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::sync::Arc;
 
 use chronik_query::{
-    Batch, Decoder, Item, PartitionId, Reason, Record, Run, RunBuilder, RunError, RunOptions, Scalar,
-    SchemaUnavailable, Source,
+    Batch, Decoder, Decoding, Item, Part, PartitionId, Reason, Record, Run, RunBuilder, RunError, RunOptions, Source,
 };
 
 pub(crate) const TOPIC_ID: [u8; 16] = [7; 16];
@@ -58,6 +57,7 @@ pub(crate) struct Log {
     pub(crate) id: PartitionId,
     /// From the start of the log to its last stable offset.
     pub(crate) offsets: Range<i64>,
+    pub(crate) committed_end: i64,
     pub(crate) batches: Vec<StoredBatch>,
     pub(crate) runs: Vec<Arc<Run>>,
     /// Whether the log knows the latest timestamp before each offset, as a time index does.
@@ -71,7 +71,17 @@ pub(crate) struct Log {
 impl Log {
     pub(crate) fn new(topic: &str, partition: i32) -> Self {
         let (id, (batches, runs, discarded)) = (PartitionId { topic: topic.into(), partition }, Default::default());
-        Self { id, offsets: 0..0, batches, runs, has_time_index: true, has_decoder: false, fails_at: None, discarded }
+        Self {
+            id,
+            offsets: 0..0,
+            committed_end: 0,
+            batches,
+            runs,
+            has_time_index: true,
+            has_decoder: false,
+            fails_at: None,
+            discarded,
+        }
     }
 
     /// Returns a partition with a batch for each value, and the offsets as timestamps.
@@ -154,6 +164,10 @@ impl Source for &Log {
         self.offsets.clone()
     }
 
+    fn committed_end(&self) -> i64 {
+        self.committed_end
+    }
+
     fn read(&self, offsets: Range<i64>, visit: &mut dyn FnMut(Item<'_>) -> ControlFlow<()>) -> Result<(), Reason> {
         assert!(
             self.offsets.start <= offsets.start && offsets.start < offsets.end && offsets.end <= self.offsets.end,
@@ -188,14 +202,17 @@ impl Source for &Log {
     }
 }
 
-/// A format whose bytes show nothing of its contents: 0, whether the schema is available, and then lines `path=text`
-/// with every byte complemented.
+/// A format whose bytes show nothing of its contents: 0, then 1 if the schema is available, 0 if not, or 2 if it is unknown, and
+/// then JSON with every byte complemented.
 pub(crate) struct Scrambled;
 
 impl Scrambled {
     pub(crate) fn encode(fields: &[(&str, &str)], is_available: bool) -> Vec<u8> {
-        let lines: String = fields.iter().map(|(path, text)| format!("{path}={text}\0")).collect();
-        [0, is_available.into()].into_iter().chain(lines.bytes().map(|byte| !byte)).collect()
+        Self::of_json(&fields.iter().copied().collect::<serde_json::Value>().to_string(), is_available)
+    }
+
+    pub(crate) fn of_json(json: &str, is_available: bool) -> Vec<u8> {
+        [0, is_available.into()].into_iter().chain(json.bytes().map(|byte| !byte)).collect()
     }
 }
 
@@ -205,20 +222,19 @@ impl Decoder for Scrambled {
     }
 
     fn claims(&self, record: &Record<'_>) -> bool {
-        matches!(record.value, Some([0, _, ..]))
+        [record.key, record.value].iter().any(|part| matches!(part, Some([0, _, ..])))
     }
 
-    fn walk(
-        &self,
-        record: &Record<'_>,
-        visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>,
-    ) -> Result<(), SchemaUnavailable> {
-        let Some([0, 1, scrambled @ ..]) = record.value else { return Err(SchemaUnavailable) };
-        let lines: Vec<u8> = scrambled.iter().map(|byte| !byte).collect();
-        let lines = String::from_utf8_lossy(&lines);
-        let mut fields = lines.split_terminator('\0').filter_map(|line| line.split_once('='));
-        let _ = fields.try_for_each(|(path, text)| visit(path.as_bytes(), Scalar::Text(text.as_bytes())));
-        Ok(())
+    fn decode(&self, record: &Record<'_>, part: Part, json: &mut String) -> Decoding {
+        match if part == Part::Key { record.key } else { record.value } {
+            Some([0, 1, scrambled @ ..]) => {
+                json.push_str(&String::from_utf8_lossy(&scrambled.iter().map(|byte| !byte).collect::<Vec<u8>>()));
+                Decoding::Json
+            }
+            Some([0, 2, ..]) => Decoding::Failed,
+            Some([0, _, ..]) => Decoding::Unavailable,
+            _ => Decoding::Plain,
+        }
     }
 }
 
