@@ -74,7 +74,11 @@ impl Display for Field {
             name.insert_str(0, "value.");
         }
         let is_plain = name.starts_with(char::is_alphabetic)
-            && name.chars().all(|character| character.is_alphanumeric() || "._-*".contains(character));
+            && name
+                .strip_suffix(".*")
+                .unwrap_or(&name)
+                .chars()
+                .all(|character| character.is_alphanumeric() || "._-".contains(character));
         out.write_str(&if is_plain { name } else { quoted(name.as_bytes()) })
     }
 }
