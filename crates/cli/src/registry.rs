@@ -95,17 +95,31 @@ impl Registry {
         }
     }
 
-    /// Returns all pages of a list. `path` has a query.
+    /// Returns all pages of a list. `path` has a query. A subject that does not exist has no versions.
     pub(crate) async fn list(&self, path: &str) -> Result<Vec<Json>, Failure> {
         let mut items: Vec<Json> = Vec::new();
         loop {
-            let page = self.call(Method::GET, &format!("{path}&offset={}&limit={PAGE}", items.len()), None).await?;
-            let Json::Array(page) = page else { return Err(self.malformed("a list")) };
-            // A registry without paging sends the whole list each time.
-            if page.first().is_none_or(|first| items.first() == Some(first)) {
-                return Ok(items);
+            let page = self.page(&format!("{path}&offset={}&limit={PAGE}", items.len())).await?;
+            match page.first() {
+                None => return Ok(items),
+                // A registry without paging sends the same list each time. It may still have applied the limit.
+                first if first == items.first() && page.len() == PAGE => return self.unpaged(path).await,
+                first if first == items.first() => return Ok(items),
+                Some(_) => items.extend(page),
             }
-            items.extend(page);
+        }
+    }
+
+    async fn unpaged(&self, path: &str) -> Result<Vec<Json>, Failure> {
+        self.page(&format!("{path}&limit={}", i32::MAX)).await
+    }
+
+    async fn page(&self, path: &str) -> Result<Vec<Json>, Failure> {
+        match self.ask(Method::GET, path, None).await? {
+            Ok(Json::Array(page)) => Ok(page),
+            Ok(_) => Err(self.malformed("a list")),
+            Err(refusal) if refusal.is_absence() && path.starts_with("/subjects/") => Ok(Vec::new()),
+            Err(refusal) => Err(refusal.failure),
         }
     }
 

@@ -22,6 +22,8 @@ use crate::registry::{Registry, context_of, references};
 
 const IMPORT: &str = "IMPORT";
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The longest wait for a source that limits its rate, unless `--timeout` is given.
+const PATIENCE: Duration = Duration::from_secs(120);
 const COLUMNS: [(&str, &str); 3] = [("SUBJECT", "subject"), ("VERSIONS", "versions"), ("COPIED", "copied")];
 
 /// A subject and the number of a version.
@@ -51,11 +53,14 @@ struct Progress {
 }
 
 pub(super) async fn import(arguments: &ImportArguments, target: &Registry) -> Result<Exit, Failure> {
-    let source = Registry::new(source_client(arguments)?);
+    let patience = arguments.common.connection.brokers.timeout.unwrap_or(PATIENCE);
+    let source = Registry::new(source_client(arguments)?.with_patience(patience));
     let scopes = source::read(&source).await.map_err(|mut failure| {
         failure.problem.what = format!("cannot read the registry at {}: {}", source.url(), failure.problem.what);
         if failure.problem.code == Code::Login {
             failure.problem.fix = "write the user into the URL, https://USER@HOST, and give --password-file".to_owned();
+        } else if (failure.problem.code, failure.exit) == (Code::Refused, Exit::Unhealthy) {
+            failure.problem.fix = format!("its rate limit lasts longer than {patience:?}: wait longer with --timeout");
         }
         failure
     })?;
@@ -115,6 +120,10 @@ impl<'a> Import<'a> {
             self.note(key.0, outcome.map_err(|failure| about(key, failure)))?;
         }
         for (name, scope) in self.scopes {
+            if let Some(unread) = &scope.unread {
+                let fix = "check the rights at the source; if it has changed meanwhile, repeat the import";
+                self.note(name, Err(conflict(harmless(unread), fix)))?;
+            }
             let outcome = self.copy_config(name, scope).await;
             self.note(name, outcome)?;
             if !scope.versions.is_empty() {

@@ -26,14 +26,20 @@ pub(super) struct Scope {
     pub(super) config: Option<Map<String, Json>>,
     /// The mode of a subject, if it is not that of the whole registry.
     pub(super) mode: Option<String>,
+    /// Describes the part that the registry has not served.
+    pub(super) unread: Option<String>,
 }
 
 pub(super) async fn read(source: &Registry) -> Result<BTreeMap<String, Scope>, Failure> {
     let mut listed = source.list("/subjects?deleted=true").await?;
+    let mut unlisted = None;
     // A registry without contexts finds nothing with this prefix, or refuses it.
     match source.list("/subjects?deleted=true&subjectPrefix=:*:").await {
         Ok(more) => listed.extend(more),
         Err(failure) if matches!(failure.exit, Exit::Unreachable | Exit::Unhealthy) => return Err(failure),
+        Err(failure) if failure.exit == Exit::Denied => {
+            unlisted = Some(format!("the source refuses to list its other contexts: {}", failure.problem.what));
+        }
         Err(_) => {}
     }
     let names: Option<BTreeSet<&str>> = listed.iter().map(Json::as_str).collect();
@@ -41,7 +47,7 @@ pub(super) async fn read(source: &Registry) -> Result<BTreeMap<String, Scope>, F
     let default_mode = mode(source, "").await?;
     let subjects = stream::iter(&names).map(async |&name| {
         let mode = mode(source, name).await?.filter(|mode| Some(mode) != default_mode.as_ref());
-        let scope = Scope { versions: versions(source, name).await?, config: config(source, name).await?, mode };
+        let scope = Scope { config: config(source, name).await?, mode, ..versions(source, name).await? };
         Ok::<_, Failure>((name.to_owned(), scope))
     });
     let mut scopes: BTreeMap<String, Scope> = subjects.buffered(CONCURRENCY).try_collect().await?;
@@ -60,7 +66,8 @@ pub(super) async fn read(source: &Registry) -> Result<BTreeMap<String, Scope>, F
     if contexts.len() > 1 {
         scopes.insert(GLOBAL.to_owned(), Scope { config: config(source, GLOBAL).await?, ..Scope::default() });
     }
-    scopes.retain(|_, scope| !scope.versions.is_empty() || scope.config.is_some());
+    scopes.insert(":*:".to_owned(), Scope { unread: unlisted, ..Scope::default() });
+    scopes.retain(|_, scope| !scope.versions.is_empty() || scope.config.is_some() || scope.unread.is_some());
     Ok(scopes)
 }
 
@@ -118,11 +125,11 @@ async fn setting(registry: &Registry, path: &str) -> Result<Option<Json>, Failur
     }
 }
 
-async fn versions(source: &Registry, subject: &str) -> Result<BTreeMap<i64, Json>, Failure> {
+async fn versions(source: &Registry, subject: &str) -> Result<Scope, Failure> {
     let path = format!("/subjects/{}/versions", segment(subject));
     // In this order, a version that is registered meanwhile is not taken for a deleted one.
     let all = numbers(source, &format!("{path}?deleted=true")).await?;
-    let live = numbers(source, &path).await?;
+    let live = numbers(source, &format!("{path}?deleted=false")).await?;
     let mut versions = BTreeMap::new();
     for &number in all.union(&live) {
         let Some(version) = source.find(&format!("{path}/{number}?deleted=true")).await? else { continue };
@@ -132,11 +139,16 @@ async fn versions(source: &Registry, subject: &str) -> Result<BTreeMap<i64, Json
         (body["version"], body["deleted"]) = (number.into(), (!live.contains(&number)).into());
         versions.insert(number, body);
     }
-    Ok(versions)
+    let unread = match all.union(&live).find(|number| !versions.contains_key(*number)) {
+        Some(number) => {
+            Some(format!("the source lists version {number} of subject `{subject}`, and does not serve it"))
+        }
+        None => versions.is_empty().then(|| format!("the source lists subject `{subject}`, and none of its versions")),
+    };
+    Ok(Scope { versions, unread, ..Scope::default() })
 }
 
 async fn numbers(source: &Registry, path: &str) -> Result<BTreeSet<i64>, Failure> {
-    let Some(listed) = source.find(path).await? else { return Ok(BTreeSet::new()) };
-    let numbers = listed.as_array().and_then(|numbers| numbers.iter().map(Json::as_i64).collect());
+    let numbers: Option<_> = source.list(path).await?.iter().map(Json::as_i64).collect();
     numbers.ok_or_else(|| source.malformed("the numbers of versions"))
 }

@@ -1,10 +1,11 @@
 //! The HTTP client of the commands that Kafka's protocol cannot serve: search, and the schema registry.
 
 mod node;
+mod patience;
 
 use std::error::Error;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant, SystemTime};
 
 use chronik_client::{Sasl, Settings};
 use chronik_config::{Code, Problem};
@@ -12,12 +13,13 @@ use chronik_security::rustls::{ClientConfig, RootCertStore};
 use chronik_security::tls::{self, ClientTls};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 pub use reqwest::Method;
-use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::header::{ACCEPT, CONTENT_TYPE, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use serde_json::Value as Json;
 
 pub use self::node::HttpArguments;
+use self::patience::{Patience, parse_retry_after};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print;
@@ -35,6 +37,7 @@ pub struct HttpClient {
     url: String,
     login: Option<Arc<Sasl>>,
     timeout: Duration,
+    patience: Option<Arc<Patience>>,
 }
 
 /// A whole response, of any status.
@@ -77,7 +80,7 @@ impl HttpClient {
             .connect_timeout(settings.connect_timeout.min(settings.total_timeout))
             .build();
         let client = client.map_err(|error| unreachable(&url, &root_cause(&error)))?;
-        Ok(HttpClient { client, url, login, timeout: settings.total_timeout })
+        Ok(HttpClient { client, url, login, timeout: settings.total_timeout, patience: None })
     }
 
     /// Returns the URL of the server, without credentials.
@@ -91,12 +94,30 @@ impl HttpClient {
         HttpClient { timeout, ..self.clone() }
     }
 
+    /// Returns a client that repeats a GET after the statuses 429 and 502 to 504, until the server has served no request for `limit`.
+    #[must_use]
+    pub fn with_patience(self, limit: Duration) -> HttpClient {
+        HttpClient { patience: Some(Arc::new(Patience::new(limit, Instant::now()))), ..self }
+    }
+
     /// Sends a request, with the type and the bytes of its body. `path` begins with a slash, and may have a query.
     ///
     /// # Errors
     /// No whole response has arrived. A response with an error status is `Ok`.
     pub async fn send(&self, method: Method, path: &str, body: Option<(&str, Vec<u8>)>) -> Result<Response, Failure> {
-        self.open(method, path, body).await?.whole(self.timeout).await
+        let Some(patience) = self.patience.as_ref().filter(|_| method == Method::GET) else {
+            return self.open(method, path, body).await?.whole(self.timeout).await;
+        };
+        loop {
+            let stream = self.open(Method::GET, path, None).await?;
+            let header = stream.response.headers().get(RETRY_AFTER);
+            let retry_after = header.and_then(|value| parse_retry_after(value.to_str().ok()?, SystemTime::now()));
+            let response = stream.whole(self.timeout).await?;
+            match patience.pause(response.status, retry_after, Instant::now()) {
+                Some(pause) => tokio::time::sleep(pause).await,
+                None => return Ok(response),
+            }
+        }
     }
 
     /// Sends JSON to Chronik's API, and returns the JSON of a successful response.
