@@ -7,14 +7,16 @@ pub const PROPERTY: &str = "sasl.jaas.config";
 
 /// Returns the options of the login module; none if the syntax is wrong. Unlike Java, it needs no final semicolon.
 pub fn options(text: &str) -> Option<BTreeMap<String, String>> {
-    let mut rest = text.trim().trim_end_matches(';').trim_end();
+    let mut rest = after_comments(text);
     let (_module, flag) = (word(&mut rest)?, word(&mut rest)?);
     ["required", "requisite", "sufficient", "optional"].contains(&flag.to_lowercase().as_str()).then_some(())?;
     let mut options = BTreeMap::new();
-    while !rest.is_empty() {
+    while !after_comments(rest.trim_start_matches(';')).is_empty() {
+        rest = after_comments(rest);
         let name = word(&mut rest)?;
         rest = rest.strip_prefix('=')?.trim_start();
         options.insert(name, word(&mut rest)?);
+        rest = after_comments(rest);
     }
     Some(options)
 }
@@ -24,6 +26,18 @@ pub fn scram(user: &str, password: &str) -> (&'static str, String) {
     let [user, password] = [user, password].map(|text| text.replace('\\', r"\\").replace('"', "\\\""));
     let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
     (PROPERTY, format!("{module} required username=\"{user}\" password=\"{password}\";"))
+}
+
+/// Skips white space, `/* … */` and `// …`.
+fn after_comments(mut text: &str) -> &str {
+    loop {
+        text = text.trim_start();
+        text = match text.strip_prefix("/*").and_then(|comment| comment.split_once("*/")) {
+            Some((_, after)) => after,
+            None if text.starts_with("//") => text.split_once('\n').map_or("", |(_, after)| after),
+            None => return text,
+        };
+    }
 }
 
 /// Takes a bare or quoted word, and the white space after it.
@@ -63,6 +77,12 @@ mod tests {
         assert_eq!([&found["username"], &found["password"]], ["alice", "a \"b\";="]);
         let password = r#"\n"ü';\"#;
         assert_eq!(options(&scram("alice", password).1).unwrap()["password"], password);
+    }
+
+    #[test]
+    fn comments_between_options_are_skipped() {
+        let found = options("/* live */ a.Module required /* name=old */ name='//a' /* new */; // since May").unwrap();
+        assert_eq!(Vec::from_iter(found), [("name".to_owned(), "//a".to_owned())]);
     }
 
     #[test]

@@ -12,6 +12,17 @@ pub fn text(properties: &[(&str, &str)]) -> String {
     properties.iter().map(|(name, value)| format!("{name}={}\n", escaped(value))).collect()
 }
 
+/// Converts a file to UTF-8 with line feeds. A line that is not UTF-8 is ISO 8859-1, as Java reads it.
+pub fn to_utf8(bytes: &[u8]) -> String {
+    let decode = |line: &[u8]| match std::str::from_utf8(line) {
+        Ok(text) => text.to_owned(),
+        Err(_) => line.iter().copied().map(char::from).collect(),
+    };
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let text: String = bytes.split_inclusive(|byte| matches!(byte, b'\r' | b'\n')).map(decode).collect();
+    text.replace("\r\n", "\n").replace('\r', "\n")
+}
+
 /// Returns the line number, name and escaped value of each property, in the syntax of `java.util.Properties`.
 pub fn parse(text: &str) -> Vec<(usize, String, String)> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);

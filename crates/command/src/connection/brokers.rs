@@ -40,25 +40,36 @@ pub(super) fn of(properties: &Properties) -> Result<Vec<String>, Problem> {
         let problem = Problem::error(Code::EmptyValue, "the list of brokers is empty");
         return Err(refuse(problem.fix("write HOST:PORT of a broker, or give --bootstrap-server")));
     }
-    let protocol = properties.value(PROTOCOL).unwrap_or("PLAINTEXT");
-    items.into_iter().map(|item| address(item, protocol).map_err(refuse)).collect()
+    items.into_iter().map(|item| address(item, properties).map_err(refuse)).collect()
 }
 
-/// Reads `HOST:PORT`, `HOST` or `PROTOCOL://HOST:PORT`. The error quotes nothing: a password may have been joined to it.
-fn address(item: &str, protocol: &str) -> Result<String, Problem> {
-    let item = match item.split_once("://") {
-        Some((scheme, rest)) if scheme.eq_ignore_ascii_case(protocol) => rest,
-        Some((scheme, _)) if Protocol::from_name(&scheme.to_uppercase()).is_some() => {
-            let what = format!("an address begins with {scheme}://, and {PROTOCOL} is another protocol");
-            return Err(Problem::error(Code::Contradiction, what).fix(format!("set {PROTOCOL}={scheme}")));
-        }
-        _ => item,
-    };
+/// Reads `HOST:PORT`, `HOST` or `LISTENER://HOST:PORT`. The error quotes nothing: a password may have been joined to it.
+fn address(item: &str, properties: &Properties) -> Result<String, Problem> {
+    let item = without_listener(item, properties)?;
     let address = Address::parse(item, true).map_err(|_| {
         Problem::error(Code::Malformed, "the list of brokers has an item that is not HOST:PORT")
             .fix("separate the addresses by commas, and remove quotes and comments: they are part of a value")
     })?;
     Ok(Address { port: address.port.or(Some(DEFAULT_PORT)), ..address }.to_string())
+}
+
+/// Removes the name of a listener before an address, which Java ignores. Fails if that name promises TLS or a login, and the
+/// connection would lack it.
+pub(super) fn without_listener<'a>(item: &'a str, properties: &Properties) -> Result<&'a str, Problem> {
+    let is_listener = |name: &str| {
+        let is_word = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+        is_word && !name.to_lowercase().starts_with("http")
+    };
+    let Some((name, rest)) = item.trim().split_once("://").filter(|(name, _)| is_listener(name)) else {
+        return Ok(item);
+    };
+    let protocol = |name: &str| Protocol::from_name(&name.to_uppercase()).unwrap_or_default();
+    let (named, used) = (protocol(name), protocol(properties.value(PROTOCOL).unwrap_or_default()));
+    if (named.has_tls() && !used.has_tls()) || (named.has_sasl() && !used.has_sasl()) {
+        let what = format!("an address begins with {name}://, and {PROTOCOL} is another protocol");
+        return Err(Problem::error(Code::Contradiction, what).fix(format!("set {PROTOCOL}={name}")));
+    }
+    Ok(rest)
 }
 
 fn seems_to_name_brokers(properties: &Properties, name: &str) -> bool {
@@ -97,6 +108,7 @@ mod tests {
             ("bootstrap.servers=a:1\nmetadata.broker.list=a:1", "a:1"),
             ("bootstrap.servers=SASL_SSL://a:1\nsecurity.protocol=sasl_ssl", "a:1"),
             ("bootstrap.servers=a:1\nconsumer.bootstrap.servers=b:2", "a:1"),
+            ("bootstrap.servers=INTERNAL://a:1,PLAINTEXT://b:2\nsecurity.protocol=SSL", "a:1 b:2"),
             ("linger.ms=5\nschema.registry.url=http://registry:8081\nclient.id=a:1", ""),
         ] {
             assert_eq!(brokers(text).as_deref(), Ok(expected), "{text}");

@@ -139,10 +139,12 @@ impl BrokerArguments {
         print::problems(&security::warnings(&properties, file.as_deref()));
         print::problems(&spelling::warnings(&properties));
         print::problems(spelling::empty_file(&properties, file.as_deref()).as_slice());
+        let address = |item: &String| brokers::without_listener(item, &properties).map(str::to_owned);
         let given = match self.bootstrap_server.is_empty() {
-            true => brokers::of(&properties).map_err(|problem| vec![problem])?,
-            false => self.bootstrap_server.clone(),
+            true => brokers::of(&properties),
+            false => self.bootstrap_server.iter().map(address).collect(),
         };
+        let given = given.map_err(|problem| vec![problem])?;
         let (targets, node) = targets::of(&given, config, old)?;
         if let Some(node) = node {
             print::problems(&node.warnings);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use chronik_config::properties::{has_stray_backslash, parse, unescape};
+use chronik_config::properties::{has_stray_backslash, parse, to_utf8, unescape};
 use chronik_config::{Code, Place, Problem, decode_text};
 use clap::ValueEnum;
 
@@ -115,7 +115,8 @@ impl Properties {
             Problem::error(Code::Unreadable, what).why(why).fix(fix)
         };
         let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string(), "check the path"))?;
-        let text = decode_text(bytes).map_err(|error| unreadable(error.why, error.fix))?;
+        // This still refuses UTF-16, which neither Java nor librdkafka reads.
+        let text = decode_text(to_utf8(&bytes).into_bytes()).map_err(|error| unreadable(error.why, error.fix))?;
         Ok(Properties::of_text(&text, path))
     }
 
@@ -149,5 +150,15 @@ mod tests {
         let place = properties.place("bootstrap.servers").expect("given");
         assert_eq!(*place, Place::Given(format!("{}:2: bootstrap.servers", file.display())));
         assert!(Properties::read(None, &["nothing".to_owned()]).is_err());
+    }
+
+    #[test]
+    fn each_line_may_have_its_own_encoding_and_end() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, b"# Z\xFCrich\ra=caf\xE9\r\nb=caf\xC3\xA9\nc=ca\\\r  f\\u00e9").expect("writes");
+        let properties = Properties::read(Some(file.path()), &[]).expect("sound");
+        assert_eq!(["a", "b", "c"].map(|name| properties.value(name)), [Some("café"); 3]);
+        std::fs::write(&file, b"\xFF\xFEa\0=\0b\0").expect("writes");
+        assert!(Properties::read(Some(file.path()), &[]).is_err_and(|found| found[0].to_string().contains("UTF-16")));
     }
 }

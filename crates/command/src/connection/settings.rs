@@ -27,8 +27,9 @@ pub(super) fn of(properties: &Properties) -> Result<Settings, Vec<Problem>> {
     Ok(settings)
 }
 
+/// Applications write the highest integer for "no limit"; a command then waits a day.
 fn milliseconds(name: &str, value: &str, properties: &Properties) -> Result<Duration, Problem> {
-    let number = value.parse::<u64>().ok().filter(|ms| (1..=TIMEOUT_MAX_MS).contains(ms));
+    let number = value.parse::<u64>().ok().filter(|ms| *ms > 0).map(|ms| ms.min(TIMEOUT_MAX_MS));
     number.map(Duration::from_millis).ok_or_else(|| {
         let what = format!("`{}` is not a value of {name}", value.escape_debug());
         let problem = Problem::error(Code::OutOfRange, what);
@@ -74,5 +75,11 @@ mod tests {
             text.contains("`30s` is not a value of request.timeout.ms") && text.contains("-X request.timeout.ms"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn the_highest_timeout_of_java_is_accepted() {
+        let settings = given(&["request.timeout.ms=2147483647"]).expect("sound");
+        assert_eq!(settings.request_timeout, Duration::from_millis(TIMEOUT_MAX_MS));
     }
 }
