@@ -12,7 +12,7 @@ use chronik_security::Secret;
 use crate::addresses::is_wildcard;
 use crate::problem::{Code, Problem, Severity};
 use crate::schema::discovery::{
-    CA_FILE, EXPECT, INSECURE, JOIN, PASSWORD_FILE, PREFIX, SERVICE, TOKEN_FILE, URL, USER,
+    CA_FILE, CERT_FILE, EXPECT, INSECURE, JOIN, KEY_FILE, PASSWORD_FILE, PREFIX, SERVICE, TOKEN_FILE, URL, USER,
 };
 use crate::schema::{DISCOVERY_MODE, Key};
 use crate::secret_file::{exposed_secret, unusable_file};
@@ -20,12 +20,14 @@ use crate::settings::{Origin, Settings, invalid, place_of, text};
 use crate::value::{Address, Value};
 
 /// Each key, the modes that read it, and whether they require it.
-const USES: [(&Key, &[&str], bool); 10] = [
+const USES: [(&Key, &[&str], bool); 12] = [
     (&JOIN, &["join"], true),
     (&EXPECT, &["dns", "consul", "etcd"], true),
     (&INSECURE, &["join", "dns", "consul", "etcd"], false),
     (&URL, &["consul", "etcd"], true),
     (&CA_FILE, &["consul", "etcd"], false),
+    (&CERT_FILE, &["consul", "etcd"], false),
+    (&KEY_FILE, &["consul", "etcd"], false),
     (&SERVICE, &["consul"], true),
     (&TOKEN_FILE, &["consul"], false),
     (&PREFIX, &["etcd"], true),
@@ -154,7 +156,16 @@ fn registry(settings: &Settings, problems: &mut Vec<Problem>) -> Option<Registry
         }
         Product::Etcd { prefix, login: text(settings, &USER).zip(path(&PASSWORD_FILE)) }
     };
-    (problems.len() == reported && !urls.is_empty()).then(|| RegistryConfig { urls, ca_file: path(&CA_FILE), product })
+    let identity = path(&CERT_FILE).zip(path(&KEY_FILE).or(path(&CERT_FILE)));
+    if identity.is_none() && path(&KEY_FILE).is_some() {
+        refuse(&KEY_FILE, "it needs a certificate", "set `cert_file` in [cluster.discovery]");
+    }
+    (problems.len() == reported && !urls.is_empty()).then(|| RegistryConfig {
+        urls,
+        ca_file: path(&CA_FILE),
+        identity,
+        product,
+    })
 }
 
 /// Checks the files for the registry.
@@ -176,6 +187,7 @@ fn file_problems(config: &RegistryConfig, is_member: bool) -> Vec<Problem> {
         problems.extend(Secret::read(path).err().as_ref().map(unusable_file));
         problems.extend(exposed_secret(path));
     }
+    problems.extend(config.identity.as_ref().and_then(|(_, key_file)| exposed_secret(key_file)));
     problems
         .extend(Registry::new(config).err().map(|error| Problem::error(Code::Unreadable, error.why).fix(error.fix)));
     if is_member {
@@ -206,7 +218,8 @@ mod tests {
             Product::Consul { service: "c".to_owned(), token_file: Some(absent.clone()) },
             Product::Etcd { prefix: "/c".to_owned(), login: Some(("u".to_owned(), absent.clone())) },
         ] {
-            let config = RegistryConfig { urls: vec!["http://127.0.0.1:1".to_owned()], ca_file: None, product };
+            let config =
+                RegistryConfig { urls: vec!["http://127.0.0.1:1".to_owned()], ca_file: None, identity: None, product };
             let severities =
                 |is_member| file_problems(&config, is_member).iter().map(|it| it.severity).collect::<Vec<_>>();
             assert_eq!([false, true].map(severities), [[Severity::Error], [Severity::Warning]]);

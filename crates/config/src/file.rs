@@ -249,7 +249,7 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, ValueError> {
             }
         }
         (
-            Kind::Path | Kind::Text | Kind::Bytes { .. } | Kind::Duration { .. } | Kind::Delay | Kind::Choice(_) | Kind::Address,
+            Kind::Path | Kind::Text | Kind::Texts | Kind::Bytes { .. } | Kind::Duration { .. } | Kind::Delay | Kind::Choice(_) | Kind::Address,
             DeValue::String(text),
         ) => {
             if text.is_empty() {
@@ -262,7 +262,12 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, ValueError> {
             kind.parse(text, false)
         }
         (Kind::Number { .. } | Kind::Choices(_) | Kind::Principals, DeValue::String(text)) => kind.parse(text, false),
-        (Kind::Choices(_) | Kind::Principals, DeValue::Array(items)) => {
+        (Kind::Texts, DeValue::Array(items)) if items.is_empty() => Err(ValueError {
+            reason: Reason::Syntax,
+            what: "the list is empty".to_owned(),
+            fix: "give at least one value, or remove the key".to_owned(),
+        }),
+        (Kind::Choices(_) | Kind::Principals | Kind::Texts, DeValue::Array(items)) => {
             let words = items.iter().map(|item| item.get_ref().as_str().ok_or_else(|| wrong_type(kind, item.get_ref())));
             kind.parse(&words.collect::<Result<Vec<_>, _>>()?.join(if kind == Kind::Principals { ";" } else { "," }), false)
         }
@@ -308,7 +313,7 @@ fn wrong_type(kind: Kind, value: &DeValue<'_>) -> ValueError {
         (Kind::Principals, _) => "write them as a list, for example [\"User:ops\"]".to_owned(),
         (Kind::Names, _) => "write them as a list, for example [\"b\", \"c\"]".to_owned(),
         (Kind::Addresses, _) => "write them as a list, for example [\"node2.example.com:9291\"]".to_owned(),
-        (Kind::Path | Kind::Text | Kind::Choice(_) | Kind::Choices(_), _) => "write it in quotes".to_owned(),
+        (Kind::Path | Kind::Text | Kind::Texts | Kind::Choice(_) | Kind::Choices(_), _) => "write it in quotes".to_owned(),
     };
     ValueError { reason: Reason::Type, what: format!("expected {}, found {}", kind.describe(), type_name(value)), fix }
 }

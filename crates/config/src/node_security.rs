@@ -86,7 +86,7 @@ fn is_host(text: &str, further: &str) -> bool {
 fn oidc(settings: &Settings, problems: &mut Vec<Problem>) -> Option<OidcClient> {
     let client = OidcClient {
         id: text(settings, &api::CLIENT_ID)?,
-        issuer: text(settings, &security::ISSUER)?,
+        issuer: listed(&text(settings, &security::ISSUER)?).next()?.to_owned(),
         secret_file: text(settings, &api::CLIENT_SECRET_FILE).map(Into::into),
         scope: text(settings, &api::SCOPE).unwrap_or_default(),
     };

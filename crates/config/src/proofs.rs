@@ -82,6 +82,8 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("cluster.discovery.insecure", (DISCOVERY, "lists_that_differ_and_nodes_that_are_not_admitted")),
     ("cluster.discovery.url", (DISCOVERY, "etcd_founds_a_cluster_that_outlives_it")),
     ("cluster.discovery.ca_file", (DISCOVERY, "etcd_refuses_a_login_until_it_is_right")),
+    ("cluster.discovery.cert_file", (DISCOVERY, "etcd_demands_a_client_certificate")),
+    ("cluster.discovery.key_file", (DISCOVERY, "etcd_demands_a_client_certificate")),
     ("cluster.discovery.service", (DISCOVERY, "consul_founds_a_cluster_that_outlives_it")),
     ("cluster.discovery.token_file", (DISCOVERY, "consul_refuses_a_token_until_it_is_right")),
     ("cluster.discovery.prefix", (DISCOVERY, "etcd_founds_a_cluster_that_outlives_it")),

@@ -6,7 +6,7 @@ use chronik_state::metadata::LevelRange;
 const THIS_VERSION: &str = concat!(env!("CARGO_PKG_VERSION_MAJOR"), ".", env!("CARGO_PKG_VERSION_MINOR"));
 /// When the version of the program is raised, the released one needs an entry of its own.
 const RELEASES: &[(&str, i16)] =
-    &[("0.1", 0), ("0.7", 5), ("0.8", 6), ("0.9", 7), ("0.10", 8), (THIS_VERSION, LevelRange::OURS.max)];
+    &[("0.1", 0), ("0.7", 5), ("0.8", 6), ("0.9", 7), ("0.10", 8), ("0.11", 9), (THIS_VERSION, LevelRange::OURS.max)];
 
 /// Returns the level of a version such as `0.7`, `0.7.0` or `v0.7.x`.
 ///
@@ -40,6 +40,7 @@ mod tests {
         assert_eq!(level_of("0.8"), Ok(6));
         assert_eq!(level_of("0.9"), Ok(7));
         assert_eq!(level_of("0.10"), Ok(8));
+        assert_eq!(level_of("0.11"), Ok(9));
     }
 
     #[test]
@@ -47,7 +48,7 @@ mod tests {
         for version in ["0.7", "0.7.0", "v0.7", "v0.7.x", "0.7.12"] {
             assert_eq!(level_of(version), Ok(5), "{version}");
         }
-        for version in ["0.70", "0.7.", "0.12", "0.6", "5", "v1.x", ""] {
+        for version in ["0.70", "0.7.", "0.100", "0.6", "5", "v1.x", ""] {
             assert!(level_of(version).is_err(), "{version}");
         }
     }

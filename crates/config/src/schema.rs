@@ -510,6 +510,8 @@ pub static KEYS: &[&Key] = &[
     &discovery::INSECURE,
     &discovery::URL,
     &discovery::CA_FILE,
+    &discovery::CERT_FILE,
+    &discovery::KEY_FILE,
     &discovery::SERVICE,
     &discovery::TOKEN_FILE,
     &discovery::PREFIX,

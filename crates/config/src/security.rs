@@ -107,10 +107,15 @@ fn oauth(settings: &Settings, problems: &mut Vec<Problem>) -> Option<OauthConfig
         |why| problems.push(invalid(settings, &keys::JWKS, why).fix("give an https URL or the path of a file"));
     Some(OauthConfig {
         jwks: KeySource::parse(&text(settings, &keys::JWKS)?).map_err(refuse).ok()?,
-        issuer: text(settings, &keys::ISSUER),
+        issuers: text(settings, &keys::ISSUER).as_deref().map(issuers).unwrap_or_default(),
         audiences: text(settings, &keys::AUDIENCE).iter().flat_map(|names| listed(names)).map(str::to_owned).collect(),
         subject_claim: settings.text(&keys::SUBJECT_CLAIM).to_owned(),
     })
+}
+
+/// Returns the items of a list, and the whole text: the name of a single issuer may have commas.
+fn issuers(text: &str) -> Vec<String> {
+    listed(text).filter(|item| !item.is_empty() && *item != text).chain([text]).map(str::to_owned).collect()
 }
 
 /// Finds listeners that lack something for their protocol.

@@ -18,6 +18,8 @@ const DELAY: Kind = Kind::Duration { min_ms: 1000, max_ms: 365 * 86_400_000 };
 pub enum Kind {
     Path,
     Text,
+    /// One or more texts: a list in the file, or with commas between them. The value is one text with commas.
+    Texts,
     Boolean,
     /// A whole number. `unit` is empty, or what Kafka counts in under this name.
     Integer {
@@ -107,7 +109,7 @@ impl Reason {
 impl Kind {
     /// Reads `text`. `port_optional` is for flags and short variables, where `host` alone will do.
     pub fn parse(self, text: &str, port_optional: bool) -> Result<Value, ValueError> {
-        let is_path = matches!(self, Kind::Path | Kind::Text);
+        let is_path = matches!(self, Kind::Path | Kind::Text | Kind::Texts);
         // Inside of a path anything may stand; at its ends such a character would make it another path that looks the same.
         let ends = || text.chars().next().into_iter().chain(text.chars().next_back()).find_map(look_alike::of);
         let parsed = self.parse_plain(text, port_optional);
@@ -125,7 +127,7 @@ impl Kind {
                 "a path cannot contain the character NUL".to_owned(),
                 "remove the NUL character from the path".to_owned(),
             )),
-            Kind::Path | Kind::Text => Ok(Value::Text(text.to_owned())),
+            Kind::Path | Kind::Text | Kind::Texts => Ok(Value::Text(text.to_owned())),
             Kind::Boolean => parse_boolean(text),
             Kind::Integer { .. } => match text.parse() {
                 Ok(number) => self.integer(number),
@@ -211,6 +213,7 @@ impl Kind {
             Kind::Address => "host:port".to_owned(),
             Kind::Principals => "list of User:NAME".to_owned(),
             Kind::Addresses => "list of host:port".to_owned(),
+            Kind::Texts => "text, or several as a list or with commas".to_owned(),
             Kind::Names => "list of names".to_owned(),
         }
     }

@@ -155,7 +155,7 @@ fn protections(config: &Config, acl: &AclSettings) -> Vec<(String, bool)> {
         add("logins expire", security.session_max_ms.is_some());
     }
     if let Some(oauth) = &security.oauth {
-        add("tokens must name the issuer", oauth.issuer.is_some());
+        add("tokens must name the issuer", !oauth.issuers.is_empty());
         add("tokens must name the audience", !oauth.audiences.is_empty());
     }
     if config.cluster.is_some() || config.one_leader.is_some() {

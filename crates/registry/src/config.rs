@@ -11,6 +11,8 @@ pub struct RegistryConfig {
     pub urls: Vec<String>,
     /// The authorities for `https`; none for those of the system.
     pub ca_file: Option<PathBuf>,
+    /// The files of the client certificate and of its key, for `https`.
+    pub identity: Option<(PathBuf, PathBuf)>,
     pub product: Product,
 }
 

@@ -21,6 +21,15 @@ pub(crate) struct Consul {
 #[serde(rename_all = "PascalCase")]
 struct Entry {
     service: Instance,
+    checks: Option<Vec<Check>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Check {
+    #[serde(rename = "CheckID")]
+    id: String,
+    status: String,
 }
 
 #[derive(Deserialize)]
@@ -53,13 +62,13 @@ impl Consul {
     }
 
     pub(crate) async fn nodes(&self) -> Result<Vec<String>, RegistryError> {
-        let path = format!("/v1/health/service/{}?passing", self.service);
+        let path = format!("/v1/health/service/{}", self.service);
         let entries: Vec<Entry> = self.http.json(self.send(Method::GET, &path, String::new()).await?)?;
-        let address = |Entry { service: Instance { address, port } }| match address.contains(':') {
+        let address = |Entry { service: Instance { address, port }, .. }| match address.contains(':') {
             true => format!("[{address}]:{port}"),
             false => format!("{address}:{port}"),
         };
-        Ok(entries.into_iter().map(address).collect())
+        Ok(entries.into_iter().filter(Entry::is_alive).map(address).collect())
     }
 
     pub(crate) async fn read_claim(&self) -> Result<Option<Vec<u8>>, RegistryError> {
@@ -80,5 +89,29 @@ impl Consul {
         let token = self.token_file.as_deref().map(Secret::read).transpose()?;
         let secret = token.as_ref().map(|token| ("X-Consul-Token", token.expose()));
         self.http.send(Request { method, path, secret, body }).await
+    }
+}
+
+impl Entry {
+    /// Only the TTL and the agent that watches it count. Consul's filter `passing` would also apply the machine's other checks.
+    fn is_alive(&self) -> bool {
+        let counts = |check: &&Check| check.id == "serfHealth" || check.id.starts_with("service:");
+        self.checks.iter().flatten().filter(counts).all(|check| check.status != "critical")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_checks_of_the_machine_do_not_hide_a_node() {
+        let is_alive = |id: &str, status: &str| {
+            let checks = json!([{ "CheckID": id, "Status": status }]);
+            let entry = json!({ "Service": { "Address": "a", "Port": 1 }, "Checks": checks });
+            serde_json::from_value::<Entry>(entry).unwrap().is_alive()
+        };
+        assert!(is_alive("disk", "warning") && is_alive("disk", "critical") && is_alive("service:c-a-1", "passing"));
+        assert!(!is_alive("service:c-a-1", "critical") && !is_alive("serfHealth", "critical"));
     }
 }

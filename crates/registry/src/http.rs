@@ -1,6 +1,6 @@
 //! Sends requests to the servers of a registry, and words their failures.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,8 +37,8 @@ impl From<FileError> for RegistryError {
 
 /// The connections to a registry.
 pub(crate) struct Http {
-    client: Client,
-    urls: Vec<String>,
+    client: RefCell<Client>,
+    config: RegistryConfig,
     /// The index of the server that has answered last.
     current: Cell<usize>,
     product: &'static str,
@@ -61,10 +61,7 @@ pub(crate) struct Response {
 
 impl Http {
     pub(crate) fn new(config: &RegistryConfig) -> Result<Self, RegistryError> {
-        // No proxy and no redirect: the secrets go only to the configured servers.
-        let builder = Client::builder().timeout(REQUEST_TIMEOUT).no_proxy().redirect(Policy::none());
-        let client = builder.tls_backend_preconfigured(tls_config(config)?).build();
-        let client = client.map_err(|error| tls_error(&root_cause(&error)))?;
+        let client = RefCell::new(client(config)?);
         let (product, rights) = match &config.product {
             Product::Consul { service, .. } => (
                 "Consul",
@@ -81,25 +78,29 @@ impl Http {
                 ),
             ),
         };
-        Ok(Http { client, urls: config.urls.clone(), current: Cell::new(0), product, rights })
+        Ok(Http { client, config: config.clone(), current: Cell::new(0), product, rights })
     }
 
     /// Returns the first response that is not a failure of the server, or the last failure.
     pub(crate) async fn send(&self, request: Request<'_>) -> Result<Response, RegistryError> {
         let mut result = self.send_once(&request).await;
-        for _ in 1..self.urls.len() {
+        for _ in 1..self.config.urls.len() {
             if result.as_ref().is_ok_and(|response| !response.status.is_server_error()) {
                 break;
             }
-            self.current.set((self.current.get() + 1) % self.urls.len());
+            self.current.set((self.current.get() + 1) % self.config.urls.len());
             result = self.send_once(&request).await;
+        }
+        if result.is_err() && self.config.identity.is_some() {
+            // The certificate may have been renewed.
+            self.client.replace(client(&self.config)?);
         }
         result
     }
 
     async fn send_once(&self, request: &Request<'_>) -> Result<Response, RegistryError> {
         let url = format!("{}{}", self.url().trim_end_matches('/'), request.path);
-        let mut builder = self.client.request(request.method.clone(), url).body(request.body.clone());
+        let mut builder = self.client.borrow().request(request.method.clone(), url).body(request.body.clone());
         if let Some((name, secret)) = request.secret {
             let mut value = HeaderValue::from_str(secret).map_err(|_| RegistryError {
                 why: format!("the token for {} has control characters", self.product),
@@ -132,6 +133,12 @@ impl Http {
         Err(match status.as_u16() {
             401 | 403 => RegistryError { why, fix: self.rights.clone() },
             _ if is_denied.iter().any(|words| text.contains(words)) => RegistryError { why, fix: self.rights.clone() },
+            _ if text.contains("HTTPS server") => RegistryError { why, fix: self.https_fix() },
+            _ if text.contains("CommonName") => {
+                let fix = "with authentication, etcd's gateway needs a client certificate without a common name";
+                RegistryError { why, fix: format!("{fix}: change `cert_file` in [cluster.discovery]") }
+            }
+            429 => RegistryError { why, fix: format!("check the limits of {} for requests and space", self.product) },
             500.. => RegistryError { why, fix: format!("check that {} has a leader, and read its log", self.product) },
             _ => RegistryError { why, fix: self.url_fix() },
         })
@@ -148,12 +155,43 @@ impl Http {
 
     fn unreachable(&self, error: &reqwest::Error) -> RegistryError {
         let cause = root_cause(error);
-        let fix = match cause.contains("certificate") {
-            true => "set `ca_file` in [cluster.discovery] to its authority, and use a host of its certificate in `url`"
-                .into(),
-            false => format!("start {}, or correct `url` in [cluster.discovery]", self.product),
+        let fix = match error.is_timeout() {
+            true => {
+                format!("check the network to {}, that it has a leader, and `url` in [cluster.discovery]", self.product)
+            }
+            false => self.connection_fix(&cause),
         };
         RegistryError { why: format!("{} at {} cannot be reached: {cause}", self.product, self.url()), fix }
+    }
+
+    fn connection_fix(&self, cause: &str) -> String {
+        let (product, cause) = (self.product, cause.to_lowercase());
+        let has = |words: &[&str]| words.iter().any(|word| cause.contains(word));
+        let is_closed = has(&["reset", "closed", "broken pipe", "eof", "not ready", "invalid http"]);
+        let identity =
+            "set `cert_file` and `key_file` in [cluster.discovery] to a valid one of an authority that it trusts";
+        match () {
+            () if has(&["fatal alert"]) && has(&["certificate", "unknownca"]) => {
+                format!("{product} demands a client certificate: {identity}")
+            }
+            () if has(&["certificate"]) => {
+                "set `ca_file` in [cluster.discovery] to its authority, and use a host of its certificate in `url`"
+                    .into()
+            }
+            () if has(&["corrupt message", "handshake eof"]) => {
+                format!("if {product} has no TLS on this port, write http:// in `url` in [cluster.discovery]")
+            }
+            // With TLS 1.3 the refusal follows the handshake, and the end of the connection can overtake it.
+            () if is_https(self.url()) && (is_closed || has(&["fatal alert"])) => {
+                format!("read the log of {product}. If it demands a client certificate, {identity}")
+            }
+            () if is_closed => self.https_fix(),
+            () => format!("start {product}, or correct `url` in [cluster.discovery]"),
+        }
+    }
+
+    fn https_fix(&self) -> String {
+        format!("{}, and begins with https:// if that has TLS", self.url_fix())
     }
 
     fn url_fix(&self) -> String {
@@ -161,24 +199,40 @@ impl Http {
     }
 
     fn url(&self) -> &str {
-        &self.urls[self.current.get()]
+        &self.config.urls[self.current.get()]
     }
 }
 
+fn client(config: &RegistryConfig) -> Result<Client, RegistryError> {
+    // No proxy and no redirect: the secrets go only to the configured servers.
+    let builder = Client::builder().timeout(REQUEST_TIMEOUT).no_proxy().redirect(Policy::none());
+    builder.tls_backend_preconfigured(tls_config(config)?).build().map_err(|error| tls_error(&root_cause(&error)))
+}
+
+fn is_https(url: &str) -> bool {
+    url.to_ascii_lowercase().starts_with("https")
+}
+
 fn tls_config(config: &RegistryConfig) -> Result<chronik_security::rustls::ClientConfig, RegistryError> {
-    if !config.urls.iter().any(|url| url.to_ascii_lowercase().starts_with("https")) {
+    if !config.urls.iter().any(|url| is_https(url)) {
         let no_authorities = chronik_security::rustls::RootCertStore::empty();
         return Ok(tls::client_builder().with_root_certificates(no_authorities).with_no_client_auth());
     }
-    let passwords = Passwords { store: None, key: None, fix: "save the certificates as PEM" };
+    let passwords = Passwords { store: None, key: None, fix: "save it as PEM without a password" };
     let trust = config.ca_file.as_deref().map(|path| Trust::of(&Store::read(path)?, &passwords)).transpose()?;
-    let built = ClientTls { trust, ..ClientTls::default() }.build();
+    let identity = match &config.identity {
+        Some((chain, key)) => {
+            Some((Store::read(chain)?.chain(&passwords)?, Store::read(key)?.private_key(&passwords)?))
+        }
+        None => None,
+    };
+    let built = ClientTls { trust, identity, ..ClientTls::default() }.build();
     built.map(Arc::unwrap_or_clone).map_err(|error| tls_error(&error.to_string()))
 }
 
 fn tls_error(cause: &str) -> RegistryError {
     let why = format!("TLS to the registry cannot be set up: {cause}");
-    RegistryError { why, fix: "set `ca_file` in [cluster.discovery]".to_owned() }
+    RegistryError { why, fix: "check `ca_file`, `cert_file` and `key_file` in [cluster.discovery]".to_owned() }
 }
 
 fn root_cause(mut error: &dyn Error) -> String {
@@ -186,4 +240,27 @@ fn root_cause(mut error: &dyn Error) -> String {
         error = cause;
     }
     error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fix_follows_the_cause() {
+        let product = Product::Etcd { prefix: "/c".to_owned(), login: None };
+        let mut http = Http::new(&RegistryConfig { urls: Vec::new(), ca_file: None, identity: None, product }).unwrap();
+        for (scheme, cause, fix) in [
+            ("https", "received fatal alert: BadCertificate", "etcd demands a client certificate"),
+            ("https", "received fatal alert: UnknownCA", "etcd demands a client certificate"),
+            ("https", "Broken pipe (os error 32)", "If it demands a client certificate"),
+            ("https", "invalid peer certificate: UnknownIssuer", "set `ca_file`"),
+            ("https", "received corrupt message of type InvalidContentType", "write http://"),
+            ("http", "connection closed before message completed", "begins with https://"),
+            ("https", "Connection refused (os error 111)", "start etcd"),
+        ] {
+            http.config.urls = vec![format!("{scheme}://etcd")];
+            assert!(http.connection_fix(cause).contains(fix), "{cause}");
+        }
+    }
 }

@@ -41,7 +41,7 @@ pub(super) fn valid_key_set() -> Vec<u8> {
 fn user(keys: &KeySet, token: &Secret) -> Option<String> {
     let config = OauthConfig {
         jwks: KeySource::File("unused".into()),
-        issuer: Some("provider".to_owned()),
+        issuers: vec!["provider".to_owned()],
         audiences: vec!["kafka".to_owned()],
         subject_claim: "sub".to_owned(),
     };

@@ -148,7 +148,8 @@ def race_move_and_wipe(nodes, registry):
 def consul_refuses_a_token_until_it_is_right(cx):
     token_file = write_private(cx.directory / "consul.token", b"11111111-2222-3333-4444-555555555555")
     acl = '-hcl=acl { enabled = true, default_policy = "deny", tokens { master = "of-the-test" } }'
-    nodes, consul = with_consul(cx, f'token_file = "{token_file}"\n', acl)
+    other_check = '-hcl=check { name = "memory", ttl = "1h", status = "warning", token = "of-the-test" }'
+    nodes, consul = with_consul(cx, f'token_file = "{token_file}"\n', acl, other_check)
     consul.variables = {"CONSUL_HTTP_TOKEN": "of-the-test"}
     consul.start()
     nodes.start(1, 2, 3)
@@ -191,6 +192,27 @@ def etcd_refuses_a_login_until_it_is_right(cx):
     password_file.write_text("right-password")
     nodes.wait_until_healthy(3)
     assert "-password" not in nodes.log(1)
+
+
+@breadth
+@needs("registries")
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def etcd_demands_a_client_certificate(cx):
+    certs = create_certificates(cx, "etcd=etcd2.example.com,127.0.0.1")
+    authority, certificate, key = (str(certs / name) for name in ("ca.crt", "etcd.crt", "etcd.key"))
+    nodes, etcd = with_etcd(cx, f'ca_file = "{authority}"\n', f"--cert-file={certificate}", f"--key-file={key}", f"--trusted-ca-file={authority}")
+    etcd.url = "https://127.0.0.1:2379"
+    etcd.variables = {"ETCDCTL_ENDPOINTS": etcd.url, "ETCDCTL_CACERT": authority, "ETCDCTL_CERT": certificate, "ETCDCTL_KEY": key}
+    etcd.start()
+    nodes.start(1, CHRONIK_CLUSTER__DISCOVERY__URL="http://127.0.0.1:2379")
+    nodes.wait_for_line(1, "begins with https://")
+    nodes.kill(1)
+    url = {"CHRONIK_CLUSTER__DISCOVERY__URL": etcd.url}
+    nodes.start(1, **url)
+    nodes.wait_for_line(1, "demands a client certificate", "`cert_file` and `key_file`")
+    nodes.kill(1)
+    nodes.start(1, 2, 3, **url, CHRONIK_CLUSTER__DISCOVERY__CERT_FILE=certificate, CHRONIK_CLUSTER__DISCOVERY__KEY_FILE=key)
+    nodes.wait_until_healthy(3)
 
 
 @breadth

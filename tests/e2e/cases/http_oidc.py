@@ -92,6 +92,20 @@ def a_browser_logs_in_at_the_identity_provider(cx):
     assert 0 < len(redeemed) <= 11 + time.monotonic() - began, len(redeemed)
 
 
+@case(fresh=True, only_chronik=True)
+def access_tokens_may_have_another_listed_issuer(cx):
+    provider, second = IdentityProvider(cx.directory), "https://tokens.example.com/tenant/"
+    start_secured(cx, oauth={**provider.table(), "issuer": [provider.issuer, second]})
+    for issuer in provider.issuer, second:
+        provider.access_claims = {"iss": issuer}
+        equal(log_in(cx.broker, provider), ("/console/", "User:alice"), issuer)
+    for issuer in second + "other/", "", None:
+        provider.access_claims = {"iss": issuer}
+        equal(log_in(cx.broker, provider), refused("OIDC_TOKEN"), issuer)
+    provider.access_claims, provider.id_claims = {}, {"iss": second}
+    equal(log_in(cx.broker, provider), refused("OIDC_TOKEN"), "an ID token names the provider that was asked")
+
+
 @breadth
 @case(fresh=True, only_chronik=True)
 def the_login_follows_the_description_of_the_provider(cx):

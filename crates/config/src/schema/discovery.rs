@@ -35,6 +35,18 @@ pub(crate) const CA_FILE: Key = Key {
     about: "PEM file with the authorities that sign the certificate of an `https` registry.",
     ..cluster_key(TABLE, "ca_file")
 };
+pub(crate) const CERT_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "the node shows no client certificate",
+    about: "PEM file with the client certificate for an `https` registry.",
+    ..cluster_key(TABLE, "cert_file")
+};
+pub(crate) const KEY_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "the key is in `cert_file`",
+    about: "PEM file with the unencrypted private key of that certificate.",
+    ..cluster_key(TABLE, "key_file")
+};
 pub(crate) const SERVICE: Key = Key {
     kind: Kind::Text,
     unset: "`mode = \"consul\"` requires it",

@@ -125,15 +125,15 @@ pub(crate) const JWKS: Key = Key {
     ..key("oauth", "jwks")
 };
 pub(crate) const ISSUER: Key = Key {
-    kind: Kind::Text,
+    kind: Kind::Texts,
     unset: "every issuer is accepted",
-    about: "Required value of a token's `iss`.",
+    about: "Accepted values of a token's `iss`. The console logs in at the first.",
     ..key("oauth", "issuer")
 };
 pub(crate) const AUDIENCE: Key = Key {
-    kind: Kind::Text,
+    kind: Kind::Texts,
     unset: "only tokens without `aud` are accepted",
-    about: "Accepted values of a token's `aud`, separated by commas.",
+    about: "Accepted values of a token's `aud`.",
     ..key("oauth", "audience")
 };
 pub(crate) const SUBJECT_CLAIM: Key = Key {

@@ -93,7 +93,8 @@ impl<'a> SeedReader<'a> {
         };
         if !addresses.iter().any(|(_, address)| address == own) {
             // Consul filters a list by the rights of the token, and does not say so.
-            let text = "waiting for the registry to list this node. If it never does, allow the token to read nodes and the service";
+            let text = "waiting for the registry to list this node. If it never does, check that the agent reaches its \
+                        servers, and that the token may read nodes and the service";
             return Ok(Listing { addresses, source: Source::Incomplete(text.to_owned()) });
         }
         Ok(Listing { addresses, source })

@@ -85,13 +85,13 @@ fn check_claims(claims: &Value, config: &OauthConfig, now_seconds: f64) -> Resul
     let (issuer, audience, start) = (&claims["iss"], &claims["aud"], &claims["nbf"]);
     let audiences = audience.as_array().map_or(std::slice::from_ref(audience), Vec::as_slice);
     let is_expected = |found: &Value| config.audiences.iter().any(|expected| found == expected);
-    if (config.issuer.is_some() && issuer.is_null()) || (!config.audiences.is_empty() && audience.is_null()) {
+    if (!config.issuers.is_empty() && issuer.is_null()) || (!config.audiences.is_empty() && audience.is_null()) {
         Err(LACKS)
     } else if expiry_seconds <= now_seconds {
         Err("it has expired")
     } else if !start.is_null() && start.as_f64().is_none_or(|start| start > now_seconds + CLOCK_SKEW_SECONDS) {
         Err("it is not valid yet")
-    } else if config.issuer.as_ref().is_some_and(|expected| issuer != expected) {
+    } else if !config.issuers.is_empty() && config.issuers.iter().all(|expected| issuer != expected) {
         Err("its `iss` differs from `oauth.issuer`")
     } else if !audience.is_null() && !audiences.iter().any(is_expected) {
         Err("its `aud` differs from `oauth.audience`")

@@ -28,8 +28,8 @@ const REFRESH_WAIT: Duration = Duration::from_secs(5);
 pub struct OauthConfig {
     /// The public keys.
     pub jwks: KeySource,
-    /// The required `iss`.
-    pub issuer: Option<String>,
+    /// `iss` must be one of these, if there are any. The first is the provider at which the console logs in.
+    pub issuers: Vec<String>,
     /// `aud` must contain one of these. If there are none, it must be absent.
     pub audiences: Vec<String>,
     /// The claim with the name of the user.
@@ -75,7 +75,8 @@ impl TokenVerifier {
     /// The first condition that the token does not meet.
     pub async fn check_id_token(&self, token: &Secret, client_id: &str, nonce: &str) -> Result<(), LoginError> {
         let (audiences, subject_claim) = (vec![client_id.to_owned()], "sub".to_owned());
-        self.check_against(token, &OauthConfig { audiences, subject_claim, ..self.config.clone() }).await?;
+        let issuers = self.config.issuers.iter().take(1).cloned().collect();
+        self.check_against(token, &OauthConfig { issuers, audiences, subject_claim, ..self.config.clone() }).await?;
         let claims = keys::object(token.expose().split('.').nth(1).unwrap_or_default())?;
         if claims["nonce"] != nonce {
             Err(LoginError::Token("its `nonce` belongs to another login"))
