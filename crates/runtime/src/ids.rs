@@ -12,6 +12,11 @@ pub fn random_id() -> [u8; 16] {
     bytes
 }
 
+/// Returns an unpredictable number.
+pub fn random_u32() -> u32 {
+    u128::from_be_bytes(random_id()) as u32
+}
+
 /// Parses an id in Kafka's text form: 22 characters of URL-safe base64 without padding.
 pub fn parse_id(text: &str) -> Option<[u8; 16]> {
     if text.len() != 22 {

@@ -11,7 +11,7 @@
 //! - `content`, `rights`, `settings`
 //! - `index`, `record`
 //! - `message`, `state`
-//! - `parsed`, `resolve`
+//! - `gap`, `parsed`, `resolve`
 //! - `decide`
 //! - `api`
 //! - `registry`
@@ -22,6 +22,7 @@ mod content;
 mod contract;
 mod decide;
 mod error;
+mod gap;
 mod index;
 mod message;
 mod options;

@@ -71,6 +71,11 @@ impl Registry {
         }
     }
 
+    /// Returns the records after which new ids differ from those that the topic may have lost. `random` chooses the distance.
+    pub fn skip_ids(&self, random: u32) -> Vec<Record> {
+        crate::gap::skip_ids(&self.state, random).iter().map(Change::encode).collect()
+    }
+
     /// Answers the lookup of a known id or GUID, which needs no leader and no further record. Returns `None` for all other
     /// requests.
     pub fn handle_known_id(&self, request: &Request, rights: Rights) -> Option<Response> {

@@ -154,6 +154,11 @@ impl State {
         in_use.map_or(0, |&(_, id)| id as i32).max(self.highest_ids.get(context).copied().unwrap_or(0))
     }
 
+    /// Returns the contexts that exist, and the deleted ones that have given ids.
+    pub(crate) fn contexts_with_ids(&self) -> BTreeSet<Arc<str>> {
+        self.all_contexts().map(Arc::from).chain(self.highest_ids.keys().cloned()).collect()
+    }
+
     /// Returns the configuration that applies to a subject or a context.
     pub(crate) fn config_in_effect(&self, subject: &Subject, default_level: Level) -> Config {
         let own = self.configs.get(subject).cloned().unwrap_or_default();

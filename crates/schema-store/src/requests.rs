@@ -7,10 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use chronik_log::records::BatchBuilder;
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::ids::random_u32;
 use chronik_schema_registry::{
     Access, Code, Operation, Outcome, Record, Registry, Request, Resource, Response, Rights,
 };
 use tokio::time::{Instant, sleep, timeout_at};
+use tracing::info;
 
 use crate::copy::Position;
 use crate::error::StoreError;
@@ -122,7 +124,7 @@ impl SchemaStore {
         if let Some(response) = self.catch_up_unless_known(request, deadline).await? {
             return Ok(response);
         }
-        let mut turn = None;
+        let (mut turn, mut has_skipped) = (None, false);
         loop {
             let shared = Arc::clone(request);
             let is_below_level_10 = !self.0.handles.metadata.image().is_level_10();
@@ -152,7 +154,10 @@ impl SchemaStore {
                     }
                     match position {
                         None => self.create_topic(deadline).await?,
-                        Some(position) if self.append(position, &records, deadline, effect).await? => {
+                        Some(position) if !has_skipped && self.may_lack_ids(position) => {
+                            has_skipped = self.skip_ids(position, deadline).await?;
+                        }
+                        Some(position) if self.append(position, &records, false, deadline, effect).await? => {
                             // Known ids are answered from the copy alone, and the client may have deleted one.
                             let _ = self.0.follower.catch_up(deadline).await;
                             return Ok(response);
@@ -224,11 +229,29 @@ impl SchemaStore {
         Ok(())
     }
 
-    /// Returns true when the records are committed after `position`, and false if the log has other records there.
+    fn may_lack_ids(&self, position: Position) -> bool {
+        self.0.handles.metadata.image().may_lack_schema_ids(position.last_epoch)
+    }
+
+    /// Appends a gap in the ids after `position`. Returns false if the log has other records there.
+    async fn skip_ids(&self, position: Position, deadline: Instant) -> Result<bool, StoreError> {
+        let decide =
+            self.with_copy(move |copy| (copy.position == Some(position)).then(|| copy.registry.skip_ids(random_u32())));
+        let Some(records) = decide.await.flatten() else { return Ok(false) };
+        let is_appended = self.append(position, &records, true, deadline, &mut Effect::None).await?;
+        if is_appended {
+            info!("new schema ids continue after a gap: __schemas is a copy, which may lack ids that records carry");
+        }
+        Ok(is_appended)
+    }
+
+    /// Returns true when the records are committed after `position`. Returns false if the log has other records there, or
+    /// needs a gap in the ids first.
     async fn append(
         &self,
         position: Position,
         records: &[Record],
+        is_gap: bool,
         deadline: Instant,
         effect: &mut Effect,
     ) -> Result<bool, StoreError> {
@@ -238,6 +261,9 @@ impl SchemaStore {
         let batch = Bytes::copy_from_slice(builder.build().bytes());
         let mut action = Action::Append;
         loop {
+            if !is_gap && self.may_lack_ids(position) {
+                return Ok(false);
+            }
             match self.0.follower.link.ask(action, Some(position), batch.clone()).await {
                 Ok(response) if response.status() == Status::Done => {
                     self.0.counters.changes.fetch_add(1, Ordering::Relaxed);

@@ -12,8 +12,8 @@ from harness.security import start_secured
 from harness.store import S3
 from harness.tiering import FIRST_MS, SETTINGS, TieredTopic, single_node
 
-BROKER, SET, DELETE = 4, 0, 1
-DYNAMIC_BROKER = 2
+TOPIC, BROKER, SET, DELETE = 2, 4, 0, 1
+DYNAMIC_TOPIC, DYNAMIC_BROKER, ALL_BROKERS, DEFAULT = 1, 2, 3, 5
 SLOW_CLEANER = {"log.cleaner.backoff.ms": "3600000", "log.cleaner.io.max.bytes.per.second": "1"}
 
 
@@ -152,6 +152,24 @@ def quotas_are_listed_in_the_order_of_kafka(cx):
         asked = {"Components": [{"EntityType": "user", "MatchType": 0, "Match": user}]}
         (found,) = eventually(lambda asked=asked: call(cx.broker, "DescribeClientQuotas", asked)["Entries"], "the quotas are known")
         equal((found["Entity"], [value["Key"] for value in found["Values"]]), (entity[::-1], keys))
+
+
+@case(fresh=True, only_chronik=True)
+def the_minimum_of_in_sync_replicas_is_a_default_of_all_brokers(cx):
+    name = "min.insync.replicas"
+
+    def layers(kind, resource):
+        asked = {"Resources": [{"ResourceType": kind, "ResourceName": resource, "ConfigurationKeys": [name]}], "IncludeSynonyms": True}
+        (config,) = call(cx.broker, "DescribeConfigs", asked)["Results"][0]["Configs"]
+        found = [(synonym["Source"], synonym["Value"]) for synonym in config["Synonyms"]]
+        equal((config["ConfigSource"], config["Value"]), found[0])
+        return found
+
+    plain, inherited = cx.topic(), [(ALL_BROKERS, "1"), (DEFAULT, "1")]
+    equal([layers(TOPIC, plain), layers(BROKER, "1")], [inherited] * 2)
+    equal(layers(TOPIC, cx.topic(configs={name: "3"})), [(DYNAMIC_TOPIC, "3"), *inherited])
+    equal(try_change(cx.broker, {name: "2"}, broker=""), 0)
+    equal(layers(TOPIC, plain), [(ALL_BROKERS, "2"), (DEFAULT, "1")])
 
 
 def call(node, api, body, version=None):

@@ -20,6 +20,7 @@ from cases import share_groups
 from cases.audit import trail
 from cases.links import OWN, wait_for_offset
 from cases.links_troubles import is_well, shows
+from cases.unique_ids import GAP_MIN
 
 # The rights that the docs ask for. `promote` needs AlterConfigs as well.
 RIGHTS = {("--topic", "*"): ("Describe", "DescribeConfigs", "Read"), ("--group", "*"): ("Describe",), ("--cluster",): ("Describe", "DescribeConfigs")}
@@ -159,7 +160,7 @@ def schemas_keep_their_ids(cx):
     assert "link promote" in " ".join(refused.error.split()), refused
     west.link("promote", "*")
     there.run("schema", "register", "third-value", "-", stdin=json.dumps(third), code=REFUSED)
-    equal(here.register("third-value", third)["id"], number + 1)
+    assert here.register("third-value", third)["id"] > number + GAP_MIN
 
 
 @breadth

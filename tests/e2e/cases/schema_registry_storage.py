@@ -16,6 +16,7 @@ from harness.store import Directory
 from cases.backup import UNFINISHED, configs
 from cases.compaction import compact, stored_records
 from cases.one_leader import three
+from cases.unique_ids import GAP_MIN
 
 INVALID_TOPIC, INVALID_RECORD = 17, 87
 FIXED = ("chronik.schema.registry", "chronik.sync", "cleanup.policy", "delete.retention.ms", "unclean.leader.election.enable")
@@ -172,7 +173,7 @@ def nodes_without_a_replica_serve_the_registry(cx):
 @breadth
 @case({"min.insync.replicas": "1", "default.replication.factor": "2"}, nodes=5, only_chronik=True, timeout_s=300)
 def a_copy_with_records_that_the_log_has_lost_is_loaded_again(cx):
-    """The operator elects a replica that lacks a schema. The new log is as long as the old one, with another schema."""
+    """The operator elects a replica that lacks a schema. The new log has other records at its offsets."""
     cluster = cx.cluster
     Registry(cluster[1]).register("kept", avro("Kept", "a"))
     cluster.wait_in_sync(TOPIC)
@@ -192,10 +193,12 @@ def a_copy_with_records_that_the_log_has_lost_is_loaded_again(cx):
         return cluster.partitions(TOPIC, behind)[0].leader == behind.node_id
 
     eventually(is_elected, "the replica that is behind leads", timeout_s=90)
-    equal(Registry(behind).register("new", avro("New", "a")), 2)
+    new = Registry(behind).register("new", avro("New", "a"))
+    assert new > GAP_MIN, "records may carry the lost id"
     reader.resume()
     equal(Registry(reader)("GET", "/subjects"), ["kept", "new"])
-    equal(Registry(reader)("GET", "/schemas/ids/2")["schema"], avro("New", "a"))
+    equal(Registry(reader)("GET", f"/schemas/ids/{new}")["schema"], avro("New", "a"))
+    equal(Registry(reader).refusal("GET", "/schemas/ids/2"), 40403)
 
 
 @breadth
@@ -281,7 +284,7 @@ def check_state_survives(cx):
     backups("restore", "--set", "cleanup.policy=delete")
     assert_same("a restore")
     equal(Registry(nodes[-1])("GET", "/schemas/ids/1")["schema"], avro("Order", "a"))
-    equal(Registry(nodes[-1]).register("new", avro("New", "a")), highest + 1)
+    assert Registry(nodes[-1]).register("new", avro("New", "a")) > highest + GAP_MIN, "the backup may lack later ids"
     leader = cx.cluster.leader("orders") if cx.nodes > 1 else cx.broker
     equal([produce(leader, "orders", batch([(None, framed(number), [])]))[0] for number in (1, 2)], [0, INVALID_RECORD])
     # A second copy of the topics leaves the registry alone.

@@ -394,7 +394,8 @@ pub(super) async fn allocate_producer_ids(
     let refuse = |refusal: Refusal| AllocateProducerIdsResponse { refusal: refusal.into(), first: -1, count: 0 };
     let (id, epoch) = (request.node_id, request.broker_epoch);
     let metadata = &control.metadata;
-    match metadata.submit(&control.reactor, |controller| controller.allocate_producer_ids(id, epoch)).await {
+    let random = chronik_runtime::ids::random_u32();
+    match metadata.submit(&control.reactor, |controller| controller.allocate_producer_ids(id, epoch, random)).await {
         Ok(Ok(block)) => {
             AllocateProducerIdsResponse { refusal: Refusal::None.into(), first: block.first, count: block.count }
         }

@@ -1,6 +1,7 @@
 //! Producer ids that this node may hand out: a block at a time, so that the metadata log hears of one producer in a thousand
 //! (KIP-730).
 
+use chronik_runtime::ids::random_u32;
 use chronik_runtime::reactor::Reactor;
 use chronik_state::ids::ProducerId;
 use chronik_state::metadata::ProducerIdBlock;
@@ -33,13 +34,15 @@ impl Metadata {
             }
             if let Some(cluster) = &self.cluster {
                 let block = cluster.allocate_producer_ids().await.map_err(|_| SubmitError::TimedOut)?;
-                *self.producer_ids.block.lock() = Some(block);
+                *self.producer_ids.block.lock() = Some(self.image().in_own_range(block));
                 continue;
             }
             let (broker, epoch) = (self.node_id, self.broker_epoch());
-            let block = self.submit(reactor, |controller| controller.allocate_producer_ids(broker, epoch)).await??;
+            let block = self
+                .submit(reactor, |controller| controller.allocate_producer_ids(broker, epoch, random_u32()))
+                .await??;
             // Whoever asked at the same time may have brought a block too; what is left of it is forgotten.
-            *self.producer_ids.block.lock() = Some(block);
+            *self.producer_ids.block.lock() = Some(self.image().in_own_range(block));
         }
     }
 }

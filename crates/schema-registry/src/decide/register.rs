@@ -9,6 +9,7 @@ use super::{Decider, Submission};
 use crate::content::{Content, Version};
 use crate::contract::VERSION_PROPERTY;
 use crate::error::{ApiError, Code};
+use crate::gap::last_taken_id;
 use crate::record::Change;
 use crate::rights::Operation;
 use crate::settings::{Config, Mode};
@@ -135,7 +136,7 @@ impl Decider<'_> {
         let (id, guid) = match self.twin(subject, &content) {
             Some(entry) => (entry.version.id, entry.version.guid),
             None => {
-                let id = self.state.highest_id(&subject.context).checked_add(1);
+                let id = last_taken_id(self.state, &subject.context).checked_add(1);
                 (id.ok_or_else(|| exhausted("context", "id"))?, self.guid_for(&content))
             }
         };

@@ -3,6 +3,7 @@
 mod contexts;
 mod contracts;
 mod deletion;
+mod gaps;
 mod modes;
 mod moves;
 mod references;

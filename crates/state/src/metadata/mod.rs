@@ -22,6 +22,7 @@ pub mod handover;
 pub mod hearing;
 mod image;
 pub mod members;
+mod minimum_default;
 mod placement;
 mod producer_ids;
 pub mod quorum;
@@ -29,6 +30,7 @@ pub mod readiness;
 mod reassign;
 pub mod record;
 mod replicas;
+mod schema_ids;
 pub mod schemas;
 mod search;
 mod shared_map;
@@ -235,7 +237,7 @@ fn min_in_sync_replicas(settings: &ControllerSettings, image: &Image, configs: &
     if configs.contains_key(MIN_IN_SYNC) || image.broker_configs("").contains_key(MIN_IN_SYNC) {
         return resolved;
     }
-    image.brokers().map(|broker| broker.min_in_sync_replicas).max().filter(|said| *said > 0).unwrap_or(resolved)
+    image.highest_minimum_of_nodes().unwrap_or(resolved)
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::metadata::record::{BrokerRecord, LeaderStart, NO_LEADER, ProducerIdsR
 use crate::metadata::{Controller, Decision, min_in_sync_replicas};
 
 /// Leader epochs that one leader of the succession has for itself: as many restarts of it, and there is room for two thousand leaders.
-const EPOCHS_EACH: LeaderEpoch = 1 << 20;
+pub(super) const EPOCHS_EACH: LeaderEpoch = 1 << 20;
 /// Producer ids that it has for itself. What it handed out last may never have come to its successor.
 const PRODUCER_IDS_EACH: ProducerId = 1 << 40;
 /// Starts of a leader that are remembered. A follower that last heard of an earlier one is believed to have been away for long.
@@ -158,7 +158,7 @@ impl Controller {
         let mut records = Vec::from([Record::Succession(SuccessionRecord { leaders, brokers: replicas.clone(), starts })]);
         records.extend(fenced);
         if is_promotion {
-            let next = self.image.next_producer_id().max(earlier.saturating_mul(PRODUCER_IDS_EACH));
+            let next = self.image.next_producer_id().saturating_add(PRODUCER_IDS_EACH);
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: own, next }));
             records.extend(self.image.tier().next_owner());
         }
@@ -476,7 +476,7 @@ mod tests {
     fn producer_ids_of_an_old_leader_are_not_handed_out_again() {
         let [mut old, mut new, _] = three();
         let epoch = old.controller.image().broker(1).unwrap().epoch;
-        let allocated = old.controller.allocate_producer_ids(1, epoch);
+        let allocated = old.controller.allocate_producer_ids(1, epoch, u32::MAX);
         let unheard = old.carry_out(allocated).unwrap();
         new.lead(2);
         assert!(new.controller.image().next_producer_id() > unheard.first + unheard.count);

@@ -448,7 +448,7 @@ fn a_record_that_does_not_fit_changes_nothing() {
     let mut controller = controller();
     create(&mut controller, topic("t", 1, 1)).unwrap();
     let epoch = controller.image().broker(1).unwrap().epoch;
-    let decision = controller.allocate_producer_ids(1, epoch);
+    let decision = controller.allocate_producer_ids(1, epoch, 0);
     carry_out(&mut controller, decision).unwrap();
     let before = controller.image().clone();
     let change = |topic_id, partition, partition_epoch| {
@@ -576,7 +576,7 @@ fn decide(controller: &Controller, step: Step, number: u32) -> Vec<Record> {
             controller.incremental_alter_configs(&set(resource, "log.retention.ms", value), 0).records
         }
         Step::ProducerIds { id } => {
-            controller.allocate_producer_ids(id, epoch_of(controller, id)).records
+            controller.allocate_producer_ids(id, epoch_of(controller, id), 0).records
         }
     }
 }

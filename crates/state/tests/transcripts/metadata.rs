@@ -46,7 +46,7 @@ impl Machine for Session {
             "alter" => self.alter(command),
             "replace" => self.replace(command),
             "producer-ids" => {
-                let decision = self.controller.allocate_producer_ids(command.value("broker"), command.value("epoch"));
+                let decision = self.controller.allocate_producer_ids(command.value("broker"), command.value("epoch"), 0);
                 self.carry_out(decision.map(|reply| vec![reply]))
             }
             "snapshot" => self.snapshot(),

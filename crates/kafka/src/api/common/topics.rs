@@ -42,5 +42,6 @@ pub(crate) fn topic_configs(
     let name = config.node_id.to_string();
     let mut described = describe_topic(configs, live.load().layers(image, &name));
     image.describe_default_commit(&mut described, configs, copies);
+    image.describe_default_minimum(&mut described);
     described
 }

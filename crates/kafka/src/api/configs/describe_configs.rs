@@ -126,6 +126,7 @@ fn configs_of_broker(apis: &ConfigApis, image: &Image, name: &str) -> Result<Vec
         Ok(id) if id == own => {
             let mut described = describe_broker(apis.live.load().layers(image, &own.to_string()));
             image.describe_default_commit(&mut described, &ConfigMap::new(), image.brokers().count());
+            image.describe_default_minimum(&mut described);
             Ok(described)
         }
         Ok(_) => refuse(format!("Unexpected broker id, expected {own} or empty string, but received {name}")),

@@ -1,0 +1,123 @@
+"""A cluster that takes the place of another gives no producer id and no schema id that clients still have."""
+
+import shutil
+
+from harness import commands, wire
+from harness.context import equal, eventually
+from harness.links import linked, wait_until_equal
+from harness.members import ElasticCluster
+from harness.registry import breadth, case
+from harness.schema_registry import TOPIC, Registry, avro, produce
+
+from cases.dynamic_configs import call
+from cases.links import OWN
+from cases.members_recover import ACCEPT, recover
+from cases.one_leader import in_sync, three
+
+GAP_MIN = 100_000
+
+
+@case(**OWN)
+def a_failover_reuses_no_id_of_its_source(cx):
+    east, west = linked(cx)
+    topic, running = east.topic(), producer_id(east.broker)
+    register(east.broker, "Copied")
+    send(east.broker, topic, running, 0, "before")
+    for name in topic, TOPIC:
+        wait_until_equal(east, west, name)
+    lost = fail_over_behind(east, west)
+
+    restarted = producer_id(west.broker)
+    for sequence in 0, 1:
+        send(west.broker, topic, restarted, sequence, "restarted")
+    send(west.broker, topic, running, 1, "running")
+    equal(west.values(topic), ["before", "restarted", "restarted", "running"])
+    equal(register(west.broker, "Copied"), 1)
+    new = check_gap(west.broker, lost)
+    west.restart()
+    equal(register(west.broker, "Later"), new + 1, "one failover leaves one gap")
+
+
+@case(**OWN)
+def a_failover_without_the_registry_reuses_no_schema_id(cx):
+    east, west = linked(cx)
+    wait_until_equal(east, west, east.topic())
+    check_gap(west.broker, fail_over_behind(east, west))
+
+
+@case(fresh=True, only_chronik=True)
+def an_earlier_copy_of_a_directory_gives_other_producer_ids(cx):
+    node, copy = cx.broker, cx.directory / "copy"
+    node.stop()
+    shutil.copytree(node.data_dir, copy)
+    given = producer_id(node.start())
+    node.stop()
+    shutil.rmtree(node.data_dir)
+    copy.rename(node.data_dir)
+    assert producer_id(node.start()) != given
+
+
+@breadth
+@case({"chronik.commit": "in-sync"}, nodes=3, only_chronik=True, timeout_s=200)
+def a_recovered_cluster_reuses_no_id(cx):
+    cluster = ElasticCluster(cx).start()
+    register(cluster[1], "Copied")
+    cluster.wait_in_sync(TOPIC)
+    cluster[1].stop()
+    lost, given = register(cluster[2], "Lost"), producer_id(cluster[2])
+    cluster.kill()
+    recover(cx, [cluster[1]], ACCEPT)
+    cluster[1].start()
+    commands.run(cx, "topic", "set", TOPIC, "min.insync.replicas=1")
+    check_gap(cluster[1], lost)
+    assert abs(producer_id(cluster[1]) - given) > 2**31
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_promoted_follower_reuses_no_schema_id(cx):
+    leader, first, second, _ = three(cx)
+    commands.until_it_says(cx, "", "cluster", "upgrade", code=commands.DONE)
+    register(leader, "Copied")
+    in_sync(leader, TOPIC, 3)
+    for node in first, second:
+        node.stop()
+    lost = register(leader, "Lost")
+    leader.kill()
+    first.leads(second).start()
+    check_gap(first, lost)
+
+
+def fail_over_behind(east, west):
+    """Returns the id of a schema that west has not received."""
+    west.stop()
+    lost = register(east.broker, "Lost")
+    east.kill()
+    west.start().link("failover", "*", "--yes")
+    return lost
+
+
+def check_gap(node, lost):
+    """Returns the highest id afterwards."""
+    new = register(node, "New")
+    assert new >= lost + GAP_MIN, (new, lost)
+    equal(Registry(node).refusal("GET", f"/schemas/ids/{lost}"), 40403)
+    equal(register(node, "Next"), new + 1)
+    return new + 1
+
+
+def register(node, name):
+    return Registry(node).register(name, avro(name, "a"))
+
+
+def producer_id(node):
+    def granted():
+        response = call(node, "InitProducerId", {"TransactionalId": None}, 2)
+        return response["ErrorCode"] == 0 and response
+
+    return eventually(granted, "the node gives a producer id")["ProducerId"]
+
+
+def send(node, topic, producer, sequence, value):
+    batch = wire.batch([value.encode()], producer_id=producer, producer_epoch=0, base_sequence=sequence)
+    eventually(lambda: produce(node, topic, batch)[0] == 0, f"{value} is acknowledged")
