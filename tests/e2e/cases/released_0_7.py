@@ -48,15 +48,7 @@ def a_node_is_read_whole_and_goes_back(cx):
 
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def its_backup_is_restored(cx):
-    found = released.data(cx.directory / "released", V0_7)
-    node = cx.use(cx.new_broker("node"))
-    (cx.directory / "store").mkdir()
-    adopt(node, None, cx.directory / "store")
-    node.start()
-    file = cx.directory / "backup.toml"
-    file.write_text(f'tier.url = "file://{(found / "backup").resolve()}"\n')
-    commands.run(cx, "backup", "verify", "-c", file, bootstrap=False)
-    commands.run(cx, "backup", "restore", "-c", file, timeout_s=150)
+    restore(cx, V0_7)
     check_content(cx)
 
 
@@ -72,21 +64,16 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
     load = Load(cx, partitions=3, per_second=200).start()
     shared = Group(cx, load.topics[0], auto_offset_reset="earliest")
 
-    def install(node, program):
-        equal(node.stop(), 0, f"node {node.node_id} stopped")
-        load.progress(f"without node {node.node_id}")
-        node.binary = program
-        node.start()
-        change_metadata(cx)
-        load.progress(f"with node {node.node_id}")
+    def replace(node, program):
+        install(cx, load, node, program)
         equal(healthy_status(cluster)["chronik_version"], OLD_LEVEL)
 
     for node in cluster.nodes:
         assert set_level(cluster[1], LEVEL), "a node of version 0.7 is left"
         assert try_change(cluster[1], {NEW_CONFIG: "1000"}), "version 0.7 does not know this config as dynamic"
-        install(node, new)
+        replace(node, new)
     check_content(cx)
-    check_apis_metrics_and_documents(cluster)
+    check_apis_metrics_and_documents(cluster, V0_7)
     accept_one(shared)
     eventually(lambda: set_level(cluster[1], LEVEL) is None, "the level is raised")
     wait_for_level(cluster[1], LEVEL)
@@ -98,7 +85,7 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
     for node in cluster.nodes:
         wait_for_level(node, OLD_LEVEL)
     for node in cluster.nodes:
-        install(node, old)
+        replace(node, old)
     check_content(cx)
     equal(shared.offsets()[0][0], 1, "the start offset of the share group")
     load.finish()
@@ -107,6 +94,33 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
 
 @case(only_chronik=True)
 def its_flags_variables_and_keys_are_offered(cx):
+    check_flags_variables_and_keys(cx, V0_7)
+
+
+def restore(cx, commit):
+    """Restores the backup of a version into a new node, and returns that."""
+    found = released.data(cx.directory / "released", commit)
+    node = cx.use(cx.new_broker("node"))
+    (cx.directory / "store").mkdir()
+    adopt(node, None, cx.directory / "store")
+    node.start()
+    file = cx.directory / "backup.toml"
+    file.write_text(f'tier.url = "file://{(found / "backup").resolve()}"\n')
+    commands.run(cx, "backup", "verify", "-c", file, bootstrap=False)
+    commands.run(cx, "backup", "restore", "-c", file, timeout_s=150)
+    return node
+
+
+def install(cx, load, node, program):
+    equal(node.stop(), 0, f"node {node.node_id} stopped")
+    load.progress(f"without node {node.node_id}")
+    node.binary = program
+    node.start()
+    change_metadata(cx)
+    load.progress(f"with node {node.node_id}")
+
+
+def check_flags_variables_and_keys(cx, commit):
     def printed(*arguments):
         return commands.run(cx, *arguments, bootstrap=False).out
 
@@ -114,27 +128,27 @@ def its_flags_variables_and_keys_are_offered(cx):
         command, text = section.split("\n", 1)
         return [(command, name) for name in flags(text) - flags(printed(*command.split(), "--help"))]
 
-    sections = released.offered(V0_7, "help.txt").split("## chronik-server")[1:]
+    sections = released.offered(commit, "help.txt").split("## chronik-server")[1:]
     assert {"-c", "--config", "--dev"} <= flags(sections[1]), "the flags of `start` are not recognized"
     with ThreadPoolExecutor(2) as pool:
         equal([flag for missing in pool.map(missing_flags, sections) for flag in missing], [], "missing flags")
-    old, new = ({tuple(line.split()[:2]) for line in text.splitlines()} for text in (released.offered(V0_7, "config-env.txt"), printed("config", "env")))
+    old, new = ({tuple(line.split()[:2]) for line in text.splitlines()} for text in (released.offered(commit, "config-env.txt"), printed("config", "env")))
     equal(old - new, set(), "missing variables")
-    defaults = json.loads(released.offered(V0_7, "config-defaults.json"))
+    defaults = json.loads(released.offered(commit, "config-defaults.json"))
     equal(paths(defaults) - paths(json.loads(printed("config", "show", "-o", "json"))), set(), "missing keys")
 
 
-def check_apis_metrics_and_documents(cluster):
+def check_apis_metrics_and_documents(cluster, commit):
     served = {api["ApiKey"]: range(api["MinVersion"], api["MaxVersion"] + 1) for api in call(cluster[1], "ApiVersions", {}, 0)["ApiKeys"]}
-    for key, lowest, highest in (map(int, line.split()) for line in released.offered(V0_7, "apis.txt").splitlines()):
+    for key, lowest, highest in (map(int, line.split()) for line in released.offered(commit, "apis.txt").splitlines()):
         assert lowest in served[key] and highest in served[key], (key, served[key])
-    metrics = {tuple(line.split()[2:4]) for line in released.offered(V0_7, "metrics.txt").splitlines()}
+    metrics = {tuple(line.split()[2:4]) for line in released.offered(commit, "metrics.txt").splitlines()}
 
     def missing_metrics():
         return metrics.difference(*(http.scrape(node).kinds.items() for node in cluster.nodes))
 
     eventually(lambda: not missing_metrics(), lambda: f"these metrics appear: {missing_metrics()}")
-    document = json.loads(released.offered(V0_7, "api-v1-cluster.json"))
+    document = json.loads(released.offered(commit, "api-v1-cluster.json"))
     equal(paths(document) - paths(http.document(cluster[1], "/api/v1/cluster")[1]), set(), "missing keys")
 
 

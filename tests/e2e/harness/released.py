@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.registry import Skipped
 
 # The commits of the versions.
-V0_1, V0_7 = "79f2a29", "7bfe228"
+V0_1, V0_7, V0_11 = "79f2a29", "7bfe228", "0948496"
 CHECKOUT = Path(__file__).resolve().parents[3]
 STORED = Path(os.environ.get("E2E_RELEASED") or CHECKOUT.parent / "shared" / "released")
 CACHE = Path(os.environ.get("CARGO_TARGET_DIR") or CHECKOUT / "target") / "xtask"
