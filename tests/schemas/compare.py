@@ -110,7 +110,14 @@ def avro_records(tally, ours, java, cases):
     ]
     for case, mine, theirs in zip(cases, ask(ours, questions), written, strict=True):
         tally.same("Avro records encoded", mine.get("encoded", mine), theirs.get("encoded", theirs), case)
-        tally.same("Avro records decoded", json.loads(mine.get("decoded", "null"), parse_float=decimal.Decimal), case[3], case)
+        decoded = json.loads(mine.get("decoded", "null"), parse_float=decimal.Decimal, object_hook=fields_of)
+        tally.same("Avro records decoded", decoded, case[3], case)
+        tally.same("Avro records decoded and encoded again", mine.get("survives"), True, case)
+
+
+def fields_of(record):
+    """Leaves out the name of a union's branch, which encoding the record again checks."""
+    return {key: value for key, value in record.items() if key != "@type"}
 
 
 def protobuf(tally, ours, source, count):
@@ -155,6 +162,7 @@ def protobuf_records(tally, ours, protoc, base, files):
     for question, value, mine in zip(questions, values, ask(ours, questions), strict=True):
         tally.same("Protobuf records encoded", mine.get("encoded", mine), question["decode"], question)
         tally.same("Protobuf records decoded", json.loads(mine.get("decoded", "null")), value, question)
+        tally.same("Protobuf records decoded and encoded again", mine.get("survives"), True, question)
 
 
 def protobuf_builtins(tally, ours, protoc):

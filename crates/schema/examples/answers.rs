@@ -50,7 +50,10 @@ fn answer(question: &Question) -> Result<Value, Box<dyn Error>> {
     }
     if let Some(payload) = &question.decode {
         let (record, mut decoded) = ([&PREFIX[..], &BASE64_STANDARD.decode(payload)?].concat(), String::new());
-        schema.decode(&Framed::read(&record, None).ok_or("the record has no id")?, &mut decoded)?;
+        let (framed, mut exact) = (Framed::read(&record, None).ok_or("the record has no id")?, String::new());
+        schema.decode(&framed, &mut decoded)?;
+        schema.decode_exactly(&framed, &mut exact)?;
+        answer["survives"] = (schema.encode(SchemaId::Id(1), &exact, question.message.as_deref())? == record).into();
         answer["decoded"] = decoded.into();
     }
     if let Some(value) = &question.encode {

@@ -118,6 +118,7 @@ impl Field {
         let kind = field.kind();
         let is_entry = |entry: &MessageDescriptor| {
             entry.fields().map(|field| field.number()).eq([1, 2])
+                && entry.fields().all(|field| !field.is_list() && !field.is_map())
                 && entry.get_field(1).is_some_and(|key| key.kind().as_message().is_none())
         };
         let shape = match () {

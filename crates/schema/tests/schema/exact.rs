@@ -71,3 +71,10 @@ fn a_protobuf_record_keeps_its_message_and_its_unknown_fields() {
         assert!(encode(&schema, &quotes(wrong)).is_err(), "{wrong}");
     }
 }
+
+#[test]
+fn an_entry_with_a_list_as_its_value_is_no_map() {
+    let entry = "message E { option map_entry = true; int32 key = 1; repeated int32 value = 2; }";
+    let schema = parse(Protobuf, &format!("syntax = 'proto3'; message M {{ repeated E e = 1; {entry} }}"));
+    assert_eq!(survives(&schema, &[0, 10, 3, 18, 1, 5]), "{'e':[{'key':0,'value':[5]}]}");
+}
