@@ -432,12 +432,22 @@ impl<'a> Member<'a> {
     fn declared(&self, scope: &str) -> Option<&MessageDescriptor> {
         let (message, name) = (self.kind.as_message()?, declared(self.proto.name()));
         let is_group = self.proto.r#type() == Type::Group && message.name().to_ascii_lowercase() == name;
-        let is_map = message.is_map_entry()
+        let is_map = is_plain_entry(message)
             && self.proto.label() == Label::Repeated
             && message.name() == camel_case(&format!("_{name}_entry"));
         let parent = message.full_name().rsplit_once('.').map_or("", |(parent, _)| parent);
         ((is_group || is_map) && parent == scope).then_some(message)
     }
+}
+
+/// Returns whether `map<…>` can stand for this message.
+fn is_plain_entry(message: &MessageDescriptor) -> bool {
+    let is_key = |kind| !matches!(kind, Kind::Double | Kind::Float | Kind::Bytes | Kind::Enum(_) | Kind::Message(_));
+    message.is_map_entry()
+        && message.fields().map(|field| field.number()).eq([1, 2])
+        && message.fields().all(|field| !field.is_list() && !field.is_map() && !field.is_group())
+        && message.get_field(1).is_some_and(|key| is_key(key.kind()))
+        && message.child_messages().len() + message.child_enums().len() == 0
 }
 
 /// Returns the entries that the schema has as blocks, and that another block follows.

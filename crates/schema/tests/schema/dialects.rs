@@ -101,3 +101,9 @@ fn an_edition_is_read_as_text_and_as_descriptor() {
     assert!(refusal(Protobuf, &with(b"\x62\x06proto4")).contains("syntax"));
     assert!(refusal(Protobuf, "edition = '2099';").contains("the editions are"));
 }
+
+#[test]
+fn an_entry_that_no_map_can_have_stays_a_message() {
+    let entry = "message MEntry { option map_entry = true; double key = 1; bool value = 2; }";
+    assert!(stable(&proto3(&format!("message M {{ repeated MEntry m = 1; {entry} }}"))).text().contains("double key"));
+}
