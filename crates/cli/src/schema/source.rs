@@ -54,7 +54,7 @@ pub(super) async fn read(source: &Registry) -> Result<BTreeMap<String, Scope>, F
     let contexts: BTreeSet<&str> = names.iter().map(|name| context_of(name)).chain([""]).collect();
     state_message_indexes(source, &mut scopes).await?;
     let aliases = aliases(source).await.unwrap_or_else(|failure| {
-        crate::print::remark(&format!("warning: aliases are not copied: {}", failure.problem.what));
+        unlisted.get_or_insert(format!("the source does not list its aliases: {}", failure.problem.what));
         BTreeSet::new()
     });
     for alias in aliases.into_iter().filter(|alias| !names.contains(alias.as_str())) {
