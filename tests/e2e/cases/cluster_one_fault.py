@@ -83,8 +83,9 @@ def a_node_keeps_a_topic_that_the_others_have_lost_unnoticed(cx):
 def a_leader_with_a_full_disk_gives_way(cx):
     cluster = cx.new_cluster(disk_mib=100, storage={"disk_reserve": "16MiB", "wal_file_size": "8MiB"}).start()
     topic = topic_on(cx, [1, 2, 3])
-    write(cx, topic, VALUES[:50])
     fill(cluster[1])
+    # An idle node does not look at its free space.
+    write(cx, topic, VALUES[:50])
     writes_go_on_without(cx, cluster[1], topic)
 
 
