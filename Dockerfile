@@ -6,7 +6,6 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY Cargo.toml Cargo.lock ./
-COPY .cargo .cargo
 COPY crates crates
 COPY xtask xtask
 COPY bench bench
@@ -14,14 +13,14 @@ COPY fuzz fuzz
 COPY vendor vendor
 # The commit that `chronik-server version` shows. The Git repository is not copied into the image.
 ARG SOURCE_COMMIT
-RUN cargo ship --locked --package chronik-cli
+RUN cargo build --release --locked --package chronik-cli
 
 FROM debian:bookworm-slim
 # For HTTPS to an object store or a token issuer.
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 9092 --home-dir /var/lib/chronik chronik \
     && install --directory --owner chronik --group chronik --mode 0700 /var/lib/chronik
-COPY --from=build /src/target/dist/chronik-server /usr/bin/chronik-server
+COPY --from=build /src/target/release/chronik-server /usr/bin/chronik-server
 COPY LICENSE /usr/share/doc/chronik/LICENSE
 ENV CHRONIK_DATA_DIR=/var/lib/chronik
 USER chronik

@@ -20,14 +20,9 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         return netdisk(arguments);
     }
     let kept = is_kept(arguments)?;
-    let (build, folder) = if is_quick(arguments) {
-        (["build", "--release"].as_slice(), "release")
-    } else {
-        (["ship"].as_slice(), "dist")
-    };
     let packages = ["--package", "chronik-cli", "--package", "chronik-bench"];
-    step("building", cargo().args(build).args(packages))?;
-    let programs = cache().with_file_name(folder);
+    step("building", cargo().args(["build", "--release"]).args(packages))?;
+    let programs = cache().with_file_name("release");
     let mut bench = Command::new(programs.join("chronik-bench"));
     bench.current_dir(root());
     bench.arg("--server").arg(programs.join("chronik-server"));
@@ -100,7 +95,7 @@ fn netdisk(arguments: &[String]) -> Result<()> {
     step("running on a network disk", Command::new(program).args(arguments))
 }
 
-/// For work on the server itself: no peers to fetch, and a build that takes seconds.
+/// For work on the server itself: no peers to fetch.
 fn is_quick(arguments: &[String]) -> bool {
     arguments == ["quick"]
 }

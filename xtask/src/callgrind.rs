@@ -52,8 +52,6 @@ fn build() -> Result<PathBuf> {
     eprintln!("== building");
     let mut build = cargo();
     build.args(["test", "--release", "--package", "chronik-node", "--lib", "--no-run", "--message-format", "json"]);
-    // The test has its client and its event loop in this crate, which is otherwise not on the path of a record.
-    build.args(["--config", "profile.release.package.chronik-node.opt-level=2"]);
     let output = build.stderr(std::process::Stdio::inherit()).output()?;
     ensure!(output.status.success(), "building ended with {}", output.status);
     let lines = String::from_utf8(output.stdout)?;

@@ -6,7 +6,6 @@ mod conformance;
 mod console;
 mod differ;
 mod fuzz;
-mod layout;
 mod lint;
 mod opensearch;
 mod package;
@@ -82,9 +81,6 @@ cargo xtask <command>
         --only applications_   only Kafka Streams, Connect and MirrorMaker 2 (docs/operate/applications.md)
         --shipped     with the server as users get it, in place of the one that unit tests are built with
 
-  layout [release | dist]
-        Which functions a node runs, for the linker, which lays them side by side: an idle node has less of its program in memory.
-
   lint [--record]
         rustfmt, clippy, ruff, and Prettier, Biome and tsc for the console, with every finding an error, but for the files in
         xtask/lint.txt. --record writes that list anew.
@@ -94,7 +90,7 @@ cargo xtask <command>
         --binary PATH   pack this server instead of building the shipped one
 
   tidy [--lines | --modules CRATE_DIR…]
-        Checks the dependencies between crates, the order of each crate's modules, the size of crates, licences, file names in
+        Checks the dependencies between crates, the order of each crate's modules, licences, file names in
         documents, and marks of unfinished work.
         --lines     print each crate's lines without its tests
         --modules   check only the order of the modules of these crates
@@ -112,7 +108,6 @@ fn main() -> ExitCode {
         Some("stress") => test::stress(&arguments[1..]),
         Some("stores") => test::stores(&arguments[1..]),
         Some("faults") => test::faults(&arguments[1..]),
-        Some("layout") => layout::run(&arguments[1..]),
         Some("lint") => lint::run(&arguments[1..]),
         Some("package") => package::run(&arguments[1..]),
         Some("tidy") => tidy::command(&arguments[1..]),

@@ -200,8 +200,8 @@ pub(crate) fn server() -> Result<PathBuf> {
 
 /// The server as it is shipped: optimised, without assertions for tests.
 pub(crate) fn shipped_server() -> Result<PathBuf> {
-    run("building chronik-server as it is shipped", cargo().args(["ship", "--package", "chronik-cli"]))?;
-    Ok(cache().with_file_name("dist").join("chronik-server"))
+    run("building chronik-server as it is shipped", cargo().args(["build", "--release", "--package", "chronik-cli"]))?;
+    Ok(cache().with_file_name("release").join("chronik-server"))
 }
 
 /// Runs `make` into an empty directory unless it was made from the same pins before.

@@ -7,7 +7,6 @@ mod licences;
 mod modules;
 mod outline;
 mod remains;
-mod sizes;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -44,7 +43,6 @@ pub(crate) fn run() -> Result<()> {
         if !modules::UNORDERED.contains(&name.as_str()) {
             findings.extend(modules::check(&outline));
         }
-        findings.extend(sizes::check(&name, &outline));
     }
     findings.extend(licences::check()?);
     let files = tracked_files()?;

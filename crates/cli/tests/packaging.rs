@@ -134,7 +134,7 @@ fn the_image_is_built_from_what_is_there_and_runs_the_binary() {
         let words: Vec<&str> = copy.split_whitespace().collect();
         let (_, sources) = words.split_last().expect("a target");
         if words[0].starts_with("--from=") {
-            assert_eq!(sources[1], "/src/target/dist/chronik-server", "the profile's folder and the binary's name");
+            assert_eq!(sources[1], "/src/target/release/chronik-server");
         } else {
             sources.iter().for_each(|source| assert!(root().join(source).exists(), "COPY {source}: not in the tree"));
         }
@@ -151,13 +151,7 @@ fn the_image_is_built_from_what_is_there_and_runs_the_binary() {
     // Nor unless what its patches point to is.
     let patched = manifest.lines().filter(|line| line.contains("path = \"vendor/"));
     assert!(patched.count() == 0 || copied.iter().any(|name| name == "vendor"), "vendor is not copied into the build");
-    let build = of("RUN").into_iter().find(|run| run.starts_with("cargo ship ")).expect("it is built");
-    let alias = read(".cargo/config.toml");
-    assert!(
-        copied.iter().any(|name| name == ".cargo") && alias.contains("ship = [\"build\", \"--profile\", \"dist\","),
-        "there is such a command"
-    );
-    assert!(read("Cargo.toml").contains("[profile.dist]"));
+    let build = of("RUN").into_iter().find(|run| run.starts_with("cargo build --release ")).expect("it is built");
     assert!(
         build.contains("--package chronik-cli") && read("crates/cli/Cargo.toml").contains("name = \"chronik-cli\"")
     );

@@ -12,7 +12,7 @@
 //!   level 7            quorum commit, and sites
 //!   level 8            search across nodes, its index, and the schema registry
 //!   level 9            links between clusters, and read-only topics
-//!   level 10           reports of doubtful logs, and the state of links apart from topic configs
+//!   level 10           schemas that keep their text and its message indexes
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
