@@ -57,7 +57,7 @@ cargo xtask <command>
 
   fuzz TARGET [--minutes N] | --replay | --seeds | --minimise TARGET
         Hostile bytes: requests, batches, wal, segments, config, logins, sasl, principals. Ends at the first finding.
-        See docs/fuzzing.md.
+        See docs/internals/fuzzing.md.
         --replay      the corpora and all past findings once, without the engine; part of `test`
 
   differ [--seed N] [--requests N] [--only API]… [--all]

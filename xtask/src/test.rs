@@ -166,7 +166,7 @@ fn execute(options: &Options, environment: Environment) -> Result<()> {
     let outcome = run_parts(options, &parts, environment, &summary);
     process::print_steps(began);
     if parts.unit && !vectors().is_dir() {
-        eprintln!("skipped: the comparisons with bytes that Apache Kafka has encoded: set CHRONIK_VECTORS (docs/fuzzing.md)");
+        eprintln!("skipped: the comparisons with bytes that Apache Kafka has encoded: set CHRONIK_VECTORS (docs/internals/fuzzing.md)");
     }
     if let Ok(text) = fs::read_to_string(&summary) {
         print!("{text}");

@@ -1,4 +1,5 @@
-//! The tests on `docs/guarantees.md` exist, and `docs/operate/troubleshooting.md` has advice for every problem that the health check reports.
+//! The tests on `docs/internals/guarantee-tests.md` exist, and `docs/operate/troubleshooting.md` has advice for
+//! every problem that the health check reports.
 
 use std::path::Path;
 
@@ -21,7 +22,7 @@ fn file_of(test: &str) -> String {
 
 #[test]
 fn every_test_of_a_guarantee_exists() {
-    let page = read("docs/guarantees.md");
+    let page = read("docs/internals/guarantee-tests.md");
     let named: Vec<(&str, &str)> = quoted(&page).filter_map(|word| word.split_once("::")).collect();
     assert!(named.len() > 100, "the tables name tests");
     for (file, name) in named {
@@ -33,7 +34,7 @@ fn every_test_of_a_guarantee_exists() {
 
 #[test]
 fn every_guarantee_has_a_test() {
-    let page = read("docs/guarantees.md");
+    let page = read("docs/internals/guarantee-tests.md");
     let lines: Vec<&str> = page.lines().collect();
     let is_row = |pair: &&[&str]| pair[0].starts_with("| ") && !pair[1].starts_with("|---");
     for row in lines.windows(2).filter(is_row).map(|pair| pair[0]) {

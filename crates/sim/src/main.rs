@@ -25,7 +25,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim bank soak|replay|rules      transactions, compaction and a consumer group\n\
                      chronik-sim tier soak|replay            a tiered partition and a failing object store\n\
                      chronik-sim link soak|replay|rules      two clusters that copy each other's topics\n\
-                     chronik-sim rules --seeds N             takes out each rule, in the model and in N clusters; see docs/simulation.md\n\
+                     chronik-sim rules --seeds N             takes out each rule, in the model and in N clusters; see docs/internals/simulation.md\n\
                      chronik-sim model                       explores the model of the push stream\n\
                      chronik-sim model rules                 takes out one rule after the other, and says when it is missed";
 

@@ -1,4 +1,4 @@
-//! Measures planning, reconciling, electing and snapshots on one large metadata image (docs/simulation.md).
+//! Measures planning, reconciling, electing and snapshots on one large metadata image (docs/internals/simulation.md).
 
 mod cluster;
 mod meter;

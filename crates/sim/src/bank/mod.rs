@@ -1,4 +1,4 @@
-//! A bank on three nodes: transactions, compaction and a consumer group under faults (docs/simulation.md).
+//! A bank on three nodes: transactions, compaction and a consumer group under faults (docs/internals/simulation.md).
 //!
 //! ```text
 //!  orders ──▶ tellers (one group) ── one transaction per order ──▶ debits, credits, profiles, offsets ──▶ readers
