@@ -64,6 +64,7 @@ fn every_variable_that_is_shipped_or_documented_exists() {
         "packaging/compose-three-nodes.yaml",
         "README.md",
         "docs/operate/cluster.md",
+        "docs/operate/members.md",
         "docs/operate/install.md",
         "docs/operate/single-node.md",
     ] {
@@ -249,7 +250,9 @@ const PAGES: &[&str] = &[
     "docs/operate/install.md",
     "docs/operate/single-node.md",
     "docs/operate/cluster.md",
+    "docs/operate/members.md",
     "docs/operate/upgrade.md",
+    "docs/operate/downgrade.md",
     "docs/operate/production.md",
 ];
 

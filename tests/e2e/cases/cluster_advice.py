@@ -102,7 +102,7 @@ def the_status_says_that_its_user_does_not_see_all_topics(cx):
 @breadth
 @case(nodes=3, only_chronik=True)
 def nodes_change_their_addresses_as_the_page_says(cx):
-    """docs/operate/cluster.md, "Change the addresses of a node": first an observer, which starts no elections, then a voter."""
+    """docs/operate/members.md, "Change the addresses of a node": first an observer, which starts no elections, then a voter."""
     cluster = ElasticCluster(cx, raft={"voters": 3}).start()
     topic = cx.topic(partitions=4)
     observer = cluster.add(4)

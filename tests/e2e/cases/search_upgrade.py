@@ -1,4 +1,4 @@
-"""A cluster goes from level 7 to 8 and back, by the commands of docs/operate/upgrade.md, and is searched at each step.
+"""A cluster goes from level 7 to 8 and back, by the commands of upgrade.md and downgrade.md, and is searched at each step.
 
 `E2E_SERVER_0_9` names the program of version 0.9. Without it, this version with `max_level = 7` takes its place.
 """
