@@ -33,7 +33,7 @@ def main():
     arguments = parse(suites)
     chosen = {name: suites[name] for name in arguments.suites or suites}
     if arguments.page:
-        page.PAGE.write_text(page.text(suites, lists.explanations()))
+        page.write(suites, lists.explanations())
         return 0
     signal.signal(signal.SIGTERM, break_off)
     signal.signal(signal.SIGINT, break_off)
@@ -82,7 +82,7 @@ class Run:
         if self.arguments.tests and not seen:
             findings.append(f"no test is called {' or '.join(self.arguments.tests)}")
         if self.arguments.record:
-            page.PAGE.write_text(page.text(self.suites, self.explanations))
+            page.write(self.suites, self.explanations)
         if self.arguments.against == "chronik":
             findings += self.standing()
         for finding in findings:

@@ -1,4 +1,4 @@
-"""docs/compatibility.md, written from the lists and differences.toml."""
+"""docs/compatibility.md and docs/internals/conformance.md, written from the lists and differences.toml."""
 
 from harness.broker import BASE_SETTINGS
 
@@ -6,16 +6,32 @@ from core import apis, gate, lists, pins
 from core.outcome import FAIL, PASS, SKIP, UNSTEADY
 
 PAGE = pins.ROOT / "docs" / "compatibility.md"
+DETAILS = pins.ROOT / "docs" / "internals" / "conformance.md"
+DIFFERENCES = pins.ROOT / "tests" / "conformance" / "kafka-differences.txt"
 REGISTRY = pins.ROOT / "tests" / "conformance" / "schema-registry.txt"
 
 HEAD = """\
 # Compatibility
 
-For users who want to know whether their Kafka client works with Chronik: which tests of the clients' own test suites pass, and why
-others do not. `cargo xtask conformance --page` generates this page from `tests/conformance`; do not edit it here.
+<!-- `cargo xtask conformance --page` generates this page from tests/conformance. -->
+
+Clients and tools connect to Chronik as they do to Kafka 4.3. This page has the results of their own test suites, the
+[differences from Kafka](#differences-from-kafka), the served [APIs](#apis) and the endpoints of the [schema registry](#schema-registry).
+
+## Test suites of clients
 
 **{good} of {within} tests within scope pass ({share}).** {passing} tests pass on Kafka. A test is out of scope if it fails on Chronik
-because it needs {outside}.
+because it needs {outside}. [conformance.md](internals/conformance.md) has the setup, and the cause of each failure.
+
+| suite | version | tests | pass on Kafka | of these, within scope | of these, pass on Chronik | share |
+|---|---|---|---|---|---|---|
+"""
+
+DETAILS_HEAD = """\
+# Conformance suites
+
+The results behind [compatibility.md](../compatibility.md), suite by suite. `cargo xtask conformance --page` generates this page from
+`tests/conformance`; do not edit it here.
 
 The suites run unchanged against Apache Kafka {kafka} and against `chronik-server`, each as a single node on one machine with the
 same settings: {settings}. The section of a suite lists its
@@ -30,14 +46,16 @@ other settings, and the tests that run on three nodes. A test that passes on Apa
 
 The command fetches and builds what it needs. `cargo xtask test --all` runs some tests of nearly every suite. A run fails if a test fails
 that is not listed here, if a test that passed before did not run, or if a test that is listed as failing passes.
-
-| suite | version | tests | pass on Kafka | of these, within scope | of these, pass on Chronik | share |
-|---|---|---|---|---|---|---|
 """
 
 
-def text(suites, explanations):
-    """Returns the whole page."""
+def write(suites, explanations):
+    for path, text in texts(suites, explanations).items():
+        path.write_text(text)
+
+
+def texts(suites, explanations):
+    """Returns the text of each page by its path."""
     rows, details, totals = [], [], []
     for name, suite in suites.items():
         on_kafka, on_ours = lists.both(name)
@@ -47,23 +65,25 @@ def text(suites, explanations):
         total = gate.counts(name, on_kafka, on_ours, explanations)
         totals.append(total)
         passing, within, good = total
+        link = f"[{suite.TITLE}](internals/conformance.md#{anchor(suite.TITLE)})"
         rows.append(
-            f"| [{suite.TITLE}](#{anchor(suite.TITLE)}) | {suite.VERSION} | {len(on_kafka)} | {passing} | {within} | {good} | {share(good, within)} |"
+            f"| {link} | {suite.VERSION} | {len(on_kafka)} | {passing} | {within} | {good} | {share(good, within)} |"
         )
         details.append(detail(name, suite, on_kafka, on_ours, explanations))
     passing, within, good = (sum(column) for column in zip(*totals)) if totals else (0, 0, 0)
     rows.append(f"| all | | | {passing} | {within} | {good} | {share(good, within)} |")
     head = HEAD.format(
-        kafka=pins.kafka_version(),
         good=good,
         within=within,
         passing=passing,
         share=share(good, within),
         outside=", ".join(lists.OUTSIDE.values()),
-        settings=settings(BASE_SETTINGS),
     )
-    registry = REGISTRY.read_text()
-    return head + "\n".join(rows) + "\n" + not_served(suites, explanations) + "".join(details) + apis.table() + registry
+    details_head = DETAILS_HEAD.format(kafka=pins.kafka_version(), settings=settings(BASE_SETTINGS))
+    return {
+        PAGE: head + "\n".join(rows) + "\n" + DIFFERENCES.read_text() + apis.table() + REGISTRY.read_text(),
+        DETAILS: details_head + not_served(suites, explanations) + "".join(details),
+    }
 
 
 def not_served(suites, explanations):

@@ -42,7 +42,8 @@ class Tree(unittest.TestCase):
                 self.assertTrue(chosen, f"{name}: {pattern}")
 
     def test_the_page_is_up_to_date(self):
-        self.assertEqual(page.PAGE.read_text(), page.text(self.suites, self.explanations), "cargo xtask conformance --page")
+        for path, text in page.texts(self.suites, self.explanations).items():
+            self.assertEqual(path.read_text(), text, "cargo xtask conformance --page")
 
 
 if __name__ == "__main__":
