@@ -1,4 +1,5 @@
-//! Two clusters that copy each other's topics, with faults on both sides and between them (docs/internals/simulation.md).
+//! Two clusters that copy each other's topics, with faults on both sides and between them
+//! (docs/internals/simulation.md).
 //!
 //! The decisions are those of [`chronik_state::link`] and of two real controllers. Logs, replication and the Raft group are
 //! reduced to their results. Each offset carries a stamp that only the checks read, so they need none of the rules.
