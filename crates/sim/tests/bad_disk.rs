@@ -121,6 +121,18 @@ fn the_copy_of_a_vote_is_never_older_than_a_vote_that_was_given() {
     }
 }
 
+/// The simulated disk has no modification times, like a directory that was copied without them.
+#[test]
+fn a_vote_of_a_version_without_copies_is_not_replaced_by_an_older_one() {
+    for last_term in 4..7 {
+        let disk = filled().0.restart(Stop::PowerCut);
+        (4..=last_term).for_each(|term| vote::write(&disk, root(), Vote { term, voted_for: 2 }).unwrap());
+        spoil(&disk, &root().join("metadata/vote"), 0);
+        let (storage, _) = open(&disk, AcceptedLoss::Nothing).unwrap();
+        vote::read(storage.disk(), root()).unwrap_err();
+    }
+}
+
 #[test]
 fn a_node_without_a_free_byte_starts_and_deletes() {
     let mut disk = SimDisk::new(Random::new(1));

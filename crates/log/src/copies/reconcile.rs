@@ -17,6 +17,7 @@ const TEMPORARY: &str = ".new.copy";
 impl CopyingDisk {
     /// Fails only if a wrong copy would stay. The reader of a file reports the faults of that file.
     pub(super) fn reconcile(&self) -> io::Result<()> {
+        self.remove_outdated_vote()?;
         let is_full = self.free_bytes() < START_BYTES;
         for directory in [&self.root, &self.metadata, &self.metadata_log] {
             let names = self.disk.list(directory).unwrap_or_default();
@@ -32,6 +33,17 @@ impl CopyingDisk {
             if has_changed {
                 self.disk.sync_directory(directory)?;
             }
+        }
+        Ok(())
+    }
+
+    /// All votes have one length, and a copied directory or a corrected clock has misleading times. But each vote also
+    /// changes `vote.tmp`, which therefore shows a vote that the copies have missed, even if `vote` cannot be read.
+    fn remove_outdated_vote(&self) -> io::Result<()> {
+        let sum = |name| checksum(self.disk.open(&self.metadata.join(name), OpenMode::Read)?.as_ref());
+        if matches!((sum("vote.tmp"), sum(".vote.tmp.copy")), (Ok(one), Ok(other)) if one != other) {
+            self.remove_copy(&self.metadata.join(".vote.copy"))?;
+            self.disk.sync_directory(&self.metadata)?;
         }
         Ok(())
     }
