@@ -2,8 +2,6 @@
 
 use std::path::PathBuf;
 
-use chronik_log::Identity;
-use chronik_log::disk::RealDisk;
 use chronik_registry::{Product, Registry, RegistryConfig, check_url};
 use chronik_runtime::config::discovery::{Discovery, Seeds};
 use chronik_runtime::config::{Config, Dns, HostPort};
@@ -172,7 +170,7 @@ fn registry(settings: &Settings, problems: &mut Vec<Problem>) -> Option<Registry
 pub(crate) fn check_files(node: &Config, problems: &mut Vec<Problem>) {
     let discovery = node.cluster.as_ref().and_then(|cluster| cluster.discovery.as_ref());
     let Some(Discovery { seeds: Seeds::Registry { config, .. }, .. }) = discovery else { return };
-    let identity = Identity::read_any(&RealDisk, &node.data_dir).ok().flatten();
+    let identity = crate::identity::read(&node.data_dir).ok().flatten();
     problems.extend(file_problems(config, identity.is_some_and(|it| !it.founded_alone && !it.cluster_id.is_empty())));
 }
 

@@ -6,7 +6,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `foreign`, `jaas`, `log_targets`, `look_alike`, `problem`, `properties`, `releases`
+//! - `foreign`, `identity`, `jaas`, `log_targets`, `look_alike`, `problem`, `properties`, `releases`
 //! - `secret_file`, `value`
 //! - `schema`
 //! - `settings`
@@ -31,6 +31,7 @@ mod file;
 mod flags;
 mod foreign;
 mod http;
+mod identity;
 pub mod jaas;
 mod layer;
 mod links;

@@ -3,8 +3,6 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use chronik_log::Identity;
-use chronik_log::disk::RealDisk;
 use chronik_runtime::config::Config;
 use chronik_state::discovery::UNNUMBERED;
 use chronik_tier::{Location, StoreConfig};
@@ -141,7 +139,7 @@ fn lay_on_this_machine(mut layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
     let directory = given(&layers, &schema::DATA_DIR).pop().map(Value::to_string);
     let directory = directory.as_deref().or(schema::DATA_DIR.default).unwrap_or_default();
     // The start reports a directory that cannot be read.
-    let identity = Identity::read_any(&RealDisk, Path::new(directory)).ok().flatten();
+    let identity = crate::identity::read(Path::new(directory)).ok().flatten();
     let identity = identity.filter(|identity| identity.node_id != UNNUMBERED);
     let has_errors = layers.iter().flat_map(|layer| &layer.problems).any(|problem| problem.severity == Severity::Error);
     let detects_node_id = given(&layers, &schema::NODE_ID).is_empty();

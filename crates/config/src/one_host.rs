@@ -3,9 +3,6 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use chronik_log::Identity;
-use chronik_log::disk::RealDisk;
-
 use crate::schema::{DATA_DIR, NODE_ID};
 use crate::settings::{Assignment, Origin, Peer, Settings};
 use crate::value::Value;
@@ -31,8 +28,8 @@ pub(crate) fn separate_data_directory(settings: &mut Settings, is_host_shared: b
     }
     let parent = Path::new(settings.text(&DATA_DIR));
     let directory = parent.join(format!("node-{}", settings.integer(&NODE_ID)));
-    let has_own = matches!(Identity::read_any(&RealDisk, &directory), Ok(Some(_)));
-    let is_parent_free = matches!(Identity::read_any(&RealDisk, parent), Ok(None));
+    let has_own = matches!(crate::identity::read(&directory), Ok(Some(_)));
+    let is_parent_free = matches!(crate::identity::read(parent), Ok(None));
     let is_separate = if is_parent_free { has_own || is_host_shared } else { has_own && is_host_shared };
     if is_separate {
         let origin = Origin::Detected("other nodes run on this host".to_owned());
