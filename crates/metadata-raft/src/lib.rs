@@ -26,7 +26,7 @@ pub mod codec;
 pub mod decision;
 mod error;
 mod journal;
-mod lost_entry;
+pub mod lost_entry;
 mod membership;
 mod open;
 pub mod order;

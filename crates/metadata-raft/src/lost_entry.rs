@@ -8,7 +8,10 @@ use chronik_log::mark::LOST_ENTRY;
 use chronik_log::torn;
 
 /// Returns the term and the index.
-pub(crate) fn read(disk: &dyn Disk, data_directory: &Path) -> io::Result<Option<(u64, u64)>> {
+///
+/// # Errors
+/// A mark cannot be read.
+pub fn read(disk: &dyn Disk, data_directory: &Path) -> io::Result<Option<(u64, u64)>> {
     let [term, index] = LOST_ENTRY.map(|mark| mark.peek(disk, data_directory));
     // After a crash between the two writes, any entry of that term may be lost.
     let index = index?.map_or(u64::MAX, i64::cast_unsigned);
@@ -16,7 +19,10 @@ pub(crate) fn read(disk: &dyn Disk, data_directory: &Path) -> io::Result<Option<
 }
 
 /// On a full disk only the running process knows of the loss.
-pub(crate) fn write(disk: &dyn Disk, data_directory: &Path, entry: Option<(u64, u64)>) -> io::Result<()> {
+///
+/// # Errors
+/// The disk has failed otherwise.
+pub fn write(disk: &dyn Disk, data_directory: &Path, entry: Option<(u64, u64)>) -> io::Result<()> {
     let Some((term, index)) = entry else {
         return LOST_ENTRY.iter().try_for_each(|mark| mark.take(disk, data_directory).map(drop));
     };

@@ -50,6 +50,9 @@ fn survivors(image: &Image, ends: [(Option<i32>, i64); 2]) -> Vec<Survivor> {
         last_entry: (2, 50),
         voters: (1..=5).map(|id| raft_id([id; 16])).collect(),
         logs: [(LOG, LogEnd { last_epoch, offset })].into(),
+        is_torn: false,
+        lost_entry: None,
+        is_contradicted: false,
     };
     (1..).zip(ends).map(survivor).collect()
 }
@@ -147,4 +150,24 @@ fn the_best_copy_stays_eligible_after_a_crash_in_its_first_start() {
     };
     controller.register_broker(&registration, 0).records.iter().for_each(|record| controller.apply(record));
     assert_eq!(*partition(controller.image()).eligible_leaders, [2]);
+}
+
+#[test]
+fn voters_that_cannot_elect_a_leader_are_no_majority() {
+    let is_recovered = |lost_entry, is_contradicted| {
+        let mut survivors = second_is_longer(&image(&[1, 2, 3], &[]));
+        survivors.iter_mut().for_each(|survivor| survivor.voters.truncate(3));
+        (survivors[0].lost_entry, survivors[0].is_contradicted) = (lost_entry, is_contradicted);
+        recover(&survivors, "new").is_ok()
+    };
+    assert!(!is_recovered(None, false) && !is_recovered(Some((2, 50)), false));
+    assert!(is_recovered(Some((2, 51)), false) && is_recovered(None, true));
+}
+
+#[test]
+fn a_later_term_does_not_overrule_a_contradicted_directory_unasked() {
+    let mut survivors = second_is_longer(&image(&[1, 2, 3], &[]));
+    (survivors[0].is_contradicted, survivors[1].last_entry) = (true, (3, 40));
+    assert!(recover(&survivors, "new").unwrap_err().why.contains("node 1 has committed metadata"));
+    assert_eq!(recover(&survivors[..1], "new").unwrap().source, 1);
 }

@@ -87,9 +87,13 @@ def one_of_three_survives_and_the_old_majority_is_refused(cx):
     recover(cx, [survivor, cluster.machine(4)], ACCEPT, code=NOT_FOUND)
     recover(cx, [survivor], code=REFUSED, says=ACCEPT)
     recover(cx, [survivor], "--dry-run", ACCEPT, says="orders 0 1 100 0 yes leads")
+    (survivor.data_dir / "metadata/torn").touch()
+    recover(cx, [survivor], "--dry-run", says="orders 0 1 100 0 NO leads")
     equal(recover_on_terminal(survivor, b"y\n"), REFUSED, "another word")
     equal((survivor.data_dir / "node.properties").read_text(), identity)
     equal(recover_on_terminal(survivor, b"recover\n"), 0, "the word")
+    for path in survivor.data_dir / "node.properties", survivor.data_dir / "metadata/vote":
+        equal(path.with_name(f".{path.name}.copy").read_bytes(), path.read_bytes(), f"the copy of {path.name}")
     recover(cx, [survivor], ACCEPT, code=REFUSED, says="need no recovery")
     recover(cx, [survivor, lost[0]], ACCEPT, code=REFUSED, says="different clusters")
 

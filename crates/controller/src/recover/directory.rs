@@ -8,9 +8,9 @@ use chronik_consensus::{Payload, SavedSnapshot};
 use chronik_log::disk::RealDisk;
 use chronik_log::vote::{self, Vote};
 use chronik_log::{
-    Identity, PartitionLog, Storage, StorageError, StorageOptions, WalDirectoryError, find_wal_directory, mark,
+    AcceptedLoss, CopyingDisk, Identity, PartitionLog, Storage, StorageError, StorageOptions, WalDirectoryError, find_wal_directory, mark,
 };
-use chronik_metadata_raft::{Journal, Saved, check_whole, decision, offset_of};
+use chronik_metadata_raft::{Journal, Saved, check_whole, decision, lost_entry, offset_of};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
@@ -34,19 +34,22 @@ pub(super) struct Directory {
 
 impl Directory {
     pub(super) fn open(path: &Path, wal_directories: &[PathBuf]) -> Result<Self, RecoverError> {
-        let identity = Identity::read_any(&RealDisk, path).map_err(failed(path))?;
+        let disk = Arc::new(CopyingDisk::new(Arc::new(RealDisk), path, drop));
+        let identity = Identity::read_any(disk.as_ref(), path).map_err(failed(path))?;
         let identity = identity.ok_or_else(|| RecoverError::NotFound(path.to_owned()))?;
-        let wal_directory = find_wal_directory(&RealDisk, path, wal_directories).map_err(failed(path))?;
+        let wal_directory = find_wal_directory(disk.as_ref(), path, wal_directories).map_err(failed(path))?;
         let wal_directory = Some(wal_directory).filter(|found| wal_directories.contains(found));
         // Closing writes all records to their segments, so that an operator can copy an unassigned log.
         let options = StorageOptions {
             must_exist: true,
             wal_directory,
             may_move_wal: false,
+            // The operator has not confirmed anything yet.
+            accepted_loss: AcceptedLoss::Nothing,
             logs_at_stop_max: usize::MAX,
             ..StorageOptions::new(path)
         };
-        let (storage, _) = match Storage::open(Arc::new(RealDisk), options, now_ms()) {
+        let (storage, _) = match Storage::open(disk, options, now_ms()) {
             Err(StorageError::Locked { .. }) => {
                 let why = "a node or another command runs in it, or it is given twice";
                 let fix = "stop all nodes of the cluster, and give each directory once";
@@ -65,7 +68,7 @@ impl Directory {
             }
             opened => opened.map_err(failed(path))?,
         };
-        let saved = chronik_metadata_raft::saved(&RealDisk, path).map_err(failed(path))?;
+        let saved = chronik_metadata_raft::saved(storage.disk(), path).map_err(failed(path))?;
         let Some(Saved { snapshot, .. }) = saved.filter(|_| !identity.founded_alone) else {
             let what = format!("{} holds no metadata of a cluster", path.display());
             let why = "it belongs to a single node, has never joined, or has lost its directory `metadata`";
@@ -82,46 +85,49 @@ impl Directory {
             last_entry,
             voters: snapshot.membership.voters.clone(),
             logs: logs.map(|log| (log.id(), end_of(&log))).collect(),
+            is_torn: storage.is_torn(),
+            lost_entry: lost_entry::read(storage.disk(), path).map_err(failed(path))?,
+            is_contradicted: mark::CONTRADICTED.peek(storage.disk(), path).map_err(failed(path))?.is_some(),
         };
-        let mark = mark::RECOVERS.peek(&RealDisk, path).map_err(failed(path))?.map(|index| index as u64);
+        let mark = mark::RECOVERS.peek(storage.disk(), path).map_err(failed(path))?.map(|index| index as u64);
         Ok(Directory { path: path.to_owned(), identity, storage, journal, snapshot, survivor, mark })
     }
 
     /// Makes the logs durable on which the decision rests, and keeps the node from starting.
     pub(super) fn begin(&self, snapshot: &SavedSnapshot) -> Result<(), RecoverError> {
         self.storage.sync_written().map_err(failed(&self.path))?;
-        mark::RECOVERS.leave(&RealDisk, &self.path, snapshot.index as i64).map_err(failed(&self.path))
+        mark::RECOVERS.leave(self.storage.disk(), &self.path, snapshot.index as i64).map_err(failed(&self.path))
     }
 
     pub(super) fn write_snapshot(&self, snapshot: &SavedSnapshot) -> Result<(), RecoverError> {
-        chronik_metadata_raft::snapshot::write(&RealDisk, &self.path, snapshot, false).map_err(failed(&self.path))
+        chronik_metadata_raft::snapshot::write(self.storage.disk(), &self.path, snapshot, false).map_err(failed(&self.path))
     }
 
     /// Makes all other files fit the snapshot. `metadata/committed` stays: a snapshot overrides a lower index.
     pub(super) fn join(&self, snapshot: &SavedSnapshot, image: &Image) -> Result<(), RecoverError> {
-        let (path, id) = (&self.path, self.survivor.id);
+        let (disk, path, id) = (self.storage.disk(), &self.path, self.survivor.id);
         // A leader below min.insync.replicas does not advance its high watermark by itself.
         let led = image.partitions().filter(|(_, partition)| partition.eligible_leaders.contains(&id));
         led.filter_map(|(log, _)| self.storage.log(log)).for_each(|log| log.note_high_watermark(log.log_end_offset()));
         self.journal.begin_behind(snapshot.index).map_err(failed(path))?;
         self.storage.close(now_ms()).map_err(failed(path))?;
-        vote::write(&RealDisk, path, Vote { term: snapshot.term, voted_for: 0 }).map_err(failed(path))?;
+        vote::write(disk, path, Vote { term: snapshot.term, voted_for: 0 }).map_err(failed(path))?;
         // A node that waited for the lost majority has left this mark, and would be refused as a stale directory.
-        mark::REGISTERS.take(&RealDisk, path).map_err(failed(path))?;
+        mark::REGISTERS.take(disk, path).map_err(failed(path))?;
         mark::LOST_ENTRY
             .iter()
             .chain([&mark::CONTRADICTED])
-            .try_for_each(|mark| mark.take(&RealDisk, path).map(drop))
+            .try_for_each(|mark| mark.take(disk, path).map(drop))
             .map_err(failed(path))?;
         // After a crash the node would not stay the eligible leader of topics with chronik.sync=interval.
         let epoch = image.broker(id).expect("a survivor is a member").epoch;
-        mark::CLEAN.leave(&RealDisk, path, epoch).map_err(failed(path))?;
+        mark::CLEAN.leave(disk, path, epoch).map_err(failed(path))?;
         let cluster_id = image.cluster_id().expect("a recovery names its cluster");
-        self.identity.join(&RealDisk, path, cluster_id).map_err(failed(path))
+        self.identity.join(disk, path, cluster_id).map_err(failed(path))
     }
 
     pub(super) fn finish(&self) -> Result<(), RecoverError> {
-        mark::RECOVERS.take(&RealDisk, &self.path).map(drop).map_err(failed(&self.path))
+        mark::RECOVERS.take(self.storage.disk(), &self.path).map(drop).map_err(failed(&self.path))
     }
 }
 

@@ -37,6 +37,12 @@ pub struct Survivor {
     /// The Raft ids of the voters that it knows.
     pub voters: Vec<u64>,
     pub logs: BTreeMap<LogId, LogEnd>,
+    /// Its disk may have lost records that it had confirmed (ADR 0057).
+    pub is_torn: bool,
+    /// Term and index of a metadata entry that it has confirmed and lost. It votes for no node without that entry.
+    pub lost_entry: Option<(u64, u64)>,
+    /// A later metadata leader lacked one of its committed entries. Its node does not start.
+    pub is_contradicted: bool,
 }
 
 /// The end of a partition's log.
@@ -51,7 +57,7 @@ pub struct LogEnd {
 pub struct SurvivingCopy {
     pub node: BrokerId,
     pub end: LogEnd,
-    /// The newest metadata has it in sync, or as an eligible leader. Of voters, only the leader counts.
+    /// The newest metadata has it in sync, or as an eligible leader. Of voters, only the leader counts. A torn log does not.
     pub was_in_sync: bool,
 }
 
@@ -183,7 +189,19 @@ fn check(survivors: &[Survivor]) -> Result<&Survivor, Refusal> {
             );
         }
     }
-    let held = survivors.iter().filter(|survivor| newest.voters.contains(&raft_id(survivor.directory_id))).count();
+    let is_overruled = |survivor: &&Survivor| survivor.is_contradicted && survivor.last_entry.0 < newest.last_entry.0;
+    if let Some(Survivor { id, .. }) = survivors.iter().find(is_overruled).filter(|_| !newest.is_contradicted) {
+        return refuse(
+            format!("node {id} has committed metadata that node {} may lack, although it is newer", newest.id),
+            "give only the directories whose topics and records you want to keep",
+        );
+    }
+    let can_vote = |survivor: &&Survivor| {
+        newest.voters.contains(&raft_id(survivor.directory_id))
+            && !survivor.is_contradicted
+            && survivor.lost_entry <= Some(newest.last_entry)
+    };
+    let held = survivors.iter().filter(can_vote).count();
     if 2 * held > newest.voters.len() {
         return Err(Refusal::new(
             "these directories need no recovery",
@@ -233,6 +251,9 @@ fn ranked_copies(survivors: &[Survivor], log: LogId, partition: &Partition) -> V
             position,
         )
     });
+    for copy in &mut copies {
+        copy.was_in_sync &= !survivors.iter().any(|survivor| survivor.id == copy.node && survivor.is_torn);
+    }
     copies
 }
 
