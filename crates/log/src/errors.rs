@@ -275,6 +275,11 @@ pub enum WalDirectoryError {
 }
 
 impl StorageError {
+    /// Returns whether an entry of the write-ahead log is damaged, so that a repair could end the log there.
+    pub fn is_damaged_entry(&self) -> bool {
+        matches!(self, StorageError::Damaged { path, position, .. } if is_wal_entry(path, *position))
+    }
+
     /// For `map_err`: what was being done to which path.
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
         let path = path.to_owned();
@@ -284,8 +289,12 @@ impl StorageError {
 
 /// Returns the further advice for damage in this file.
 fn way_out(path: &Path, position: u64) -> &'static str {
-    let is_entry = position > 0 && path.extension().is_some_and(|extension| extension == "wal");
-    if is_entry { " (or give up the entries from there on: chronik-server repair --accept-data-loss)" } else { "" }
+    let advice = " (or give up the entries from there on: chronik-server repair --accept-data-loss)";
+    if is_wal_entry(path, position) { advice } else { "" }
+}
+
+fn is_wal_entry(path: &Path, position: u64) -> bool {
+    position > 0 && path.extension().is_some_and(|extension| extension == "wal")
 }
 
 /// Why an entry found no place.

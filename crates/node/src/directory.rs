@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use chronik_controller::control::Contradicted;
 use chronik_controller::metadata;
 use chronik_log::disk::Disk;
 use chronik_log::{CopyEvent, CopyingDisk, Identity, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark};
@@ -37,12 +38,8 @@ pub(crate) fn open_directory(
     if let Some(WalMove { from, to, bytes }) = &recovered.moved_wal {
         info!(from = %from.display(), to = %to.display(), bytes, "moved the write-ahead log, because wal_dir has changed");
     }
-    if found.is_some() && mark::RECOVERS.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)?.is_some() {
-        return Err(StartError::InterruptedRecovery);
-    }
-    if let Some(index) = mark::CONTRADICTED.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)? {
-        let node_id = found.map_or(config.node_id, |identity| identity.node_id);
-        return Err(StartError::Contradicted(chronik_controller::control::Contradicted { index, node_id }));
+    if let Some(found) = &found {
+        check_marks(&storage, config, found)?;
     }
     storage.load_damaged_segments();
     // A cluster of several gets its id when it is founded, a follower from its leader.
@@ -71,6 +68,19 @@ pub(crate) fn open_directory(
         }
     };
     Ok((identity, storage, recovered))
+}
+
+/// Fails if the directory has a mark that keeps its node from starting.
+pub(crate) fn check_marks(storage: &Storage, config: &Config, identity: &Identity) -> Result<(), StartError> {
+    let peek = |mark: mark::Mark| mark.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark);
+    if peek(mark::RECOVERS)?.is_some() {
+        return Err(StartError::InterruptedRecovery);
+    }
+    let Some(index) = peek(mark::CONTRADICTED)? else { return Ok(()) };
+    // Only for the advice.
+    let image = metadata::read_stored(storage, &config.data_dir, identity).unwrap_or_default();
+    let node_id = identity.node_id;
+    Err(StartError::Contradicted(Contradicted { index, node_id, bootstrap_option: image.bootstrap_option(node_id) }))
 }
 
 /// Returns a disk that keeps a second copy of the files that a start needs.

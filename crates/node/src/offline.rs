@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use chronik_controller::metadata::read_stored;
+use chronik_controller::metadata::{note_possible_loss, read_stored};
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
@@ -77,12 +77,20 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
 /// [`CompactError`]; all intact records of segments are there in any case.
 pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, CompactError> {
     let (disk, identity) = identify(config)?;
-    let accepted_loss = if discards { AcceptedLoss::AllAfterDamage } else { AcceptedLoss::Nothing };
-    let (storage, recovered) = open_stopped(disk, config, accepted_loss)?;
+    let accepted_loss = if discards { AcceptedLoss::LastCommit } else { AcceptedLoss::Nothing };
+    let (storage, recovered) = match open_stopped(Arc::clone(&disk), config, accepted_loss) {
+        Err(CompactError::Open(StartError::Storage(error))) if discards && error.is_damaged_entry() => {
+            // First, because the next opening hides the damage.
+            note_possible_loss(disk.as_ref(), &config.data_dir).map_err(|error| StartError::Metadata(error.into()))?;
+            open_stopped(disk, config, AcceptedLoss::AllAfterDamage)?
+        }
+        opened => opened?,
+    };
     let (damaged, mut failures) = find_damage(&storage, &config.data_dir, discards);
     let image = read_stored(&storage, &config.data_dir, &identity);
     let tiered_topics = image.as_ref().map_or(0, |image| image.tier().topic_count());
     failures.extend(image.err().map(|error| error.to_string()));
+    failures.extend(directory::check_marks(&storage, config, &identity).err().map(|error| error.to_string()));
     failures.extend(storage.close(now_ms()).err().map(|error| error.to_string()));
     Ok(Examined { damaged, failures, wal_loss: recovered.wal_loss, tiered_topics })
 }

@@ -2,7 +2,7 @@
 
 import time
 
-from harness import frozen, wire
+from harness import commands, frozen, wire
 from harness.context import equal
 from harness.registry import Skipped, breadth, case
 from harness.voters import wait_until_all_vote
@@ -76,7 +76,47 @@ def a_node_keeps_a_topic_that_the_others_have_lost_unnoticed(cx):
         intact.launch()
         equal(intact.process.wait(60), 1, intact.log_tail())
         assert has_line(intact, "the metadata leader lacks entry"), intact.log_tail()
+        assert has_line(intact, "replace-node 1 -b "), intact.log_tail()
         cluster.kill()
+    assert "lacks entry" in commands.run(cx, "repair", "-d", intact.data_dir, code=commands.FAILED, bootstrap=False).error
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_node_whose_log_a_repair_has_cut_elects_no_node_that_is_behind(cx):
+    cluster = cx.cluster
+    intact, repaired, behind = cluster.nodes
+    behind.stop()
+    committed = repaired.data_dir / "metadata/committed"
+    before = committed.read_bytes()
+    topic = topic_on(cx, [1, 2])
+    write(cx, topic, VALUES)
+    cluster.kill()
+    # As after a power cut: this file is synced only for changes of the members.
+    committed.write_bytes(before)
+    cut_log_at(cx, repaired, topic.encode())
+    for node in repaired, behind:
+        node.launch()
+    time.sleep(LATE_S)
+    cluster.come_back([intact])
+    cluster.wait_in_sync(topic, of=intact)
+    equal(read(cx, topic, len(VALUES)), VALUES)
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_node_whose_log_a_repair_has_cut_votes_again_after_its_return(cx):
+    cluster = cx.cluster
+    repaired, _ = cluster.others(cluster.metadata_leader())
+    topic = topic_on(cx, [repaired.node_id, *(node.node_id for node in cluster.others(repaired))])
+    for values in VALUES[:50], VALUES[50:]:
+        write(cx, topic, values)
+    repaired.kill()
+    cut_log_at(cx, repaired, VALUES[0])
+    cluster.come_back([repaired])
+    cluster.wait_in_sync(topic)
+    until(lambda: not (repaired.data_dir / "metadata/lost-term").exists(), "the node has its vote back")
+    equal(read(cx, topic, len(VALUES)), VALUES)
 
 
 @case(nodes=3, only_chronik=True, timeout_s=200)
@@ -130,6 +170,13 @@ def a_metadata_leader_that_misses_two_nodes_gives_way(cx):
     cluster.wait_in_sync(topic, of=hub)
     write(cx, topic, VALUES)
     equal(read(cx, topic, len(VALUES)), VALUES)
+
+
+def cut_log_at(cx, node, text):
+    """Damages the entries of the write-ahead log that contain `text`, and lets `repair` give them up."""
+    for path in node.data_dir.glob("wal/*.wal"):
+        path.write_bytes(path.read_bytes().replace(text, bytes(len(text))))
+    print(commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).out)
 
 
 def writes_go_on_without(cx, node, topic):

@@ -35,13 +35,15 @@ const PAUSE: Duration = Duration::from_millis(50);
 const NEWS_AFTER: Duration = Duration::from_millis(5);
 
 /// What such a node would do: it could vote for leaders that lack what it has confirmed, and lead partitions without it.
-pub(super) fn stale_directory(id: i32) -> String {
+pub(super) fn stale_directory(control: &Control) -> String {
+    let id = control.node_config.node_id;
     format!(
         "the data directory is older than the last state of this node that the cluster knows\n\n\
          It was restored from a backup, or its disk lost synced data. It lacks records that this node has confirmed, and the other nodes may rely \
          on them.\n\n\
          Fix: restore the data directory as it was when the node last ran. If it is lost with its disk, start this node with an empty one and run: \
-         chronik-server cluster replace-node {id}"
+         chronik-server cluster replace-node {id}{}",
+        control.cluster.known().bootstrap_option(id)
     )
 }
 
@@ -173,7 +175,7 @@ async fn register(control: &Control) {
             Some(Refusal::StaleDirectory) => {
                 // A service manager starts the node again, perhaps before it has got any of the entries that it has lost.
                 control.attend(|raft| raft.member.note_confirmed(raft.standing().term, u64::MAX)).await;
-                return control.shutdown.fail(&stale_directory(control.node_config.node_id));
+                return control.shutdown.fail(&stale_directory(control));
             }
             Some(Refusal::OtherSites) => {
                 return control.shutdown.fail(&response.map(|response| response.reason).unwrap_or_default());

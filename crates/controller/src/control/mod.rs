@@ -135,11 +135,14 @@ struct Control {
      A node with an old copy of its disk has helped to elect it. This data directory may have topics and records that \
      no other node has.\n\n\
      Fix: copy this directory. To keep its state, recover the cluster from it (docs/operate/recover.md). To keep the \
-     state of the others, start this node with an empty one and run: chronik-server cluster replace-node {node_id}"
+     state of the others, start this node with an empty one and run: \
+     chronik-server cluster replace-node {node_id}{bootstrap_option}"
 )]
 pub struct Contradicted {
     pub index: i64,
     pub node_id: BrokerId,
+    /// The other nodes, as ` -b HOST:PORT,…`.
+    pub bootstrap_option: String,
 }
 
 /// Who leads the metadata.
@@ -482,7 +485,9 @@ impl Control {
         {
             warn!("the mark that keeps this node from starting again could not be written: {error}");
         }
-        self.shutdown.fail(&Contradicted { index: index.cast_signed(), node_id: self.node_config.node_id });
+        let node_id = self.node_config.node_id;
+        let bootstrap_option = self.cluster.known().bootstrap_option(node_id);
+        self.shutdown.fail(&Contradicted { index: index.cast_signed(), node_id, bootstrap_option });
     }
 
     /// The node cannot follow a leader that counts on entries which it has lost, and says why. It votes only for members that have them. The
@@ -491,7 +496,7 @@ impl Control {
         if self.lack_told.replace(true) {
             return;
         }
-        warn!("{}", lifecycle::stale_directory(self.node_config.node_id));
+        warn!("{}", lifecycle::stale_directory(self));
     }
 
     /// If most of the nodes say so, it is this one that is wrong.

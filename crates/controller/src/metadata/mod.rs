@@ -44,7 +44,7 @@ pub use load::{
 };
 pub use producer_ids::ProducerIdError;
 pub use publish::MetadataPublisher;
-pub use stored::read_stored;
+pub use stored::{note_possible_loss, read_stored};
 
 /// Holds this node's copy of the metadata log and its current image, and commits changes on the metadata leader.
 pub struct Metadata {

@@ -1,11 +1,13 @@
-//! Reads the metadata of a stopped node, to find the faults that would prevent its start.
+//! Reads the metadata of a stopped node, to find the faults that would prevent its start, and notes a loss of them.
 
 use std::path::Path;
 
 use chronik_consensus::{BadState, Payload};
 use chronik_log::committed::CommittedIndex;
+use chronik_log::disk::Disk;
+use chronik_log::vote::{self, Vote};
 use chronik_log::{Identity, Storage, snapshot};
-use chronik_metadata_raft::{Journal, OpenError, check_whole, decision, each_record, founded_alone, offset_of, saved};
+use chronik_metadata_raft::{Journal, OpenError, Saved, check_whole, decision, each_record, founded_alone, lost_entry, offset_of, saved};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
@@ -57,4 +59,19 @@ pub fn read_stored(storage: &Storage, data_directory: &Path, identity: &Identity
         }
     }
     Ok(image)
+}
+
+/// Prepares a member for the loss of metadata entries that it may have confirmed. It then helps to elect only a node with
+/// an entry of a later term, whose leader had all committed entries (ADR 0057).
+///
+/// # Errors
+/// The directory is in use, or its vote or snapshot cannot be read or written.
+pub fn note_possible_loss(disk: &dyn Disk, data_directory: &Path) -> Result<(), OpenError> {
+    let _lock = disk.lock(&data_directory.join("lock"))?;
+    // Of two voters each has all committed entries, and neither is elected without the other.
+    let saved = saved(disk, data_directory)?.filter(|saved| saved.snapshot.membership.voters.len() > 2);
+    let Some(Saved { vote: Some(Vote { term, .. }), .. }) = saved else { return Ok(()) };
+    lost_entry::write(disk, data_directory, Some((term, u64::MAX)))?;
+    // The others begin that term as soon as the node returns. It would otherwise be without a vote until the leader fails.
+    Ok(vote::write(disk, data_directory, Vote { term: term + 1, voted_for: 0 })?)
 }
