@@ -35,6 +35,18 @@ pub struct InvalidRecord {
     pub cause: String,
 }
 
+impl InvalidRecord {
+    /// Quotes nothing of the record: the status of the cluster shows this error to users without a right to any subject.
+    pub(crate) fn undecodable(offset: i64, error: &(dyn std::error::Error + 'static)) -> Self {
+        let cause = match error.downcast_ref::<serde_json::Error>() {
+            Some(error) if error.is_data() => "a field of its key or value is missing or wrong",
+            Some(_) => "its key or value is not JSON",
+            None => "its subject is malformed",
+        };
+        Self { offset, cause: cause.to_owned() }
+    }
+}
+
 /// The new value of one key. `None` removes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {

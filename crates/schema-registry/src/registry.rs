@@ -43,7 +43,7 @@ impl Registry {
         if offset < self.end_offset {
             return Ok(());
         }
-        let change = Change::decode(key, value).map_err(|cause| InvalidRecord { offset, cause: cause.to_string() })?;
+        let change = Change::decode(key, value).map_err(|cause| InvalidRecord::undecodable(offset, &*cause))?;
         if let Some(Change::Version(key, new)) = &change
             && let Some(old) = self.state.entry(key)
             && new.as_ref().is_none_or(|new| new.content != old.version.content)

@@ -322,7 +322,7 @@ def an_invalid_record_stops_all_changes(cx):
     cx.topic(name=TOPIC, configs={**fixed, UNFINISHED: "test"})
     version = {"subject": "b", "version": 1, "id": 9, "schema": '"long"'}
     key = json.dumps({"keytype": "SCHEMA", "subject": "b", "version": 1, "magic": 1}).encode()
-    records = [(b'{"keytype":"OF_A_LATER_VERSION"}', b"?", []), (key, json.dumps(version).encode(), []), (key, b"{", [])]
+    records = [(b'{"keytype":"OF_A_LATER_VERSION"}', b"?", []), (key, json.dumps(version).encode(), []), (key, b'"salaries"', [])]
     equal(produce(cx.broker, TOPIC, b"chronik restore 1" + batch(records))[0], 0)
     assert "is being restored" in registry.ask("GET", "/schemas/ids/1")[1]["message"]
     commands.run(cx, "topic", "set", TOPIC, "--unset", UNFINISHED)
@@ -340,6 +340,7 @@ def an_invalid_record_stops_all_changes(cx):
     equal(http.document(cx.broker, "/clusterz")[1]["verdict"], "UNAVAILABLE")
     problem = problems()["INVALID_SCHEMA_RECORD"]
     assert problem["severity"] == "UNAVAILABLE" and "offset 2 of __schemas" in problem["title"], problem
+    assert "salaries" not in problem["title"], "the status needs no right to subjects"
     commands.run(cx, "topic", "delete", TOPIC, "--yes")
     assert "INVALID_SCHEMA_RECORD" not in problems()
     equal(registry.register("c", '"int"'), 1)
