@@ -8,7 +8,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `activity`, `api`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `reader`, `tier_status`, `writer`
-//! - `decode`, `leader_silence`, `links`, `stored_users`, `transaction_age`
+//! - `decode`, `leader_silence`, `links`, `offline_coordinators`, `stored_users`, `transaction_age`
 //! - `assignment`, `frame`
 //! - `api_versions`, `consumer_protocol`, `produce`, `throttle`
 //! - `fetch`
@@ -29,6 +29,7 @@ mod leader_silence;
 pub mod links;
 pub mod members;
 pub mod messages;
+mod offline_coordinators;
 pub mod produce;
 mod reader;
 pub mod stored_users;
@@ -50,6 +51,7 @@ pub use frame::{
 };
 pub use kafka_wire_core::{StrBytes, Uuid};
 pub use leader_silence::{leader_silence, of_leader_silence};
+pub use offline_coordinators::{has_offline_coordinators, of_offline_coordinators};
 pub use throttle::throttle_time_position;
 pub use tier_status::{tier_status, with_tier_status};
 pub use transaction_age::{of_transaction_age, transaction_age};

@@ -9,7 +9,9 @@ from harness.api import Api
 from harness.context import equal, eventually
 from harness.groups import OFFSETS_TOPIC
 from harness.registry import breadth, case
+from harness.security import start_secured
 
+from cases.backup_access import run_as
 from cases.cluster_handover import move, reasons
 
 INCOMPLETE = 11
@@ -86,6 +88,20 @@ def the_last_node_does_not_present_old_metadata_as_current(cx):
     assert "no metadata leader" in page["warnings"][0], page
     for arguments in ["topic", "list", "-o", "wide"], ["cluster", "elect", "--unclean", "--topic", topic]:
         assert "may be out of date" in commands.run(cx, *arguments, code=INCOMPLETE).error
+
+
+@breadth
+@case(nodes=3, only_chronik=True, settings=ONE_COORDINATOR, timeout_s=200)
+def a_user_without_rights_to_topics_learns_that_groups_are_missing(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    security.add_user("alice")
+    commands.run(cx, "acl", "add", "--user", "alice", "--operation", "Describe", "--group", "readers")
+    commit(cx, cx.topic(), [0])
+    coordinator = cx.cluster.leader(OFFSETS_TOPIC)
+    move(cx, [OFFSETS_TOPIC], str(coordinator.node_id))
+    assert "readers" in run_as(cx, security, "alice", "group list").out
+    coordinator.stop()
+    eventually(lambda: "groups may be missing" in run_as(cx, security, "alice", "group list", code=INCOMPLETE).error, "the warning")
 
 
 @case(only_chronik=True)

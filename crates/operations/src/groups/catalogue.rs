@@ -87,6 +87,7 @@ impl Catalogue {
                     continue;
                 }
             };
+            catalogue.lacks_coordinator |= chronik_client::has_offline_coordinators(&response.unknown_tagged_fields);
             catalogue.groups.extend(response.groups.iter().map(|group| {
                 let listed = Listed {
                     name: group.group_id.to_string(),

@@ -3,7 +3,9 @@
 //! KIP-518 (filter by state, v4), KIP-848 (filter by type, v5). A state or type that nobody knows filters everything out.
 
 use chronik_state::group;
-use chronik_wire::message;
+use chronik_state::metadata::record::NO_LEADER;
+use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
+use chronik_wire::{message, of_offline_coordinators};
 use chronik_wire::messages::list_groups_response::ListedGroup;
 use chronik_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
@@ -14,6 +16,9 @@ use crate::reply::Reply;
 use crate::request::{Request, serves};
 
 serves!(ListGroups, GroupApis, InHandler);
+
+/// The first version with tagged fields.
+const FLEXIBLE: i16 = 3;
 
 async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: ListGroupsRequest = request.decode()?;
@@ -26,11 +31,17 @@ async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let is_visible = |group: &group::ListedGroup| sees_all || may_describe(Resource::Group(&group.group_id));
     let response = match looked.await {
         Ok(groups) => message!(ListGroupsResponse {
-            groups: groups.into_iter().flatten().filter(is_visible).map(listed).collect()
+            groups: groups.into_iter().flatten().filter(is_visible).map(listed).collect(),
+            unknown_tagged_fields: of_offline_coordinators(request.version() >= FLEXIBLE && lacks_coordinator(request.apis)),
         }),
         Err(error) => message!(ListGroupsResponse { error_code: error.code() }),
     };
     request.reply(&response)
+}
+
+fn lacks_coordinator(apis: &GroupApis) -> bool {
+    let image = apis.metadata.image();
+    image.topic(CONSUMER_OFFSETS).is_some_and(|topic| topic.partitions.values().any(|found| found.leader == NO_LEADER))
 }
 
 fn listed(group: group::ListedGroup) -> ListedGroup {
