@@ -314,3 +314,15 @@ fn the_chart_has_the_version_of_the_program() {
         assert!(chart.contains(&line), "the chart lacks {line}");
     }
 }
+
+#[test]
+fn the_charts_job_deletes_old_backups_after_an_incomplete_one_and_then_fails() {
+    let template = read("packaging/helm/chronik/templates/backup-cronjob.yaml");
+    let script = template.rsplit_once("- |\n").unwrap().1.replace("{{- end }}", "");
+    let script = script.replace("chronik-server", "program").replace("| default", "");
+    for (code, commands) in [(0, "create\ndelete\n"), (11, "create\ndelete\n"), (1, "create\n")] {
+        let script = format!("program() {{ echo $2; [ $2 = delete ] || return {code}; }}\n{script}");
+        let run = std::process::Command::new("/bin/sh").args(["-ec", &script]).output().unwrap();
+        assert_eq!((run.status.code(), &*String::from_utf8_lossy(&run.stdout)), (Some(code), commands));
+    }
+}

@@ -62,7 +62,7 @@ backup:
   credentialsSecret: ""
   # For credentials by workload identity.
   serviceAccountName: ""
-  # Older backups are deleted after a backup has succeeded.
+  # Older backups are deleted after a backup is stored. An incomplete one fails the job, and replaces no complete one.
   keep: 7
 
 persistence:

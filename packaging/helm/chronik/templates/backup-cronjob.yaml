@@ -21,6 +21,12 @@ spec:
     spec:
       # A repeated backup uploads only the records that the store lacks.
       backoffLimit: 2
+      {{- if semverCompare ">=1.26-0" .Capabilities.KubeVersion.Version }}
+      # A repetition would be incomplete again, and replace the backups of earlier days.
+      podFailurePolicy:
+        rules:
+          - {action: FailJob, onExitCodes: {operator: In, values: [11]}}
+      {{- end }}
       template:
         metadata:
           # The services and the disruption budget must not select this pod.
@@ -70,6 +76,10 @@ spec:
                 - /bin/sh
                 - -ec
                 - |
-                  chronik-server backup create --config /etc/chronik/chronik.toml --store "$STORE"
+                  created=0
+                  chronik-server backup create --config /etc/chronik/chronik.toml --store "$STORE" || created=$?
+                  # 11: the backup is stored, but incomplete. It replaces only other incomplete ones.
+                  [ $created = 0 ] || [ $created = 11 ] || exit $created
                   chronik-server backup delete --config /etc/chronik/chronik.toml --store "$STORE" --keep {{ $backup.keep | default 7 }} --yes
+                  exit $created
 {{- end }}
