@@ -27,10 +27,11 @@ pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
         return Exit::Configuration;
     }
     directories().for_each(|directory| print::problems(private::exposed(directory).as_slice()));
-    let notes =
-        [loaded.detected_id().map(|text| format!("note: {text}")), members_note(&loaded), untried(&loaded, online)];
+    let untried = untried(&loaded, online);
+    let verdict = if untried.is_some() { "valid as far as tried" } else { "valid" };
+    let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note(&loaded), untried];
     notes.iter().flatten().for_each(|note| print::remark(note));
-    print::out(&format!("configuration valid: {}\n", print::source(&loaded)));
+    print::out(&format!("configuration {verdict}: {}\n", print::source(&loaded)));
     if !online {
         return Exit::Done;
     }

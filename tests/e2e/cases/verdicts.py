@@ -110,6 +110,15 @@ def config_check_refuses_a_directory_below_a_file(cx):
     assert "is a file" in ended.error and not ended.out, ended
 
 
+@case(only_chronik=True)
+def config_check_does_not_vouch_for_a_store_that_it_has_not_tried(cx):
+    store, path = cx.directory / "store", cx.directory / "tiered.toml"
+    store.mkdir(parents=True)
+    path.write_text(f'[tier]\nurl = "file://{store}"\n')
+    for flags, verdict in ([], "valid as far as tried:"), (["--online"], "valid:"):
+        assert verdict in commands.run(cx, "config", "check", "-c", path, *flags, bootstrap=False).out
+
+
 def spread_topic(cx):
     """Returns a topic with one partition and one unread record on each node, and the coordinator of its group."""
     topic = cx.name()

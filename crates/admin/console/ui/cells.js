@@ -36,6 +36,8 @@ export function groupState(state) {
   return html`<${Status} tone=${tone}>${name}<//>`;
 }
 
+export const IN_OFFSETS = "Counted in offsets, so it includes transaction markers, and aborted or compacted records";
+
 /** @param {Offset | null} records */
 export function lagRecords(records) {
   return records ? count(records) : html`<span class="muted">${count(records)}</span>`;

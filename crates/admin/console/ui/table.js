@@ -15,6 +15,7 @@ import { loaded, Notice, sentence } from "./page.js";
  * @template T
  * @typedef {object} Column
  * @property {string} title
+ * @property {string} [hint] The tooltip of the title.
  * @property {(row: T) => Children} cell
  * @property {string} [sort] The key by which the node sorts.
  * @property {"number" | "actions" | "name"} [kind] A number is aligned right; a name may wrap; actions hide their title.
@@ -77,7 +78,7 @@ function Table({ label, rows, total, pageRows = PAGE_ROWS, paging, columns }) {
     const descends = order ? order === "ascending" : kind === "number";
     const text = kind === "actions" ? html`<span class="hidden-label">${title}</span>` : title;
     const arrow = order && html`<${Icon} name=${order === "ascending" ? "up" : "down"} />`;
-    return html`<th scope="col" class=${styleOf(column)} aria-sort=${order}>
+    return html`<th scope="col" class=${styleOf(column)} aria-sort=${order} title=${column.hint}>
       ${sort ? html`<button type="button" onClick=${() => paging.setSort?.(descends ? `-${sort}` : sort)}>${text}${arrow}</button>` : text}
     </th>`;
   };

@@ -13,7 +13,7 @@ pub(crate) enum GroupCommand {
     /// List groups with their states
     #[command(visible_alias = "ls")]
     List(ListArguments),
-    /// Show members, committed offsets and lag of groups
+    /// Show members, committed offsets and lag of groups. A lag counts offsets, also those of transaction markers
     Describe(DescribeArguments),
     /// Delete groups with their committed offsets, or only their offsets in some topics
     #[command(visible_alias = "rm")]

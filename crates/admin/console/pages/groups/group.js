@@ -8,7 +8,7 @@ import { useList, usePolled } from "../../lib/list.js";
 import { useAction } from "../../lib/resource.js";
 import { link, navigate } from "../../lib/route.js";
 import { SessionContext, useMayChange } from "../../lib/session.js";
-import { groupState, lagRecords, lagTime, ranges, topicLink, topicLinks } from "../../ui/cells.js";
+import { groupState, IN_OFFSETS, lagRecords, lagTime, ranges, topicLink, topicLinks } from "../../ui/cells.js";
 import { Chart } from "../../ui/chart.js";
 import { Badge, Button, Meter } from "../../ui/controls.js";
 import { DeleteDialog, useDialog } from "../../ui/dialog.js";
@@ -124,7 +124,7 @@ export function GroupPage({ name, query }) {
       ({ lag_records, lag_ms, members, assignor, partitions, topics, coordinator }) =>
         html` <${Figures}
             items=${[
-              ["Lag", lagRecords(lag_records), "records"],
+              ["Lag", lagRecords(lag_records), "offsets"],
               ["Behind by", lagTime(lag_ms), "wait of the oldest unread record"],
               ["Members", count(members), assignor && `assignor ${assignor}`],
               ["Partitions", count(partitions), topics.length > 0 && html`of ${topicLinks(topics)}`],
@@ -220,6 +220,7 @@ function Offsets({ target }) {
         title: "Lag",
         kind: "number",
         sort: "lag_records",
+        hint: IN_OFFSETS,
         cell: (one) => html`${lagRecords(one.lag_records)} <${Meter} fraction=${Number(one.lag_records) / worst} />`,
       },
       { title: "Behind by", kind: "number", isMinor: true, cell: (one) => lagTime(one.lag_ms) },
@@ -250,7 +251,7 @@ function Members({ target }) {
         },
         { title: "Host", isMinor: true, cell: (member) => member.host },
         { title: "Partitions", kind: "name", cell: assigned },
-        { title: "Lag", kind: "number", sort: "lag_records", cell: (member) => lagRecords(member.lag_records) },
+        { title: "Lag", kind: "number", sort: "lag_records", hint: IN_OFFSETS, cell: (member) => lagRecords(member.lag_records) },
       ],
     )}
   <//>`;

@@ -4,7 +4,7 @@ import { count, label } from "../../lib/format.js";
 import { html } from "../../lib/html.js";
 import { useList } from "../../lib/list.js";
 import { replaceQuery } from "../../lib/route.js";
-import { groupLink, groupState, lagRecords, lagTime, topicLinks } from "../../ui/cells.js";
+import { groupLink, groupState, IN_OFFSETS, lagRecords, lagTime, topicLinks } from "../../ui/cells.js";
 import { Badge, Filter, Segments } from "../../ui/controls.js";
 import { Card, Empty, Header } from "../../ui/page.js";
 import { listTable } from "../../ui/table.js";
@@ -55,7 +55,7 @@ export function GroupsPage({ query }) {
         { title: "Members", kind: "number", sort: "members", isMinor: true, cell: (group) => count(group.members) },
         { title: "Topics", kind: "name", isMinor: true, cell: (group) => topicLinks(group.topics) },
         { title: "Trend", isMinor: true, cell: (group) => sparkline(group.lag_trend.map(Number)) },
-        { title: "Lag", kind: "number", sort: "lag_records", cell: (group) => lagRecords(group.lag_records) },
+        { title: "Lag", kind: "number", sort: "lag_records", hint: IN_OFFSETS, cell: (group) => lagRecords(group.lag_records) },
         { title: "Behind by", kind: "number", cell: (group) => lagTime(group.lag_ms) },
       ])}
     <//>`;

@@ -7,7 +7,7 @@ import { useList } from "../../lib/list.js";
 import { useForm } from "../../lib/resource.js";
 import { link, navigate, replaceQuery } from "../../lib/route.js";
 import { useMayChange } from "../../lib/session.js";
-import { lagRecords, topicLink } from "../../ui/cells.js";
+import { IN_OFFSETS, lagRecords, topicLink } from "../../ui/cells.js";
 import { Badge, Button, Checkbox, Field, Filter } from "../../ui/controls.js";
 import { FormDialog, useDialog } from "../../ui/dialog.js";
 import { Card, Empty, Header } from "../../ui/page.js";
@@ -67,11 +67,11 @@ export function TopicsPage({ query }) {
           isMinor: true,
           cell: (topic) => html`${count(topic.partitions)} <span class="muted" title="Replicas">× ${topic.replication_factor}</span>`,
         },
-        { title: "Records", kind: "number", sort: "records", cell: (topic) => count(topic.records) },
+        { title: "Records", kind: "number", sort: "records", hint: IN_OFFSETS, cell: (topic) => count(topic.records) },
         { title: "Rate", kind: "number", sort: "records_per_second", isMinor: true, cell: (topic) => rate(topic.records_per_second) },
         { title: "On disk", kind: "number", sort: "disk_bytes", isMinor: true, cell: (topic) => bytes(topic.disk_bytes) },
         { title: "In the store", kind: "number", sort: "store_bytes", isMinor: true, cell: (topic) => storeBytes(topic.store_bytes) },
-        { title: "Worst lag", kind: "number", sort: "lag_records", cell: worstLag },
+        { title: "Worst lag", kind: "number", sort: "lag_records", hint: IN_OFFSETS, cell: worstLag },
         {
           title: "Last record",
           kind: "number",

@@ -7,7 +7,7 @@ import { useList, usePolled } from "../../lib/list.js";
 import { useForm } from "../../lib/resource.js";
 import { link, navigate } from "../../lib/route.js";
 import { useMayChange } from "../../lib/session.js";
-import { groupLink, groupState, lagRecords, lagTime } from "../../ui/cells.js";
+import { groupLink, groupState, IN_OFFSETS, lagRecords, lagTime } from "../../ui/cells.js";
 import { Badge, Button, Field } from "../../ui/controls.js";
 import { DeleteDialog, FormDialog, useDialog } from "../../ui/dialog.js";
 import { Card, Empty, Figures, Header, loaded, Tabs } from "../../ui/page.js";
@@ -70,7 +70,7 @@ export function TopicPage({ name, query }) {
       (topic) =>
         html` <${Figures}
             items=${[
-              ["Records", count(topic.records), `in ${plural(topic.partitions, "partition")}`],
+              ["Records", count(topic.records), `offsets in ${plural(topic.partitions, "partition")}`],
               ["Rate", rate(topic.records_per_second), "in the last minute"],
               ["On disk", bytes(topic.disk_bytes), `with ${plural(topic.replication_factor, "replica")}`],
               ["In the store", storeBytes(topic.store_bytes)],
@@ -113,7 +113,7 @@ function Partitions({ name }) {
       { title: "Replicas", cell: replicas },
       { title: "Start offset", kind: "number", isMinor: true, cell: (one) => count(one.start_offset) },
       { title: "End offset", kind: "number", cell: (one) => count(one.end_offset) },
-      { title: "Records", kind: "number", sort: "records", isMinor: true, cell: (one) => count(one.records) },
+      { title: "Records", kind: "number", sort: "records", hint: IN_OFFSETS, isMinor: true, cell: (one) => count(one.records) },
       { title: "Rate", kind: "number", sort: "records_per_second", isMinor: true, cell: (one) => rate(one.records_per_second) },
       { title: "On disk", kind: "number", sort: "disk_bytes", cell: (one) => bytes(one.disk_bytes) },
       { title: "In the store", kind: "number", isMinor: true, cell: (one) => storeBytes(one.store_bytes) },
@@ -145,7 +145,7 @@ function Groups({ name }) {
       { title: "Group", kind: "name", sort: "name", cell: (group) => html`<strong>${groupLink(group.name)}</strong>` },
       { title: "Kind", isMinor: true, cell: (group) => label(group.type) },
       { title: "State", cell: (group) => groupState(group.state) },
-      { title: "Lag", kind: "number", sort: "lag_records", cell: (group) => lagRecords(group.lag_records) },
+      { title: "Lag", kind: "number", sort: "lag_records", hint: IN_OFFSETS, cell: (group) => lagRecords(group.lag_records) },
       { title: "Behind by", kind: "number", cell: (group) => lagTime(group.lag_ms) },
     ])}
   <//>`;
