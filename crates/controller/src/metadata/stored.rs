@@ -7,7 +7,9 @@ use chronik_log::committed::CommittedIndex;
 use chronik_log::disk::Disk;
 use chronik_log::vote::{self, Vote};
 use chronik_log::{Identity, Storage, snapshot};
-use chronik_metadata_raft::{Journal, OpenError, Saved, check_whole, decision, each_record, founded_alone, lost_entry, offset_of, saved};
+use chronik_metadata_raft::{
+    Journal, OpenError, Saved, check_whole, decision, each_record, founded_alone, lost_entry, offset_of, saved,
+};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;

@@ -8,7 +8,8 @@ use chronik_consensus::{Payload, SavedSnapshot};
 use chronik_log::disk::RealDisk;
 use chronik_log::vote::{self, Vote};
 use chronik_log::{
-    AcceptedLoss, CopyingDisk, Identity, PartitionLog, Storage, StorageError, StorageOptions, WalDirectoryError, find_wal_directory, mark,
+    AcceptedLoss, CopyingDisk, Identity, PartitionLog, Storage, StorageError, StorageOptions, WalDirectoryError,
+    find_wal_directory, mark,
 };
 use chronik_metadata_raft::{Journal, Saved, check_whole, decision, lost_entry, offset_of};
 use chronik_runtime::clock::now_ms;
@@ -100,7 +101,8 @@ impl Directory {
     }
 
     pub(super) fn write_snapshot(&self, snapshot: &SavedSnapshot) -> Result<(), RecoverError> {
-        chronik_metadata_raft::snapshot::write(self.storage.disk(), &self.path, snapshot, false).map_err(failed(&self.path))
+        chronik_metadata_raft::snapshot::write(self.storage.disk(), &self.path, snapshot, false)
+            .map_err(failed(&self.path))
     }
 
     /// Makes all other files fit the snapshot. `metadata/committed` stays: a snapshot overrides a lower index.

@@ -5,9 +5,9 @@
 use chronik_state::group;
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
-use chronik_wire::{message, of_offline_coordinators};
 use chronik_wire::messages::list_groups_response::ListedGroup;
 use chronik_wire::messages::{ListGroupsRequest, ListGroupsResponse};
+use chronik_wire::{message, of_offline_coordinators};
 
 use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
@@ -32,7 +32,9 @@ async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let response = match looked.await {
         Ok(groups) => message!(ListGroupsResponse {
             groups: groups.into_iter().flatten().filter(is_visible).map(listed).collect(),
-            unknown_tagged_fields: of_offline_coordinators(request.version() >= FLEXIBLE && lacks_coordinator(request.apis)),
+            unknown_tagged_fields: of_offline_coordinators(
+                request.version() >= FLEXIBLE && lacks_coordinator(request.apis)
+            ),
         }),
         Err(error) => message!(ListGroupsResponse { error_code: error.code() }),
     };
