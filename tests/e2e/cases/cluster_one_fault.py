@@ -12,6 +12,7 @@ from cases.cluster_elections import NO_LEADER, VALUES, has_line, read, restore, 
 
 # Longer than an election waits for a crashed replica.
 LATE_S = 20
+COMMITTED = "metadata/committed"
 
 
 @breadth
@@ -87,14 +88,11 @@ def a_node_whose_log_a_repair_has_cut_elects_no_node_that_is_behind(cx):
     cluster = cx.cluster
     intact, repaired, behind = cluster.nodes
     behind.stop()
-    committed = repaired.data_dir / "metadata/committed"
-    before = committed.read_bytes()
+    committed = (repaired.data_dir / COMMITTED).read_bytes()
     topic = topic_on(cx, [1, 2])
     write(cx, topic, VALUES)
     cluster.kill()
-    # As after a power cut: this file is synced only for changes of the members.
-    committed.write_bytes(before)
-    cut_log_at(cx, repaired, topic.encode())
+    cut_log_at(cx, repaired, topic.encode(), committed)
     for node in repaired, behind:
         node.launch()
     time.sleep(LATE_S)
@@ -109,10 +107,11 @@ def a_node_whose_log_a_repair_has_cut_votes_again_after_its_return(cx):
     cluster = cx.cluster
     repaired, _ = cluster.others(cluster.metadata_leader())
     topic = topic_on(cx, [repaired.node_id, *(node.node_id for node in cluster.others(repaired))])
+    committed = (repaired.data_dir / COMMITTED).read_bytes()
     for values in VALUES[:50], VALUES[50:]:
         write(cx, topic, values)
     repaired.kill()
-    cut_log_at(cx, repaired, VALUES[0])
+    cut_log_at(cx, repaired, VALUES[0], committed)
     cluster.come_back([repaired])
     cluster.wait_in_sync(topic)
     until(lambda: not (repaired.data_dir / "metadata/lost-term").exists(), "the node has its vote back")
@@ -172,8 +171,10 @@ def a_metadata_leader_that_misses_two_nodes_gives_way(cx):
     equal(read(cx, topic, len(VALUES)), VALUES)
 
 
-def cut_log_at(cx, node, text):
+def cut_log_at(cx, node, text, committed):
     """Damages the entries of the write-ahead log that contain `text`, and lets `repair` give them up."""
+    # As after a power cut: this file is not synced at every commit.
+    (node.data_dir / COMMITTED).write_bytes(committed)
     for path in node.data_dir.glob("wal/*.wal"):
         path.write_bytes(path.read_bytes().replace(text, bytes(len(text))))
     print(commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).out)
