@@ -20,7 +20,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 
-from harness import frozen, registry, report
+from harness import frozen, registry, released, report
 from harness.context import BROKERS, Context
 from harness.report import FAILED, PASSED, SKIPPED
 
@@ -30,6 +30,8 @@ EXIT_SKIPPED = 75
 REPEATED_LINES = 40
 # In the directory of a case: the CPU seconds of its process and of the processes that it has waited for.
 CPU_FILE = "cpu-seconds"
+# In the directory of a skipped case: the commit of the released program that it needs.
+MISSING_FILE = "missing-program"
 # Most cases wait longer than they compute. The range of ports suffices for six clusters.
 JOBS = min(len(os.sched_getaffinity(0)) + 1, 6)
 
@@ -59,8 +61,8 @@ def parse():
     parser.add_argument("--against", choices=BROKERS, default="chronik")
     parser.add_argument("--only", action="append", default=[], metavar="PART", help="cases whose name contains this, also those marked @breadth")
     kinds = parser.add_mutually_exclusive_group()
-    kinds.add_argument("--all", action="store_true", help="also the cases marked @breadth")
-    kinds.add_argument("--breadth", action="store_true", help="only the cases marked @breadth")
+    kinds.add_argument("--all", action="store_true", help="also the cases marked @breadth; builds missing released programs")
+    kinds.add_argument("--breadth", action="store_true", help="only the cases marked @breadth; builds missing released programs")
     kinds.add_argument("--gate", action="store_true", help="no case marked @breadth, even if --only names it")
     parser.add_argument("--list", action="store_true", help="print the names of the cases and their marks")
     parser.add_argument("--needs", action="store_true", help="print the tools that the selected cases declare")
@@ -91,6 +93,8 @@ def run_child(case, arguments):
         case.run(context)
     except registry.Skipped as skipped:
         print(skipped)
+        if isinstance(skipped, released.ProgramMissing):
+            (context.directory / MISSING_FILE).write_text(skipped.commit)
         code = EXIT_SKIPPED
     except BaseException:
         traceback.print_exc()
@@ -117,6 +121,8 @@ class Run:
         try:
             with concurrent.futures.ThreadPoolExecutor(self.arguments.jobs) as pool:
                 results = list(pool.map(self.one, self.cases))
+                if self.arguments.all or self.arguments.breadth:
+                    results = self.with_built_programs(pool, results)
         finally:
             for broker in self.shared.values():
                 broker.kill()
@@ -133,6 +139,20 @@ class Run:
             print(summary, end="")
         return 0 if results and all(result.verdict != FAILED for result in results) else 1
 
+    def with_built_programs(self, pool, results):
+        """Builds each released program that cases have missed, while no case runs, and repeats those cases."""
+        while commit := next((result.missing for result in results if result.missing), None):
+            waiting = [result.case for result in results if result.missing == commit]
+            results = [result for result in results if result.missing != commit]
+            self.say(f"building the released program of commit {commit}, which takes minutes")
+            try:
+                released.build(commit)
+            except released.BuildFailed as failure:
+                results += [report.Result(case, FAILED, str(failure), 0.0, 0.0) for case in waiting]
+            else:
+                results += pool.map(self.one, waiting)
+        return results
+
     def one(self, case):
         directory = self.root / case.name.replace("::", "-")
         directory.mkdir()
@@ -140,7 +160,8 @@ class Run:
         verdict, output = self.in_child(case, directory)
         # A case that has timed out leaves no such file.
         cpu_s = float((directory / CPU_FILE).read_text()) if (directory / CPU_FILE).exists() else 0.0
-        result = report.Result(case, verdict, output, time.monotonic() - started, cpu_s)
+        missing = (directory / MISSING_FILE).read_text() if (directory / MISSING_FILE).exists() else ""
+        result = report.Result(case, verdict, output, time.monotonic() - started, cpu_s, missing)
         if verdict == PASSED:
             output = without_client_log(output) if self.arguments.show else ""
         shown = f"\n{indent(output)}" if output else ""

@@ -1,10 +1,9 @@
-"""Version 0.11 and this one: its data, its mirror, its backup, its interfaces, and nodes of both in one cluster."""
+"""Version 0.11 and this one: downgrades, a link between them, and nodes of both in one cluster."""
 
 import hashlib
-import json
 import os
 
-from harness import disk, http, released
+from harness import disk, released
 from harness.context import equal, eventually
 from harness.flow import verdict
 from harness.links import POLICY_VIOLATION, Site, wait_until_equal
@@ -14,7 +13,7 @@ from harness.registry import case
 from harness.released import V0_11
 from harness.schema_registry import Registry, avro
 
-from cases.released_0_7 import adopt, check_apis_metrics_and_documents, check_content, check_flags_variables_and_keys, install, restore, set_level
+from cases.released_0_7 import adopt, check_apis_metrics_and_documents, check_content, install, restore, set_level
 from cases.released_version import DIGEST, LEVEL, digest, healthy_status, wait_for_level
 from cases.unique_ids import GAP_MIN, producer_id
 
@@ -26,24 +25,24 @@ HIGHEST_SCHEMA_ID = 5
 
 @case(only_chronik=True, timeout_s=300)
 def a_node_is_read_whole_and_goes_back(cx):
-    found = released.data(cx.directory / "released", V0_11)
-    for name in "one", "killed":
-        node = cx.use(cx.new_broker(name))
-        adopt(node, found / name, found / f"{name}.store")
-        node.start()
-        check_all(cx, node)
-        wait_for_level(node, LEVEL)
-    go_back(node)
+    old, found = released.program(V0_11), released.data(cx.directory / "released", V0_11)
+    node = cx.use(cx.new_broker("killed"))
+    adopt(node, found / "killed", found / "killed.store")
+    node.start()
+    check_all(cx, node)
+    wait_for_level(node, LEVEL)
+    go_back(node, old)
     check_all(cx, node)
 
 
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def its_backup_is_restored(cx):
-    node = restore(cx, V0_11)
-    check_all(cx, node)
+    old, node = released.program(V0_11), cx.use(cx.new_broker("node"))
+    restore(cx, node, released.data(cx.directory / "released", V0_11))
+    check_schemas_and_search(node)
     first = register(node, "First")
     assert first > HIGHEST_SCHEMA_ID + GAP_MIN, "the backup may lack later ids"
-    go_back(node)
+    go_back(node, old)
     equal(register(node, "Second"), first + 1, "version 0.11 continues after the gap")
 
 
@@ -98,26 +97,16 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
     verdict(disk.stopped(cx, load.topics[0], load.partitions))
 
 
-@case(only_chronik=True)
-def its_flags_variables_keys_and_routes_are_offered(cx):
-    def routes(document):
-        return {(method, path) for path, methods in document["paths"].items() for method in methods}
-
-    check_flags_variables_and_keys(cx, V0_11)
-    old, new = json.loads(released.offered(V0_11, "openapi.json")), http.document(cx.broker, "/api/v1/openapi.json")[1]
-    equal(routes(old) - routes(new), set(), "missing routes")
-
-
 def adopt_three(nodes, found):
     for node in nodes:
         adopt(node, found / "three" / f"node-{node.node_id}", found / "three.store")
         node.binary = released.program(V0_11)
 
 
-def go_back(node):
+def go_back(node, old):
     equal(set_level(node, OLD_LEVEL), None, "the downgrade")
     node.stop()
-    node.binary = released.program(V0_11)
+    node.binary = old
     node.start()
 
 

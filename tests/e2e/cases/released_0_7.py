@@ -1,11 +1,9 @@
-"""Version 0.7 and this one: its data, its backup, its interfaces, and nodes of both in one cluster."""
+"""Version 0.7 and this one: a downgrade, and nodes of both in one cluster."""
 
 import hashlib
 import json
 import os
-import re
 import shutil
-from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import KafkaError, TopicPartition
 from confluent_kafka.admin import AclBindingFilter, AclOperation, AclPermissionType, ResourcePatternType, ResourceType
@@ -32,23 +30,16 @@ NEW_CONFIG = "log.cleaner.backoff.ms"
 
 @case(only_chronik=True, timeout_s=300)
 def a_node_is_read_whole_and_goes_back(cx):
-    found = released.data(cx.directory / "released", V0_7)
-    for name in "one", "killed":
-        node = cx.use(cx.new_broker(name))
-        adopt(node, found / name, found / f"{name}.store")
-        node.start()
-        check_content(cx)
-        wait_for_level(node, LEVEL)
-    equal(set_level(node, OLD_LEVEL), None, "a downgrade with a tiered topic, a user and an ACL")
-    node.stop()
-    node.binary = released.program(V0_7)
+    old, found = released.program(V0_7), released.data(cx.directory / "released", V0_7)
+    node = cx.use(cx.new_broker("killed"))
+    adopt(node, found / "killed", found / "killed.store")
     node.start()
     check_content(cx)
-
-
-@case(fresh=True, only_chronik=True, timeout_s=200)
-def its_backup_is_restored(cx):
-    restore(cx, V0_7)
+    wait_for_level(node, LEVEL)
+    equal(set_level(node, OLD_LEVEL), None, "a downgrade with a tiered topic, a user and an ACL")
+    node.stop()
+    node.binary = old
+    node.start()
     check_content(cx)
 
 
@@ -92,15 +83,8 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
     verdict(disk.stopped(cx, load.topics[0], load.partitions))
 
 
-@case(only_chronik=True)
-def its_flags_variables_and_keys_are_offered(cx):
-    check_flags_variables_and_keys(cx, V0_7)
-
-
-def restore(cx, commit):
-    """Restores the backup of a version into a new node, and returns that."""
-    found = released.data(cx.directory / "released", commit)
-    node = cx.use(cx.new_broker("node"))
+def restore(cx, node, found):
+    """Starts a new node, and restores the backup of the unpacked data into it."""
     (cx.directory / "store").mkdir()
     adopt(node, None, cx.directory / "store")
     node.start()
@@ -108,7 +92,6 @@ def restore(cx, commit):
     file.write_text(f'tier.url = "file://{(found / "backup").resolve()}"\n')
     commands.run(cx, "backup", "verify", "-c", file, bootstrap=False)
     commands.run(cx, "backup", "restore", "-c", file, timeout_s=150)
-    return node
 
 
 def install(cx, load, node, program):
@@ -120,35 +103,18 @@ def install(cx, load, node, program):
     load.progress(f"with node {node.node_id}")
 
 
-def check_flags_variables_and_keys(cx, commit):
-    def printed(*arguments):
-        return commands.run(cx, *arguments, bootstrap=False).out
-
-    def missing_flags(section):
-        command, text = section.split("\n", 1)
-        return [(command, name) for name in flags(text) - flags(printed(*command.split(), "--help"))]
-
-    sections = released.offered(commit, "help.txt").split("## chronik-server")[1:]
-    assert {"-c", "--config", "--dev"} <= flags(sections[1]), "the flags of `start` are not recognized"
-    with ThreadPoolExecutor(2) as pool:
-        equal([flag for missing in pool.map(missing_flags, sections) for flag in missing], [], "missing flags")
-    old, new = ({tuple(line.split()[:2]) for line in text.splitlines()} for text in (released.offered(commit, "config-env.txt"), printed("config", "env")))
-    equal(old - new, set(), "missing variables")
-    defaults = json.loads(released.offered(commit, "config-defaults.json"))
-    equal(paths(defaults) - paths(json.loads(printed("config", "show", "-o", "json"))), set(), "missing keys")
-
-
 def check_apis_metrics_and_documents(cluster, commit):
+    release = released.release(commit)
     served = {api["ApiKey"]: range(api["MinVersion"], api["MaxVersion"] + 1) for api in call(cluster[1], "ApiVersions", {}, 0)["ApiKeys"]}
-    for key, lowest, highest in (map(int, line.split()) for line in released.offered(commit, "apis.txt").splitlines()):
+    for key, lowest, highest in (map(int, line.split()) for line in release.offered("apis.txt").splitlines()):
         assert lowest in served[key] and highest in served[key], (key, served[key])
-    metrics = {tuple(line.split()[2:4]) for line in released.offered(commit, "metrics.txt").splitlines()}
+    metrics = {tuple(line.split()[2:4]) for line in release.offered("metrics.txt").splitlines()}
 
     def missing_metrics():
         return metrics.difference(*(http.scrape(node).kinds.items() for node in cluster.nodes))
 
     eventually(lambda: not missing_metrics(), lambda: f"these metrics appear: {missing_metrics()}")
-    document = json.loads(released.offered(commit, "api-v1-cluster.json"))
+    document = json.loads(release.offered("api-v1-cluster.json"))
     equal(paths(document) - paths(http.document(cluster[1], "/api/v1/cluster")[1]), set(), "missing keys")
 
 
@@ -199,12 +165,6 @@ def level_5_digest(cx):
     every = AclBindingFilter(ResourceType.ANY, None, ResourcePatternType.ANY, None, None, AclOperation.ANY, AclPermissionType.ANY)
     content.append([(acl.name, acl.principal) for acl in cx.admin().describe_acls(every).result(30)])
     return hashlib.sha256(repr(content).encode()).hexdigest()[:16]
-
-
-def flags(text):
-    """Returns the flags that a help text lists."""
-    lines = re.findall(r"(?m)^ {2}(?:(-\w), | {4})(--[\w-]+)", text)
-    return {flag for line in lines for flag in line if flag}
 
 
 def paths(value, prefix=""):

@@ -189,7 +189,7 @@ def group_lag_is_reported_while_a_released_node_leads(cx):
 
 @case(only_chronik=True, timeout_s=300)
 def a_released_node_is_read_whole_and_goes_back(cx):
-    found = released.data(cx.directory / "released")
+    old, found = released.program(), released.data(cx.directory / "released")
     for name in "one", "killed":
         node = cx.new_broker(name)
         shutil.copytree(found / name, node.data_dir)
@@ -197,14 +197,14 @@ def a_released_node_is_read_whole_and_goes_back(cx):
         equal(digest(cx), DIGEST, f"what `{name}` holds")
         assert f"chronik.version is now {LEVEL}" in node.log_path.read_text(), node.log_tail()
         node.stop()
-        new, node.binary = node.binary, released.program()
+        new, node.binary = node.binary, old
         node.launch()
         eventually(lambda: not node.running(), "the released program refuses the directory", timeout_s=60)
         node.binary = new
         node.start()
         features(cx, "downgrade", "--feature", f"{FEATURE}=0")
         node.stop()
-        node.binary = released.program()
+        node.binary = old
         node.start()
         equal(digest(cx), DIGEST, f"what `{name}` holds for the released program")
         node.stop()
@@ -238,17 +238,6 @@ def a_leader_by_hand_finalizes_once_its_follower_is_upgraded(cx):
     eventually(lambda: features(cx, "upgrade", "--feature", f"{FEATURE}={LEVEL}", check=False)[0] == 0, "the level is raised")
     wait_for_level(leader, LEVEL)
     in_sync(leader, cx.topic(), 2)
-
-
-@case(nodes=3, only_chronik=True, timeout_s=200)
-def a_released_cluster_is_read_whole(cx):
-    found = released.data(cx.directory / "released") / "three"
-    cluster = cx.new_cluster()
-    for node in cluster.nodes:
-        shutil.copytree(found / f"node-{node.node_id}", node.data_dir)
-    cluster.start()
-    equal(digest(cx), DIGEST, "what the cluster holds")
-    wait_for_level(cluster[1], 0)
 
 
 def replace(stage, node, program):

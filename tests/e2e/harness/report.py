@@ -15,6 +15,8 @@ class Result:
     output: str
     wall_s: float
     cpu_s: float
+    # The commit of the released program for lack of which the case was skipped.
+    missing: str = ""
 
 
 def summary(results, against, left_out):
