@@ -8,7 +8,11 @@ permissions:
   contents: read
 
 jobs:
+  gate:
+    uses: ./.github/workflows/test.yml
+
   build:
+    needs: gate
     strategy:
       matrix:
         # The packages need the C library of the build machine or a newer one.
@@ -34,6 +38,7 @@ jobs:
           cache: false
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
+      # The packages and the image both get their program from `cargo build --release`.
       - name: Build the packages
         run: cargo xtask package
       - uses: actions/upload-artifact@v4

@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
   # These two run `cargo xtask test --all`.
   schedule:
     - cron: "17 2 * * *"
@@ -19,13 +20,16 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    # `--all` also builds the released programs.
+    timeout-minutes: 240
     env:
       SCOPE: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # With the commits of the released versions.
+          fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
           go-version-file: packaging/tools/go.mod
