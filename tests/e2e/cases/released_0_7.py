@@ -148,12 +148,17 @@ def check_content(cx):
 
 def level_5_digest(cx):
     consumer, content = cx.consumer(enable_partition_eof=True, fetch_wait_max_ms=10, fetch_queue_backoff_ms=10), []
-    for topic, partition in LEVEL_5_PARTITIONS:
-        consumer.assign([TopicPartition(topic, partition, 0)])
-        pairs = []
-        while not (message := consumer.poll(60)).error():
-            pairs.append((message.key(), message.value()))
-        equal(message.error().code(), KafkaError._PARTITION_EOF)
+    read, unfinished = {place: [] for place in LEVEL_5_PARTITIONS}, set(LEVEL_5_PARTITIONS)
+    consumer.assign([TopicPartition(*place, 0) for place in read])
+    while unfinished:
+        message = consumer.poll(60)
+        place = message.topic(), message.partition()
+        if message.error():
+            equal(message.error().code(), KafkaError._PARTITION_EOF)
+            unfinished.discard(place)
+        else:
+            read[place].append((message.key(), message.value()))
+    for (topic, _), pairs in read.items():
         content.append(sorted(pair for pair in dict(pairs).items() if pair[1] is not None) if topic == "latest" else pairs)
     consumer.close()
     for group, place in (("copier", TopicPartition("orders", 0)), ("modern", TopicPartition("ledger", 1))):

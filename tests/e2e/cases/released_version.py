@@ -294,16 +294,15 @@ def digest(cx):
     consumer = cx.consumer("billing", fetch_wait_max_ms=10, fetch_queue_backoff_ms=10)
     digest, latest = hashlib.sha256(), {}
     for topic, partitions in ("orders", 3), ("state", 2), ("rolls", 1):
-        for number in range(partitions):
-            place = TopicPartition(topic, number, 0)
-            end = end_offset(consumer, place)
-            consumer.assign([place])
-            for message in drain(consumer, [(number, end)]):
-                if topic == "state":
-                    latest[message.key()] = message.value()
-                else:
-                    content = topic, number, message.offset(), message.key(), message.value(), message.headers(), message.timestamp()[1]
-                    digest.update(repr(content).encode())
+        places = [TopicPartition(topic, number, 0) for number in range(partitions)]
+        ends = [(place.partition, end_offset(consumer, place)) for place in places]
+        consumer.assign(places)
+        for message in sorted(drain(consumer, ends), key=lambda message: message.partition()):
+            if topic == "state":
+                latest[message.key()] = message.value()
+            else:
+                content = topic, message.partition(), message.offset(), message.key(), message.value(), message.headers(), message.timestamp()[1]
+                digest.update(repr(content).encode())
     digest.update(repr(sorted((key, value) for key, value in latest.items() if value is not None)).encode())
     committed = consumer.committed([TopicPartition("orders", number) for number in range(3)], 30)
     digest.update(repr([(place.offset, place.metadata) for place in committed]).encode())
