@@ -267,7 +267,11 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, ValueError> {
             what: "the list is empty".to_owned(),
             fix: "give at least one value, or remove the key".to_owned(),
         }),
-        (Kind::Choices(_) | Kind::Principals | Kind::Texts, DeValue::Array(items)) => {
+        (Kind::Texts, DeValue::Array(items)) => {
+            let texts = items.iter().map(|item| convert(Kind::Text, item.get_ref()).map(|text| text.to_string()));
+            texts.collect::<Result<_, _>>().map(Value::Names)
+        }
+        (Kind::Choices(_) | Kind::Principals, DeValue::Array(items)) => {
             let words = items.iter().map(|item| item.get_ref().as_str().ok_or_else(|| wrong_type(kind, item.get_ref())));
             kind.parse(&words.collect::<Result<Vec<_>, _>>()?.join(if kind == Kind::Principals { ";" } else { "," }), false)
         }

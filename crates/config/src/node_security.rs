@@ -86,7 +86,7 @@ fn is_host(text: &str, further: &str) -> bool {
 fn oidc(settings: &Settings, problems: &mut Vec<Problem>) -> Option<OidcClient> {
     let client = OidcClient {
         id: text(settings, &api::CLIENT_ID)?,
-        issuer: listed(&text(settings, &security::ISSUER)?).next()?.to_owned(),
+        issuer: issuers(settings).into_iter().next()?,
         secret_file: text(settings, &api::CLIENT_SECRET_FILE).map(Into::into),
         scope: text(settings, &api::SCOPE).unwrap_or_default(),
     };
@@ -95,6 +95,11 @@ fn oidc(settings: &Settings, problems: &mut Vec<Problem>) -> Option<OidcClient> 
         problems.push(invalid(settings, &security::ISSUER, why).fix(fix));
     }
     Some(client)
+}
+
+/// Returns the accepted issuers. Commas separate only URLs: a part of a name such as `CN=login,O=Shop` is another issuer.
+pub(crate) fn issuers(settings: &Settings) -> Vec<String> {
+    settings.entry(&security::ISSUER).value.iter().flat_map(|value| value.items(|part| part.contains("://"))).collect()
 }
 
 /// Checks the secret files, and that HTTP has the certificate that it is told to use.

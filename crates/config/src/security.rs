@@ -107,15 +107,10 @@ fn oauth(settings: &Settings, problems: &mut Vec<Problem>) -> Option<OauthConfig
         |why| problems.push(invalid(settings, &keys::JWKS, why).fix("give an https URL or the path of a file"));
     Some(OauthConfig {
         jwks: KeySource::parse(&text(settings, &keys::JWKS)?).map_err(refuse).ok()?,
-        issuers: text(settings, &keys::ISSUER).as_deref().map(issuers).unwrap_or_default(),
-        audiences: text(settings, &keys::AUDIENCE).iter().flat_map(|names| listed(names)).map(str::to_owned).collect(),
+        issuers: node_security::issuers(settings),
+        audiences: settings.entry(&keys::AUDIENCE).value.iter().flat_map(|value| value.items(|_| true)).collect(),
         subject_claim: settings.text(&keys::SUBJECT_CLAIM).to_owned(),
     })
-}
-
-/// Returns the items of a list, and the whole text: the name of a single issuer may have commas.
-fn issuers(text: &str) -> Vec<String> {
-    listed(text).filter(|item| !item.is_empty() && *item != text).chain([text]).map(str::to_owned).collect()
 }
 
 /// Finds listeners that lack something for their protocol.

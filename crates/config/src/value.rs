@@ -18,7 +18,7 @@ const DELAY: Kind = Kind::Duration { min_ms: 1000, max_ms: 365 * 86_400_000 };
 pub enum Kind {
     Path,
     Text,
-    /// One or more texts: a list in the file, or with commas between them. The value is one text with commas.
+    /// One or more texts: a list in the file, or with commas between them. [`Value::items`] reads both.
     Texts,
     Boolean,
     /// A whole number. `unit` is empty, or what Kafka counts in under this name.
@@ -68,6 +68,17 @@ pub enum Value {
     Address(Address),
     Addresses(Vec<Address>),
     Names(Vec<String>),
+}
+
+impl Value {
+    /// Returns the items of a [`Kind::Texts`]. A text is split at its commas if `is_item` accepts each part.
+    pub(crate) fn items(&self, is_item: fn(&str) -> bool) -> Vec<String> {
+        match self {
+            Value::Names(items) => items.clone(),
+            Value::Text(text) if listed(text).all(is_item) => listed(text).map(str::to_owned).collect(),
+            other => vec![other.to_string()],
+        }
+    }
 }
 
 /// A host, a port, or both. A missing part comes from the source with the next lower precedence.

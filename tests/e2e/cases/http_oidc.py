@@ -94,12 +94,12 @@ def a_browser_logs_in_at_the_identity_provider(cx):
 
 @case(fresh=True, only_chronik=True)
 def access_tokens_may_have_another_listed_issuer(cx):
-    provider, second = IdentityProvider(cx.directory), "https://tokens.example.com/tenant/"
+    provider, second = IdentityProvider(cx.directory), "CN=tokens,O=Shop"
     start_secured(cx, oauth={**provider.table(), "issuer": [provider.issuer, second]})
     for issuer in provider.issuer, second:
         provider.access_claims = {"iss": issuer}
         equal(log_in(cx.broker, provider), ("/console/", "User:alice"), issuer)
-    for issuer in second + "other/", "", None:
+    for issuer in second + "other/", "O=Shop", f"{provider.issuer},{second}", "", None:
         provider.access_claims = {"iss": issuer}
         equal(log_in(cx.broker, provider), refused("OIDC_TOKEN"), issuer)
     provider.access_claims, provider.id_claims = {}, {"iss": second}
