@@ -7,7 +7,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::LEVEL;
-use super::authority::{Authority, covers, former_owner, moved_from, moved_key};
+use super::authority::{Authority, co_owner, covers, former_owner, moved_from, moved_key, shared_with};
 use super::mirror::{LinkRecord, Links};
 use crate::access::acl::{
     ALL_PRINCIPALS, Acl, CHANGES_MAX, Operation, PatternType, Permission, ResourceType, WILDCARD,
@@ -16,6 +16,8 @@ use crate::access::quota::{Alteration, Entity, Limits, QuotaRecord};
 use crate::metadata::record::Record;
 use crate::metadata::{Controller, Decision, Image};
 use crate::rule::{Rule, upheld};
+
+const UNFINISHED: &str = "the ACLs or quotas have more changes than one round copies";
 
 /// The ACLs and quotas of a source.
 #[derive(Debug, Clone, Default)]
@@ -57,9 +59,13 @@ impl Links {
             *is_retired.entry(&mirror.source.cluster_id).or_insert(true) &= mirror.phase.is_open();
         }
         acls.chain(quotas).flat_map(move |(key, owner)| {
+            // This is no copy. After a move the former source still follows its revocation.
+            if let Some(id) = co_owner(owner) {
+                return Vec::from_iter((is_retired.get(id) == Some(&true)).then(|| moved_key(id, &key)));
+            }
             let former = former_owner(owner).or((is_retired.get(&**owner) == Some(&true)).then_some(&**owner));
             let moved = former.map(|id| [moved_key(id, &key), moved_key("", &key)]);
-            moved.into_iter().flatten().chain([key])
+            moved.into_iter().flatten().chain([key]).collect()
         })
     }
 }
@@ -108,6 +114,7 @@ impl Controller {
         decision.records.iter().for_each(|record| image.apply(record));
         // The next round changes the other owners first.
         if decision.records.len() == CHANGES_MAX {
+            decision.reply.push(UNFINISHED.into());
             return decision;
         }
         if let Some(acls) = &source.acls {
@@ -124,14 +131,17 @@ impl Controller {
 
 /// Returns the records that move the copies from a source to this cluster, or back.
 fn change_owners(image: &Image, authority: &Authority<'_>, cluster_id: &str) -> Vec<Record> {
-    let moved = moved_from(cluster_id);
+    let (moved, shared) = (moved_from(cluster_id), shared_with(cluster_id));
     let next_owner = |owner: &str, has_moved: &dyn Fn(bool) -> bool| {
         let next = if has_moved(owner == moved) { moved.as_str() } else { cluster_id };
         (next != owner && (owner == moved || owner == cluster_id)).then(|| next.to_string())
     };
     let acls = image.links().acls.iter().filter_map(|(acl, owner)| {
-        let owner =
-            next_owner(owner, &|had_moved| authority.has_acl_moved(acl, had_moved, !image.acls().contains(acl)))?;
+        let is_removed = !image.acls().contains(acl);
+        let owner = match **owner == *shared {
+            true => (is_removed && !authority.opened.is_empty()).then(|| moved.clone())?,
+            false => next_owner(owner, &|had_moved| authority.has_acl_moved(acl, had_moved, is_removed))?,
+        };
         Some(LinkRecord::Acl { acl: acl.clone(), cluster_id: Some(owner) })
     });
     let quotas = image.links().quotas.iter().filter_map(|(entity, owner)| {
@@ -157,14 +167,18 @@ fn sync_acls(
             Err(error) => decision.reply.push(format!("an ACL is left out: {error}")),
         }
     }
-    let moved = moved_from(source.cluster_id);
+    let (moved, shared) = (moved_from(source.cluster_id), shared_with(source.cluster_id));
     let has_owner = |acl: &Acl, owner: &str| image.links().acls.get(acl).is_some_and(|found| **found == *owner);
     let is_copy = |acl: &&Acl| has_owner(acl, source.cluster_id) || !upheld(Rule::OnlyCopiedAclsAreRemoved);
     let removed = image.acls().iter().filter(is_copy).filter(|acl| !wanted.contains(*acl));
     let mut changes: Vec<(&Acl, bool)> = removed.map(|acl| (acl, false)).collect();
     let is_new = |acl: &&Acl| !image.acls().contains(acl) && !has_owner(acl, &moved) && !is_fence(acl);
     for acl in wanted.iter().filter(|_| !authority.is_retired()).filter(is_new) {
-        if !covers(acl, &authority.opened) {
+        if has_owner(acl, &shared) && acl.permission == Permission::Allow {
+            decision.reply.push(format!(
+                "the source's ACL `{acl}` is left out, because it was created and removed here; add it here, or remove it there"
+            ));
+        } else if !covers(acl, &authority.opened) {
             changes.push((acl, true));
         } else if covers(acl, &authority.mirrors) {
             decision.reply.push(format!(
@@ -174,6 +188,7 @@ fn sync_acls(
     }
     // The changes that take a right come first, so that a round with too many allows no more than the source does.
     changes.sort_by_key(|(acl, is_created)| (acl.permission == Permission::Allow) == *is_created);
+    decision.reply.extend((changes.len() > CHANGES_MAX).then(|| UNFINISHED.into()));
     for (acl, is_created) in changes.into_iter().take(CHANGES_MAX) {
         let cluster_id = is_created.then(|| source.cluster_id.to_string());
         decision.records.push(if is_created { Record::Acl(acl.clone()) } else { Record::RemoveAcl(acl.clone()) });
@@ -185,6 +200,20 @@ fn sync_acls(
     let gone =
         gone.take(CHANGES_MAX).map(|(acl, _)| Record::Link(LinkRecord::Acl { acl: acl.clone(), cluster_id: None }));
     decision.records.extend(gone);
+    decision.records.extend(mark_shared(image, &wanted, &shared));
+}
+
+/// Returns the records that note which ACLs of this cluster the source has too. Without the note, such an ACL would look new
+/// after its removal here.
+fn mark_shared(image: &Image, wanted: &BTreeSet<Acl>, shared: &str) -> Vec<Record> {
+    let owners = &image.links().acls;
+    let begun = wanted.iter().filter(|acl| image.acls().contains(acl) && !owners.contains_key(*acl) && !is_fence(acl));
+    let ended = owners.iter().filter(|(acl, owner)| ***owner == *shared && !wanted.contains(*acl));
+    let changes = begun.map(|acl| (acl, Some(shared.to_string()))).chain(ended.map(|(acl, _)| (acl, None)));
+    changes
+        .take(CHANGES_MAX)
+        .map(|(acl, cluster_id)| Record::Link(LinkRecord::Acl { acl: acl.clone(), cluster_id }))
+        .collect()
 }
 
 /// Removes the ACLs that the source has taken over from this cluster, and has deleted since. They would return with the topics.
@@ -246,7 +275,9 @@ fn sync_quotas(
     let differs = |(entity, limits): &(Entity, Limits)| {
         image.quotas().limits(entity) != *limits || owners.contains_key(entity) == (*limits == Limits::default())
     };
-    for (entity, limits) in wanted.into_iter().filter(differs).take(CHANGES_MAX) {
+    let changes: Vec<_> = wanted.into_iter().filter(differs).collect();
+    decision.reply.extend((changes.len() > CHANGES_MAX).then(|| UNFINISHED.into()));
+    for (entity, limits) in changes.into_iter().take(CHANGES_MAX) {
         let cluster_id = (limits != Limits::default()).then(|| source.cluster_id.to_string());
         decision.records.push(Record::Quota(QuotaRecord { entity: entity.clone(), limits }));
         decision.records.push(Record::Link(LinkRecord::Quota { entity, cluster_id }));

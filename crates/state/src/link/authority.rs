@@ -8,6 +8,17 @@ use crate::access::acl::{Acl, PatternType, ResourceType, WILDCARD};
 use crate::metadata::Image;
 
 const MOVED: &str = "moved:";
+const SHARED: &str = "shared:";
+
+/// Returns the owner that is stored for an ACL which operators have created both here and in this cluster.
+pub(super) fn shared_with(cluster_id: &str) -> String {
+    format!("{SHARED}{cluster_id}")
+}
+
+/// Returns the other cluster that has an ACL with this owner as its own.
+pub(super) fn co_owner(owner: &str) -> Option<&str> {
+    owner.strip_prefix(SHARED)
+}
 
 /// Returns the owner that is stored for a copy from this cluster, after it has moved here.
 pub(super) fn moved_from(cluster_id: &str) -> String {

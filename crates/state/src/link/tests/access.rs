@@ -1,7 +1,7 @@
 //! The ACLs and quotas of clusters between which topics move.
 
 use super::*;
-use crate::access::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use crate::access::acl::{Acl, CHANGES_MAX, Operation, PatternType, Permission, ResourceType};
 use crate::link::configs::config_record;
 
 fn right(user: &str, resource_type: ResourceType, name: &str) -> Acl {
@@ -157,4 +157,53 @@ fn a_quota_moves_with_the_last_topic() {
     assert_eq!(round(&mut west, &east, 1.0), [stored(2.0)]);
     set_mirror(&mut east, "t", ("west", "t"), Phase::Copying);
     assert_eq!(round(&mut east, &west, 2.0), [stored(2.0)]);
+}
+
+/// Returns east and west, whose operators have both created the rights of two users. Each copies the other.
+fn with_same_rights() -> (Controller, Controller) {
+    let [mut east, mut west] = ["east", "west"].map(|id| cluster_named(id, LEVEL));
+    for site in [&mut east, &mut west] {
+        ["ann", "bob"].into_iter().flat_map(rights).for_each(|acl| site.apply(&Record::Acl(acl)));
+    }
+    round(&mut west, "", &east);
+    round(&mut east, "", &west);
+    (east, west)
+}
+
+#[test]
+fn a_right_that_both_clusters_have_created_stays_revoked_after_a_move() {
+    for has_new_mirror in [false, true] {
+        let (mut east, mut west) = with_same_rights();
+        set_mirror(&mut west, "t", ("east", "t"), Phase::FailedOver);
+        revoke(&mut west, "ann");
+        if has_new_mirror {
+            set_mirror(&mut west, "stray", ("east", "stray"), Phase::Copying);
+            round(&mut west, "", &east);
+        }
+        set_mirror(&mut east, "t", ("west", "t"), Phase::Copying);
+        round(&mut east, "", &west);
+        for site in [&east, &west] {
+            assert_eq!(["ann", "bob"].map(|user| acls_of(site, user).len()), [0, 3]);
+        }
+    }
+}
+
+#[test]
+fn a_right_that_both_clusters_have_created_is_not_copied_until_both_have_removed_it() {
+    let (mut east, mut west) = with_same_rights();
+    revoke(&mut east, "ann");
+    assert_eq!((round(&mut east, "", &west).len(), round(&mut west, "", &east).len()), (3, 0));
+    assert_eq!([&east, &west].map(|site| acls_of(site, "ann").len()), [0, 3]);
+    revoke(&mut west, "ann");
+    assert!(round(&mut east, "", &west).is_empty());
+    apply(&mut west, &rights("ann").map(Record::Acl));
+    round(&mut east, "", &west);
+    assert_eq!(acls_of(&east, "ann").len(), 3);
+}
+
+#[test]
+fn a_round_that_cannot_copy_all_acls_says_so() {
+    let acls = (0..=CHANGES_MAX).map(|number| right("ann", ResourceType::Group, &number.to_string()));
+    let source = SourceAccess { cluster_id: "east", acls: Some(acls.collect()), ..SourceAccess::default() };
+    assert_eq!(cluster(LEVEL).sync_access("east", "", &source).reply.len(), 1);
 }
