@@ -15,6 +15,7 @@ from cases.members_recover import ACCEPT, recover
 from cases.one_leader import in_sync, three
 
 GAP_MIN = 100_000
+INVALID_RECORD = 87
 
 
 @case(**OWN)
@@ -32,6 +33,9 @@ def a_failover_reuses_no_id_of_its_source(cx):
         send(west.broker, topic, restarted, sequence, "restarted")
     send(west.broker, topic, running, 1, "running")
     equal(west.values(topic), ["before", "restarted", "restarted", "running"])
+    # Two clusters that count from 0 have both given the id 7.
+    first, other = (wire.batch([b"old id"], producer_id=7, producer_epoch=0, base_sequence=0, timestamp_ms=ms) for ms in (1000, 2000))
+    equal([produce(west.broker, topic, batch)[0] for batch in (first, other, first)], [0, INVALID_RECORD, 0])
     equal(register(west.broker, "Copied"), 1)
     new = check_gap(west.broker, lost)
     west.restart()

@@ -52,7 +52,7 @@ pub use commit_config::COMMIT_CONFIG;
 pub use commit_default::QUORUM_DEFAULT;
 pub use features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION, FeatureDirection, FeatureUpdate, SUPPORTED_FEATURES, SupportedFeature, UpdateFeatures};
 pub use image::{Image, Move, Partition, Topic};
-pub use producer_ids::{PRODUCER_IDS_PER_BLOCK, ProducerIdBlock};
+pub use producer_ids::{PRODUCER_IDS_PER_BLOCK, ProducerIdBlock, is_counted_from_zero};
 pub use reassign::Reassignment;
 pub use replicas::ElectionType;
 pub use search::SEARCH_CONFIG;

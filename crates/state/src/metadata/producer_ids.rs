@@ -27,6 +27,11 @@ pub struct ProducerIdBlock {
     pub count: i64,
 }
 
+/// Returns whether an id comes from a cluster that counts from 0. Another such cluster may have given it too.
+pub fn is_counted_from_zero(id: ProducerId) -> bool {
+    id < BASE_MIN
+}
+
 impl Image {
     /// Moves an allocated block into the range of this cluster. The node that uses the block does that, because the metadata
     /// leader may run an earlier version.
