@@ -10,7 +10,7 @@ use super::assignment::Assignment;
 use super::builtin::{CONFLUENT_META, is_confluent_option};
 use super::compile::{Compiled, add_builtin, as_descriptor, located, missing_import, not_a_descriptor, parse_source};
 use super::conflicts::Conflicts;
-use super::dialect::{Rewritten, rewrite};
+use super::dialect::{Rewritten, TYPE_PREFIX, rewrite};
 use super::elements::{children, decode_file, list, options_of, text_of, walk};
 use super::positions::{Paths, implicit_messages};
 use super::screen::screen;
@@ -82,13 +82,13 @@ impl Unlinked {
         }
         proto.dependency = imports.into_iter().collect();
         screen(&proto)?;
-        Ok(Self {
-            elements: proto.transcode_to_dynamic(),
-            implicit: implicit_messages(&proto),
-            proto,
-            options,
-            positions,
-        })
+        let mut elements = proto.transcode_to_dynamic();
+        walk(&mut elements, &mut |element, _, _| {
+            if let Some(name) = text_of(element, "type_name").strip_prefix(TYPE_PREFIX) {
+                element.set_field_by_name("type_name", Value::String(name.to_owned()));
+            }
+        });
+        Ok(Self { elements, implicit: implicit_messages(&proto), proto, options, positions })
     }
 
     fn of_descriptor(bytes: &[u8]) -> Result<Self, SchemaError> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 
 use prost_reflect::{Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax};
 
-use super::conflicts::declared;
+use super::conflicts::{declared, declared_number};
 use super::layout::is_group;
 use super::positions::declaring_file;
 use super::symbols::join;
@@ -72,7 +72,10 @@ impl Checker<'_> {
         let mut kept: HashSet<_> = writer.oneofs().filter(is_kept).map(|oneof| oneof.name().to_owned()).collect();
         kept.extend(reader.oneofs().map(|oneof| oneof.name().to_owned()));
         for written in writer.fields() {
-            let (step, subject) = (written.number().to_string(), format!("The field '{}'", declared(written.name())));
+            let (step, subject) = (
+                declared_number(written.field_descriptor_proto()).to_string(),
+                format!("The field '{}'", declared(written.name())),
+            );
             match reader.get_field(written.number()) {
                 Some(field) => self.field(&step, &subject, &field, &written),
                 None if written.is_required() => {
@@ -86,7 +89,13 @@ impl Checker<'_> {
         }
         for field in reader.fields().filter(|field| field.is_required() && writer.get_field(field.number()).is_none()) {
             let subject = format!("The field '{}'", field.name());
-            self.differs("REQUIRED_FIELD_ADDED", &field.number().to_string(), &subject, "required", "missing");
+            self.differs(
+                "REQUIRED_FIELD_ADDED",
+                &declared_number(field.field_descriptor_proto()).to_string(),
+                &subject,
+                "required",
+                "missing",
+            );
         }
         reader.oneofs().for_each(|oneof| self.oneof(&oneof, writer));
         self.comparison.leave();

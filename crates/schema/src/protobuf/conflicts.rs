@@ -6,10 +6,12 @@
 //! | a proto3 enum that does not begin with 0 | 0 is moved to the front, or added with a suffix as its whole name |
 //! | two values of an enum with one number | `allow_alias` is set |
 //! | a field with a reserved number | the ends of the range are swapped, so that it is empty |
+//! | a field number from 19,000 to 19,999 | the number is raised, and the JSON name has a mark |
 
 use std::collections::{BTreeSet, HashSet};
+use std::ops::Range;
 
-use prost_reflect::prost_types::EnumValueDescriptorProto;
+use prost_reflect::prost_types::{EnumValueDescriptorProto, FieldDescriptorProto};
 use prost_reflect::{DynamicMessage, ReflectMessage, Value};
 
 use super::elements::{children, list, number_of, text_of, walk};
@@ -18,6 +20,11 @@ use super::undefined::UndefinedOptions;
 
 /// Begins a suffix. No name in a `.proto` file has it.
 const SUFFIX: char = '\u{1}';
+/// The field numbers that `protoc` keeps for itself.
+const INTERNAL_NUMBERS: Range<i32> = 19_000..20_000;
+const RAISED_BY: i32 = 536_123_000;
+/// Ends the JSON name of a field whose number is raised.
+pub(super) const RAISED_MARK: &str = "\u{1}raised";
 
 /// The names of the files that are linked so far.
 #[derive(Default)]
@@ -32,8 +39,16 @@ pub(super) fn declared(name: &str) -> &str {
     name.split(SUFFIX).next().unwrap_or(name)
 }
 
-/// Gives an element its declared names and ranges again.
+/// Returns the number of a linked field as the schema declares it.
+pub(super) fn declared_number(field: &FieldDescriptorProto) -> i32 {
+    lowered(field.number(), field.json_name()).unwrap_or(field.number())
+}
+
+/// Gives an element its declared names, numbers and ranges again.
 pub(super) fn reveal(element: &mut DynamicMessage) {
+    if let Some(number) = lowered(number_of(element, "number"), &text_of(element, "json_name")) {
+        element.set_field_by_name("number", Value::I32(number));
+    }
     for field in ["name", "json_name"] {
         if let Some((name, _)) = text_of(element, field).split_once(SUFFIX) {
             element.set_field_by_name(field, Value::String(name.to_owned()));
@@ -82,6 +97,11 @@ impl Conflicts {
             if !json_names.insert(json_name.clone()) {
                 json_name = self.suffixed(&json_name);
             }
+            let number = number_of(field, "number");
+            if INTERNAL_NUMBERS.contains(&number) {
+                field.set_field_by_name("number", Value::I32(number + RAISED_BY));
+                json_name += RAISED_MARK;
+            }
             field.set_field_by_name("json_name", Value::String(json_name));
             if is_proto3
                 && names.insert(name.clone())
@@ -128,6 +148,10 @@ impl Conflicts {
         self.suffixes += 1;
         format!("{name}{SUFFIX}{}", self.suffixes)
     }
+}
+
+fn lowered(number: i32, json_name: &str) -> Option<i32> {
+    number.checked_sub(RAISED_BY).filter(|number| INTERNAL_NUMBERS.contains(number) && json_name.ends_with(RAISED_MARK))
 }
 
 fn swap_ranges(message: &mut DynamicMessage, is_chosen: impl Fn(i32, i32) -> bool) {

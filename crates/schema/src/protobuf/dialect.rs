@@ -10,8 +10,11 @@ use super::tokens::{Tokens, is_word, unquoted};
 use crate::error::TextError;
 
 /// The words that begin a statement of a message which needs no further label.
-const UNLABELED: [&str; 10] =
-    ["message", "enum", "oneof", "extend", "extensions", "reserved", "option", "map", "repeated", "required"];
+const UNLABELED: [&str; 9] =
+    ["message", "enum", "oneof", "extend", "extensions", "reserved", "option", "repeated", "required"];
+
+/// Precedes the name of a field's type that begins with the word `map`, which the parser takes for a map.
+pub(super) const TYPE_PREFIX: &str = "_not_a_map_.";
 
 #[derive(Default)]
 pub(super) struct Rewritten {
@@ -76,6 +79,7 @@ impl Rewriter<'_> {
                 let option = self.option(false, false)?;
                 self.out.text += &option;
             }
+            ["map", "<", ..] => {}
             [first, ..]
                 if self.syntax == Syntax::Edition && has_fields && is_word(first) && !UNLABELED.contains(&first) =>
             {
@@ -105,6 +109,7 @@ impl Rewriter<'_> {
                     self.out.text += if first == "extensions" { "" } else { &options };
                 }
                 _ if is_reserved && let Some(name) = self.reserved_name(token) => self.replace(1, &format!("'{name}'")),
+                _ if self.is_at_type_named_map(previous) => self.replace(1, &format!("{TYPE_PREFIX}{token}")),
                 _ => self.replace(1, token),
             }
             if matches!(token, ";" | "{" | "}" | "") {
@@ -112,6 +117,13 @@ impl Rewriter<'_> {
             }
             previous = token;
         }
+    }
+
+    fn is_at_type_named_map(&self, previous: &str) -> bool {
+        let mut ahead = self.tokens;
+        matches!(previous, "" | "optional" | "repeated" | "required")
+            && ahead.read().split('.').next() == Some("map")
+            && is_word(ahead.read())
     }
 
     /// An edition has these names without quotes. One that no field can have gets underscores for its other signs.

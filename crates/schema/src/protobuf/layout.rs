@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, Syntax};
 
-use super::conflicts::declared;
+use super::conflicts::{RAISED_MARK, declared, declared_number};
 
 pub(super) type MessageId = usize;
 
@@ -83,10 +83,13 @@ impl Layout {
         let ids: HashMap<&str, MessageId> = all.iter().map(MessageDescriptor::full_name).zip(0..).collect();
         let id = |message: MessageDescriptor| ids[message.full_name()];
         let messages = all.iter().map(|descriptor| {
-            let fields: Vec<_> = descriptor.fields().map(|field| Field::of(&field, &ids)).collect();
+            let mut sorted: Vec<_> = descriptor.fields().collect();
+            sorted.sort_by_key(|field| declared_number(field.field_descriptor_proto()));
+            let fields: Vec<_> = sorted.iter().map(|field| Field::of(field, &ids)).collect();
             let positions =
                 |has: fn(Shape) -> bool| (0..fields.len()).filter(|&index| has(fields[index].shape)).collect();
-            let json_names = descriptor.fields().map(|field| field.json_name().to_owned()).zip(0..);
+            let json_names =
+                sorted.iter().map(|field| field.json_name().trim_end_matches(RAISED_MARK).to_owned()).zip(0..);
             Message {
                 by_name: json_names.chain(fields.iter().map(|field| field.name.clone()).zip(0..)).collect(),
                 form: form_of(descriptor, &fields),
@@ -130,7 +133,7 @@ impl Field {
         };
         let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic());
         Self {
-            number: field.number().into(),
+            number: declared_number(field.field_descriptor_proto()) as u64,
             name: declared(field.name()).to_owned(),
             wire_type: if is_group(field) { GROUP_START } else { kind.wire_type() as u64 },
             message: kind.as_message().map(|message| ids[message.full_name()]),

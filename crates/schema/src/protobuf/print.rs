@@ -16,7 +16,7 @@ use prost_reflect::{
 use super::assignment::Assignment;
 use super::builtin::CONFLUENT_META;
 use super::compile::Compiled;
-use super::conflicts::declared;
+use super::conflicts::{declared, declared_number};
 use super::options::{assignments, bracketed, quoted};
 use super::symbols::{Symbols, camel_case};
 use super::tokens::Tokens;
@@ -185,7 +185,9 @@ impl Printer<'_> {
     fn body(&self, message: &MessageDescriptor) -> String {
         let (proto, name) = (message.descriptor_proto(), message.full_name());
         let mut fields: Vec<FieldDescriptor> = message.fields().collect();
-        if !self.is_sorted {
+        if self.is_sorted {
+            fields.sort_by_key(|field| declared_number(field.field_descriptor_proto()));
+        } else {
             fields.sort_by_key(|field| field.path().last().copied());
         }
         let extensions: Vec<_> = message.child_extensions().filter(|_| self.has_extensions).collect();
@@ -195,7 +197,8 @@ impl Printer<'_> {
         let plain = plain.map(|field| self.member(&Member::field(field), &mut scope)).collect();
         let mut oneofs: Vec<_> = message.oneofs().filter(|oneof| !oneof.is_synthetic()).collect();
         if self.is_sorted {
-            oneofs.sort_by_key(|oneof| oneof.fields().map(|field| field.number()).min());
+            oneofs
+                .sort_by_key(|oneof| oneof.fields().map(|field| declared_number(field.field_descriptor_proto())).min());
         }
         let oneofs = oneofs.iter().map(|oneof| self.oneof(oneof, &mut scope)).collect();
         let reserved = proto.reserved_range.iter().map(|range| (i64::from(range.start()), i64::from(range.end())));
@@ -213,7 +216,7 @@ impl Printer<'_> {
     fn oneof(&self, oneof: &OneofDescriptor, scope: &mut Scope) -> String {
         let mut fields: Vec<_> = oneof.fields().collect();
         if self.is_sorted {
-            fields.sort_by_key(FieldDescriptor::number);
+            fields.sort_by_key(|field| declared_number(field.field_descriptor_proto()));
         }
         let members: Vec<_> = fields.iter().map(Member::field).collect();
         let options = oneof.oneof_descriptor_proto().options.as_ref().map(|_| oneof.options());
@@ -261,7 +264,7 @@ impl Printer<'_> {
             _ => "",
         };
         let (name, tail) =
-            (declared(proto.name()), format!("= {}{}", proto.number(), self.field_options(member, scope)));
+            (declared(proto.name()), format!("= {}{}", declared_number(proto), self.field_options(member, scope)));
         match self.declared(member, scope) {
             Some(group) if proto.r#type() == Type::Group => {
                 format!("{label}group {} {tail} {}\n", group.name(), self.body(group))

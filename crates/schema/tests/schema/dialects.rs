@@ -107,3 +107,25 @@ fn an_entry_that_no_map_can_have_stays_a_message() {
     let entry = "message MEntry { option map_entry = true; double key = 1; bool value = 2; }";
     assert!(stable(&proto3(&format!("message M {{ repeated MEntry m = 1; {entry} }}"))).text().contains("double key"));
 }
+
+#[test]
+fn a_type_or_a_package_may_be_named_map() {
+    for text in [
+        proto3("message M { map map = 1; } message map { int32 n = 1; } enum E { A = 0; }"),
+        proto3("package map.v1; message M { oneof o { map.v1.N map = 1; } } message N { int32 n = 1; }"),
+        "edition = '2023'; message M { map map = 1; } message map { int32 n = 1; } message O { map<int32, map> a = 1; repeated map b = 2; }".to_owned(),
+    ] {
+        converts(&stable(&text), "{'map':{'n':1}}", &[0, 10, 2, 8, 1]);
+    }
+}
+
+#[test]
+fn a_field_may_have_a_number_that_protoc_keeps_for_itself() {
+    let schema = stable(&proto3("message M { int32 b = 20000; int32 a_a = 19000; reserved 30000 to max; }"));
+    let payload = [0, 0xc0, 0xa3, 9, 1, 0x80, 0xe2, 9, 2];
+    converts(&schema, "{'a_a':1,'b':2}", &payload);
+    assert_eq!(encode(&schema, &quotes("{'aA':1,'b':2}")).unwrap(), payload);
+    assert!(schema.normalized().unwrap().contains("a_a = 19000;\n  int32 b = 20000;") && schema.needs_level_10());
+    assert_eq!(parse(Protobuf, &schema.serialized().unwrap()).text(), schema.text());
+    assert_ne!(kinds(&schema, &parse(Protobuf, &proto3("message M { string a_a = 19000; }"))), "");
+}
