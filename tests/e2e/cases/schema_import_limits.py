@@ -11,7 +11,7 @@ from harness.commands import PARTLY
 from harness.context import equal
 from harness.links import UNHEALTHY
 from harness.registry import case
-from harness.schema_registry import avro
+from harness.schema_registry import Registry, avro
 from harness.schemas import Shell
 
 PAGE = 2
@@ -36,6 +36,17 @@ def a_part_that_was_not_read_is_named(cx):
     url = serve(lambda path: next(((status, None) for part, status in withheld.items() if part in path), None))
     errors = {row["subject"]: row.get("error") for row in shell.document("schema", "import", url, code=PARTLY)}
     assert "version 2" in errors["a"] and "none of its versions" in errors["b"] and "contexts" in errors[":*:"] and not errors["c"], errors
+
+
+@case(fresh=True, only_chronik=True)
+def the_id_of_a_version_that_was_not_copied_is_not_given_again(cx):
+    shell, registry = Shell(cx), Registry(cx.broker)
+    for number in NUMBERS:
+        registry.register("c", json.dumps({"type": "enum", "name": "Own", "symbols": list("ABCDE"[:number])}))
+    shell.run("schema", "import", serve(lambda _: None), code=PARTLY)
+    equal(registry.register("new", avro("New", "a")), max(IDS.values()) + 1)
+    shell.run("schema", "import", serve(lambda path: (404, None) if "/c/versions/5" in path else None), code=PARTLY)
+    assert registry.register("later", avro("Later", "a")) > 100_000, "the id of a withheld version is unknown"
 
 
 def serve(refusal):

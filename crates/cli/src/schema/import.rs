@@ -24,6 +24,8 @@ const IMPORT: &str = "IMPORT";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait for a source that limits its rate, unless `--timeout` is given.
 const PATIENCE: Duration = Duration::from_secs(120);
+/// The ids that stay free for versions which the source lists and does not serve.
+const UNREAD_IDS: i64 = 100_000;
 const COLUMNS: [(&str, &str); 3] = [("SUBJECT", "subject"), ("VERSIONS", "versions"), ("COPIED", "copied")];
 
 /// A subject and the number of a version.
@@ -109,6 +111,10 @@ fn source_client(arguments: &ImportArguments) -> Result<HttpClient, Failure> {
 impl<'a> Import<'a> {
     /// Fails if the target stops answering. Other failures concern one subject, and are noted.
     async fn run(&mut self) -> Result<(), Failure> {
+        for (subject, id) in highest_ids(self.scopes) {
+            let outcome = self.reserve_ids(subject, id).await;
+            self.note(subject, outcome)?;
+        }
         let mut flawed = Vec::new();
         for key in in_order(self.scopes) {
             let flaw = compare::parse(self.scopes, key.0, &self.scopes[key.0].versions[&key.1]).err();
@@ -132,6 +138,16 @@ impl<'a> Import<'a> {
             }
         }
         flawed.into_iter().try_for_each(|(key, cause)| self.note(key.0, Err(unparsable(key, &cause))))
+    }
+
+    /// Keeps new schemas from the ids of versions that are copied later, or not at all: records carry these ids.
+    async fn reserve_ids(&mut self, subject: &'a str, id: i64) -> Result<(), Failure> {
+        if self.holders.keys().any(|(context, held)| context == context_of(subject) && *held >= id) {
+            return Ok(());
+        }
+        self.open(subject).await?;
+        let path = format!("{}?force=true&reserveIdsUpTo={id}", setting_path("mode", subject));
+        self.change(Method::PUT, &path, Some(&json!({ "mode": IMPORT }))).await
     }
 
     async fn copy_version(&mut self, (subject, number): Key<'a>, is_forced: bool) -> Result<(), Failure> {
@@ -246,6 +262,24 @@ impl<'a> Import<'a> {
         });
         rows.collect()
     }
+}
+
+/// Returns for each context one of its subjects, and the highest id that the source may have given.
+fn highest_ids(scopes: &BTreeMap<String, Scope>) -> Vec<(&str, i64)> {
+    let mut highest = BTreeMap::new();
+    for (name, scope) in scopes {
+        for id in scope.versions.values().filter_map(|body| body["id"].as_i64()) {
+            let known = highest.entry(context_of(name)).or_insert((id, name.as_str()));
+            *known = (id, name.as_str()).max(*known);
+        }
+    }
+    let unread = scopes.iter().filter(|(name, scope)| scope.unread.is_some() && name.as_str() != ":*:");
+    let unread: BTreeSet<&str> = unread.map(|(name, _)| context_of(name)).collect();
+    let with_margin = highest.into_iter().map(|(context, (id, subject))| {
+        let room = i64::from(i32::MAX).saturating_sub(id) / 2;
+        (subject, if unread.contains(context) { id + room.clamp(0, UNREAD_IDS) } else { id })
+    });
+    with_margin.collect()
 }
 
 /// Returns all versions, each after those that it refers to.

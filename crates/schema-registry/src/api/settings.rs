@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::call::{Call, Reply};
 use crate::error::{ApiError, Code};
+use crate::record::Change;
 use crate::settings::{Config, Mode};
 use crate::subject::{DEFAULT_CONTEXT, GLOBAL_CONTEXT, Subject};
 
@@ -61,7 +62,19 @@ pub(super) fn set_mode(call: &Call) -> Result<Reply, ApiError> {
     let mode: Mode = serde_json::from_value(name.into()).map_err(|_| {
         Code::InvalidMode.because("Invalid mode: the modes are READWRITE, READONLY, READONLY_OVERRIDE, IMPORT.")
     })?;
-    Ok(Reply::json(&json!({ "mode": mode })).after(call.decider.set_mode(&call.subject, mode, call.flag("force"))?))
+    let mut changes = call.decider.set_mode(&call.subject, mode, call.flag("force"))?;
+    changes.extend(reserve_ids(call, mode)?);
+    Ok(Reply::json(&json!({ "mode": mode })).after(changes))
+}
+
+/// After `reserveIdsUpTo`, only an import gives the ids of the context up to that one.
+fn reserve_ids(call: &Call, mode: Mode) -> Result<Option<Change>, ApiError> {
+    let Some(text) = call.value("reserveIdsUpTo") else { return Ok(None) };
+    call.decider.rights.check_cluster("Choosing the id of a schema")?;
+    let id = text.parse::<i32>().ok().filter(|_| mode == Mode::Import);
+    let id = id.ok_or_else(|| Code::InvalidMode.because("reserveIdsUpTo needs a schema id and the mode IMPORT."))?;
+    let context = &call.subject.context;
+    Ok((id > call.state().highest_id(context)).then(|| Change::HighestId(context.clone(), Some(id))))
 }
 
 /// Answers with the mode that is deleted.

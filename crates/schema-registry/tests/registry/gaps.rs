@@ -47,3 +47,13 @@ fn a_context_near_its_last_id_keeps_room_and_takes_none_from_others() {
     assert_eq!(copy.register(":.full:b", avro(1)).0, i64::from(i32::MAX - 49));
     assert_eq!(copy.register("b", avro(1)).0, 100_001);
 }
+
+#[test]
+fn only_an_import_gives_a_reserved_id() {
+    let (mut node, import) = (Node::new(), json!({ "mode": "IMPORT" }));
+    node.ok("PUT /mode/a?reserveIdsUpTo=40", import.clone());
+    node.ok("PUT /mode/a?reserveIdsUpTo=7", import.clone());
+    assert_eq!(node.refused("PUT /mode/a?reserveIdsUpTo=many", import), 42204);
+    assert_eq!([node.register("b", avro(0)).0, node.register(":.other:b", avro(0)).0], [41, 1]);
+    assert_eq!(node.register("a", with(avro(1), json!({ "id": 40, "version": 1 }))).0, 40);
+}
