@@ -240,13 +240,16 @@ async fn make_read_only(source: &Cluster, name: &str) -> Result<Fence, TransferE
     let response = source
         .ask(To::Any, &message!(IncrementalAlterConfigsRequest { resources }), Versions::new(0, 1), |_| 0)
         .await?;
-    match response.responses.first() {
-        // The source is below the level of links.
-        Some(result) if result.error_code == ErrorCode::InvalidConfig.code() => return Ok(Fence::Unavailable),
-        Some(result) => check("make the source read-only", result.error_code, result.error_message.as_deref())?,
-        None => {}
+    let result = response.responses.first();
+    result.map_or(Ok(Fence::Pending), |result| fence_after(result.error_code, result.error_message.as_deref()))
+}
+
+/// Only a source below the level of links cannot be closed. A source also refuses the change for another config of the topic.
+fn fence_after(code: i16, message: Option<&str>) -> Result<Fence, TransferError> {
+    if code == ErrorCode::InvalidConfig.code() && message.is_some_and(|text| text.contains(READ_ONLY_CONFIG)) {
+        return Ok(Fence::Unavailable);
     }
-    Ok(Fence::Pending)
+    check("make the source read-only", code, message).map(|()| Fence::Pending)
 }
 
 async fn open(link: &Link, ready: &[(TopicId, TimestampMs)]) -> Result<(), TransferError> {
@@ -268,4 +271,16 @@ async fn open(link: &Link, ready: &[(TopicId, TimestampMs)]) -> Result<(), Trans
         .map_err(|error| TransferError::NotYet(error.to_string()))?;
     tracing::info!(link = link.config().name, topics, "mirrors promoted: they accept producers");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_source_that_refuses_another_config_is_not_left_open() {
+        let refused = |text| fence_after(ErrorCode::InvalidConfig.code(), Some(text));
+        assert!(matches!(refused("Unknown topic config name: chronik.read.only"), Ok(Fence::Unavailable)));
+        assert!(refused("local.retention.ms must not exceed retention.ms").is_err());
+    }
 }
