@@ -63,6 +63,8 @@ pub(crate) type GroupOffsets = BTreeMap<LogId, (i64, String)>;
 #[derive(Default)]
 pub(crate) struct Written {
     pub(crate) offsets: BTreeMap<String, GroupOffsets>,
+    /// The offsets that it has found when it first read a mirror, and that an earlier metadata leader may have copied.
+    pub(crate) inherited: BTreeMap<String, GroupOffsets>,
     /// The mirrors whose offsets it has read since it became the metadata leader.
     pub(crate) mirrors: BTreeSet<TopicId>,
     /// The last time at which it committed all of them.

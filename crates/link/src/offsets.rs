@@ -90,7 +90,7 @@ pub(crate) async fn copy(
     remarks.values_mut().for_each(|remarks| remarks.group_conflicts.extend(unread.clone()));
     let (groups, mut view) = (join((&theirs, &source_ids), (&ours, &own_ids)), leaders_view(link).await?);
     view.retain(|log, _| image.links().partition(*log).diverged_at.is_none());
-    adopt(written, &groups, topics);
+    inherit(written, &groups, topics);
     let renews = is_final || written.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
     let mut changed = Vec::new();
     for (name, sides) in groups.iter().filter(|(name, _)| !theirs.denied.contains_key(**name)) {
@@ -98,7 +98,7 @@ pub(crate) async fn copy(
             check_complete(name, sides, &view)?;
         }
         let known = written.offsets.get(*name);
-        let mut offsets = decide(name, sides, known, &view, &mut remarks);
+        let mut offsets = decide(name, sides, written, &view, &mut remarks);
         offsets.retain(|log, offset| {
             renews || !sides.here.contains_key(log) || known.and_then(|known| known.get(log)) != Some(offset)
         });
@@ -150,12 +150,13 @@ fn unread_groups(source: &Survey, may_hide: bool) -> Option<String> {
     )))
 }
 
-/// Recovers the offsets that an earlier metadata leader has copied: those of the groups that have never had a member here.
-fn adopt(written: &mut Written, groups: &BTreeMap<&str, Sides>, topics: &BTreeSet<TopicId>) {
+/// Notes the offsets that an earlier metadata leader may have copied: those of the groups that have never had a member here.
+fn inherit(written: &mut Written, groups: &BTreeMap<&str, Sides>, topics: &BTreeSet<TopicId>) {
     written.offsets.retain(|name, _| groups.contains_key(name.as_str()));
+    written.inherited.retain(|name, _| groups.contains_key(name.as_str()));
     for (name, sides) in groups.iter().filter(|(_, sides)| sides.members == Some(Members::Never)) {
         for (log, offset) in sides.here.iter().filter(|(log, _)| !written.mirrors.contains(&log.topic)) {
-            written.offsets.entry((*name).to_owned()).or_default().insert(*log, offset.clone());
+            written.inherited.entry((*name).to_owned()).or_default().insert(*log, offset.clone());
         }
     }
     written.mirrors.extend(topics);
@@ -180,7 +181,7 @@ fn check_complete(name: &str, sides: &Sides, view: &BTreeMap<LogId, PartitionSta
 fn decide(
     name: &str,
     sides: &Sides,
-    known: Option<&GroupOffsets>,
+    written: &Written,
     view: &BTreeMap<LogId, PartitionState>,
     remarks: &mut BTreeMap<TopicId, Remarks>,
 ) -> GroupOffsets {
@@ -191,7 +192,8 @@ fn decide(
         let position = GroupPosition {
             source: offset(&sides.source),
             here: offset(&sides.here),
-            copied: known.and_then(offset),
+            copied: written.offsets.get(name).and_then(offset),
+            inherited: written.inherited.get(name).and_then(offset),
             high_watermark: state.high_watermark,
             has_members: sides.members == Some(Members::Present),
         };

@@ -245,6 +245,11 @@ impl MirrorStatus {
         self.topic.remarks.as_ref().map_or(&[], |remarks| &remarks.group_conflicts)
     }
 
+    /// Returns whether the topic is still a mirror, and has [`group_conflicts`](Self::group_conflicts).
+    pub fn has_group_conflicts(&self) -> bool {
+        is_mirror(self.topic.phase()) && !self.group_conflicts().is_empty()
+    }
+
     /// Returns whether the topic has a trouble other than [`Cause::Reversible`].
     pub fn is_problem(&self) -> bool {
         self.trouble.as_ref().is_some_and(|trouble| trouble.cause() != Cause::Reversible)

@@ -10,7 +10,7 @@ from harness.api import Api
 from harness.backups import commit, committed
 from harness.commands import FAILED, PARTLY, REFUSED
 from harness.context import equal, eventually
-from harness.links import POLICY_VIOLATION, READ_ONLY, Site, linked, start, wait_for_round, wait_until_equal
+from harness.links import POLICY_VIOLATION, READ_ONLY, UNHEALTHY, Site, linked, start, wait_for_round, wait_until_equal
 from harness.records import deliver
 from harness.registry import breadth, case
 from harness.schema_registry import Registry
@@ -45,12 +45,15 @@ def a_group_continues_at_the_offset_of_the_source_or_is_named(cx):
         commit(east, group, topic, 3)
     for group in groups:
         wait_for_offset(west, group, topic, 3)
-    west.stop()
     commit(east, "rewound", topic, 1)
-    commands.run(east, "group", "delete", "deleted", "--yes")
-    wait_for_offset(west.start(), "rewound", topic, 1)
+    wait_for_offset(west, "rewound", topic, 1)
     commit(west, "tried", topic, 5)
-    wait_for_conflicts(west, topic, "deleted", "tried")
+    west.stop()
+    commands.run(east, "group", "delete", "deleted", "--yes")
+    wait_for_conflicts(west.start(), topic, "deleted", "tried")
+    west.wait_for_state(topic, "COPYING", lag_records=0)
+    assert "`tried`" in west.link("status", code=UNHEALTHY).out
+    equal([problem["code"] for problem in west.link_problems()], ["LINK_INCOMPLETE"])
     assert "`tried` has offset 5 here, and offset 3" in west.link("promote", topic, code=REFUSED).error
     assert "`tried`" in west.link("failover", topic, "--dry-run").error
     assert "`tried`" in west.link("verify", code=FAILED).out
@@ -83,10 +86,19 @@ def a_promotion_reads_the_source_once_more(cx):
     equal(configs(west, "topic", "returns")["retention.ms"], "-1")
     commit(east, "tried", "orders", 1)
     commit(west, "tried", "orders", 3)
-    # The link has not read the offsets of this mirror before, and takes them for its own copies.
-    west.link("promote", "orders")
-    equal(committed(west, "tried", "orders")[0], 1)
+    assert "`tried`" in west.link("promote", "orders", code=INCOMPLETE).error
+    equal(committed(west, "tried", "orders")[0], 3)
     assert "`rates` has not moved" in west.link("failover", "*", "--yes", code=PARTLY).error
+
+
+@case(**OWN)
+def a_check_of_only_the_first_records_is_incomplete(cx):
+    east, west = linked(cx)
+    topic = east.topic()
+    for _ in range(6):
+        east.write(topic, "x" * 300_000)
+    assert "--all-records" in west.link("check", code=INCOMPLETE).out
+    west.link("check", "--all-records")
 
 
 @case({"log.retention.check.interval.ms": "100"}, **OWN)

@@ -33,10 +33,10 @@ pub(super) async fn run(arguments: &StatusArguments, cluster: &Cluster) -> Resul
     Ok(if is_healthy { Exit::Done } else { Exit::Unhealthy })
 }
 
-/// Returns whether each link has read its source and has left nothing out, and each running copy has heard from the source.
+/// Returns whether each link has read its source and has left out no right or offset, and each running copy has heard from the source.
 fn is_complete(status: &LinksStatus) -> bool {
     status.links.iter().all(|link| status.is_retired(&link.name) || (link.state != "STARTING" && link.notes.is_empty()))
-        && !status.topics.iter().any(is_unexamined)
+        && !status.topics.iter().any(|mirror| is_unexamined(mirror) || mirror.has_group_conflicts())
 }
 
 fn is_unexamined(mirror: &MirrorStatus) -> bool {

@@ -50,13 +50,17 @@ fn link_trouble(status: &LinksStatus, link: &LinkStatus) -> Option<Problem> {
 }
 
 fn omissions(status: &LinksStatus, link: &LinkStatus) -> Option<Problem> {
+    let mirrors =
+        status.topics.iter().filter(|mirror| mirror.topic.source.link == link.name && mirror.has_group_conflicts());
+    let conflicts = mirrors.map(|mirror| format!("topic {}: {}", mirror.topic.name, mirror.group_conflicts()[0]));
+    let notes: Vec<String> = link.notes.iter().cloned().chain(conflicts).collect();
     Some(Problem {
         severity: if status.is_retired(&link.name) { Severity::Note } else { Severity::Degraded },
         code: "LINK_INCOMPLETE",
-        title: format!("link {} does not copy everything: {}", link.name, link.notes.first()?),
+        title: format!("link {} does not copy everything: {}", link.name, notes.first()?),
         fix: "`chronik-server link status` lists all omissions".to_owned(),
-        count: link.notes.len(),
-        examples: link.notes.iter().take(EXAMPLES_MAX).cloned().collect(),
+        count: notes.len(),
+        examples: notes.iter().take(EXAMPLES_MAX).cloned().collect(),
     })
 }
 

@@ -10,6 +10,8 @@ pub struct GroupPosition {
     pub here: Option<Offset>,
     /// The offset that the link has committed last. Any other offset here is a client's.
     pub copied: Option<Offset>,
+    /// The offset that this metadata leader has found here at first. An earlier leader or a client has committed it.
+    pub inherited: Option<Offset>,
     /// Of the mirror.
     pub high_watermark: Offset,
     /// Whether the group has members here. Only they can commit then.
@@ -28,11 +30,12 @@ pub enum GroupStep {
 }
 
 impl GroupPosition {
-    /// A copied offset follows the source in both directions. A client's offset is never set back.
+    /// A copied offset follows the source in both directions. An offset that may be a client's is never set back.
     pub fn step(self) -> GroupStep {
         let is_copy = self.here.is_some() && self.here == self.copied;
+        let may_be_copy = is_copy || (self.here.is_some() && self.here == self.inherited);
         // The offset stays: a source also drops it with its topic, and hides it from a user without a right.
-        let Some(source) = self.source else { return if is_copy { GroupStep::Conflict } else { GroupStep::Keep } };
+        let Some(source) = self.source else { return if may_be_copy { GroupStep::Conflict } else { GroupStep::Keep } };
         let wanted = copied_group_offset(source, self.high_watermark);
         match (self.has_members, !is_copy && self.here > Some(wanted)) {
             (false, false) => GroupStep::Commit(wanted),

@@ -41,7 +41,7 @@ struct Finding {
 #[derive(Default)]
 pub(super) struct Findings {
     all: Vec<Finding>,
-    /// A question has got no answer.
+    /// A question has got no answer, or records were not read.
     pub(super) is_incomplete: bool,
 }
 

@@ -10,7 +10,7 @@ use chronik_transfer::{TransferError, offsets};
 use futures_util::{StreamExt, stream};
 
 use super::findings::Findings;
-use super::findings::Level::{Blocker, Note, Warning};
+use super::findings::Level::{Blocker, Warning};
 
 const PARALLEL_PARTITIONS: usize = 16;
 /// The size of a fetch at the start of a partition, and of one with `--all-records`.
@@ -40,11 +40,11 @@ pub(super) async fn check(source: &Cluster, topics: &[&Topic], reads_all: bool, 
             (format!("{topic}-{index}"), read(source, &topic, index, start..end, reads_all).await)
         });
     for (name, reading) in readings.buffered(PARALLEL_PARTITIONS).collect::<Vec<_>>().await {
-        findings.is_incomplete |= reading.is_err();
+        findings.is_incomplete |= matches!(reading, Ok(Reading::Start) | Err(_));
         let (level, detail, fix) = match reading {
             Ok(Reading::Whole) => continue,
             Ok(Reading::Start) => (
-                Note,
+                Warning,
                 "only the first records were read; the link shows a later batch that it cannot copy as UNREADABLE"
                     .to_owned(),
                 "to read all of them now, add --all-records",

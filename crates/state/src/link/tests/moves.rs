@@ -117,7 +117,15 @@ fn a_group_gets_the_offset_of_the_source_or_is_named() {
         ([Some(9), Some(5), Some(5)], true, Conflict),
         ([Some(9), None, None], true, Conflict),
     ] {
-        let position = GroupPosition { source, here, copied, high_watermark: 50, has_members };
+        let position = GroupPosition { source, here, copied, inherited: None, high_watermark: 50, has_members };
         assert_eq!(position.step(), step, "{position:?}");
     }
+}
+
+#[test]
+fn a_new_metadata_leader_sets_back_no_offset_that_it_has_found() {
+    let (here, inherited) = (Some(9), Some(9));
+    let step =
+        |source| GroupPosition { source, here, copied: None, inherited, high_watermark: 50, has_members: false }.step();
+    assert_eq!([None, Some(5), Some(12)].map(step), [GroupStep::Conflict, GroupStep::Conflict, GroupStep::Commit(12)]);
 }
