@@ -1,4 +1,4 @@
-//! Speaks HTTP: probes and metrics, the API, and the files of the console.
+//! The HTTP port of a node: health probes, metrics, the REST APIs and the web console.
 //!
 //! The thread `http` has the connections, and answers probes through [`chronik_node::Observer`]. The handlers of the [`api`] run
 //! on a second thread, and act through [`chronik_node::Gateway`] with the rights of their caller (ADR 0055).

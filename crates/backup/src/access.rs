@@ -7,19 +7,18 @@ use chronik_client::messages::{
 };
 use chronik_client::stored_users::{StoredCredential, StoredUsers};
 use chronik_client::{Cluster, To, Versions, message};
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
+use chronik_operations::acls::VERSIONS as ACLS;
+use chronik_operations::if_served;
+use chronik_operations::quotas::{VERSIONS as QUOTAS, read_quotas};
 use chronik_tier::backup::{Acl, Credential, Quota};
-use chronik_transfer::access::{ACLS, QUOTAS, read_quotas};
-use chronik_transfer::if_served;
 
-use super::failure;
 use super::requests::check;
+use crate::error::Error;
 
 const ITEMS_PER_REQUEST: usize = 500;
 const USERS: Versions = Versions::new(0, 0);
 
-pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Failure> {
+pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Error> {
     let request = message!(DescribeUserScramCredentialsRequest {
         users: None,
         unknown_tagged_fields: StoredUsers::default().to_fields()
@@ -36,10 +35,10 @@ pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Fai
         stored_key,
         server_key,
     };
-    Ok(users.ok_or_else(credentials_refused)?.credentials.into_iter().map(saved).collect())
+    Ok(users.ok_or(Error::CredentialsRefused)?.credentials.into_iter().map(saved).collect())
 }
 
-pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Result<(), Failure> {
+pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Result<(), Error> {
     // The credentials of a user travel together, because the cluster leaves an existing user alone.
     for users in saved.chunk_by(|a, b| a.user == b.user).collect::<Vec<_>>().chunks(ITEMS_PER_REQUEST) {
         let stored = |Credential { user, mechanism, iterations, salt, stored_key, server_key }| StoredCredential {
@@ -56,13 +55,13 @@ pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Re
             .ask(To::Any, &message!(AlterUserScramCredentialsRequest { unknown_tagged_fields }), USERS, |_| 0)
             .await?;
         // There is no result from a broker that ignores the field, or that denies the whole API.
-        let result = response.results.first().ok_or_else(credentials_refused)?;
+        let result = response.results.first().ok_or(Error::CredentialsRefused)?;
         check("restore the users", result.error_code, result.error_message.as_deref())?;
     }
     Ok(())
 }
 
-pub(super) async fn restore_acls(cluster: &Cluster, saved: &[Acl]) -> Result<(), Failure> {
+pub(super) async fn restore_acls(cluster: &Cluster, saved: &[Acl]) -> Result<(), Error> {
     let creation = |acl: &Acl| {
         message!(AclCreation {
             resource_type: acl.resource_type,
@@ -86,7 +85,7 @@ pub(super) async fn restore_acls(cluster: &Cluster, saved: &[Acl]) -> Result<(),
     Ok(())
 }
 
-pub(super) async fn restore_quotas(cluster: &Cluster, saved: &[Quota]) -> Result<(), Failure> {
+pub(super) async fn restore_quotas(cluster: &Cluster, saved: &[Quota]) -> Result<(), Error> {
     let existing: std::collections::BTreeSet<_> =
         read_quotas(cluster).await?.into_iter().map(|quota| quota.entity).collect();
     let entries = saved.iter().filter(|quota| !existing.contains(&quota.entity)).map(|quota| {
@@ -103,12 +102,4 @@ pub(super) async fn restore_quotas(cluster: &Cluster, saved: &[Quota]) -> Result
         }
     }
     Ok(())
-}
-
-fn credentials_refused() -> Failure {
-    failure(
-        Exit::Denied,
-        "the cluster does not export or import SCRAM credentials",
-        "only Chronik does, and only for super users",
-    )
 }

@@ -1,11 +1,11 @@
-//! Bounds the partitions that a command copies at a time by their memory: a few large ones, or many small ones.
+//! Bounds the partitions that a task copies at a time by their memory: a few large ones, or many small ones.
 
 use chronik_tier::backup::{CHUNK_BYTES, Repository};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// A copy holds the chunk that it reads, the one that it writes, and the requests to or from the cluster.
 const CHUNKS_PER_COPY: usize = 3;
-/// Without `--parallel`, the memory suffices for so many partitions with full chunks.
+/// By default, the memory suffices for so many partitions with full chunks.
 const LARGE_COPIES: usize = 4;
 const KIB: usize = 1 << 10;
 
@@ -18,7 +18,7 @@ pub(super) struct Budget {
 pub(super) type Memory<'a> = Option<SemaphorePermit<'a>>;
 
 impl Budget {
-    /// `parallel` is the value of `--parallel`.
+    /// `parallel` is the caller's own limit.
     pub(super) fn new(repository: &Repository, parallel: Option<u8>) -> Budget {
         let parallel = parallel.map(usize::from);
         Budget {

@@ -3,12 +3,14 @@
 use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_client::messages::{IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
 use chronik_client::{Cluster, To, Topics, Versions, message};
-use chronik_command::connection::Failure;
 use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG};
 use chronik_state::metadata::configs::TOPIC_CONFIGS;
 use chronik_tier::backup::{Configs, Settings};
-pub(super) use chronik_transfer::configs::TOPIC;
-use chronik_transfer::configs::{self, BROKER, CLIENT_METRICS, GROUP};
+
+use crate::error::Error;
+use crate::progress::Observer;
+pub(super) use chronik_operations::configs::TOPIC;
+use chronik_operations::configs::{self, BROKER, CLIENT_METRICS, GROUP};
 
 use super::requests::{check, patiently};
 
@@ -27,19 +29,19 @@ pub(super) struct Described {
 }
 
 /// Describes resources in the order of `names`. A broker has to be described alone.
-pub(super) async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str]) -> Result<Vec<Described>, Failure> {
+pub(super) async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str]) -> Result<Vec<Described>, Error> {
     let kept = |described: Result<configs::Described, _>| {
         let configs::Described { mut own, mut effective } = described?;
         // A restored mirror is an ordinary topic.
         own.retain(|name, _| ![MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG].contains(&name.as_str()));
         effective.retain(|name, _| RETENTION.contains(&name.as_str()));
-        Ok::<_, Failure>(Described { own, retention: effective })
+        Ok::<_, Error>(Described { own, retention: effective })
     };
     configs::describe(cluster, resource_type, names).await?.into_iter().map(kept).collect()
 }
 
 /// Makes all changes in one request, which the cluster commits as a whole.
-pub(super) async fn alter(cluster: &Cluster, resource_type: i8, changes: &[Change<'_>]) -> Result<(), Failure> {
+pub(super) async fn alter(cluster: &Cluster, resource_type: i8, changes: &[Change<'_>]) -> Result<(), Error> {
     let resources = changes.iter().filter(|(_, configs)| !configs.is_empty()).map(|(name, configs)| {
         let configs = configs.iter().map(|(name, value)| {
             message!(AlterableConfig {
@@ -63,7 +65,7 @@ pub(super) async fn alter(cluster: &Cluster, resource_type: i8, changes: &[Chang
 }
 
 /// Returns all dynamic configs except those of topics.
-pub(super) async fn read_settings(cluster: &Cluster) -> Result<Vec<Settings>, Failure> {
+pub(super) async fn read_settings(cluster: &Cluster) -> Result<Vec<Settings>, Error> {
     let request = message!(ListConfigResourcesRequest { resource_types: vec![BROKER, CLIENT_METRICS, GROUP] });
     let listed = cluster.ask(To::Any, &request, Versions::new(1, 1), |_| 0).await?;
     check("list the resources that have configs", listed.error_code, None)?;
@@ -82,12 +84,12 @@ pub(super) async fn read_settings(cluster: &Cluster) -> Result<Vec<Settings>, Fa
 }
 
 /// Removes the broker configs that are the defaults of [`RETENTION`]. They would delete records of existing topics.
-pub(super) fn leave_out_retention(settings: &mut [Settings]) {
+pub(super) fn leave_out_retention(settings: &mut [Settings], observer: &dyn Observer) {
     let configs = TOPIC_CONFIGS.iter().filter(|config| RETENTION.contains(&config.name));
     for name in configs.flat_map(|config| config.broker_names).map(|synonym| synonym.name) {
         let brokers = settings.iter_mut().filter(|saved| saved.resource_type == BROKER);
         if brokers.filter_map(|saved| saved.configs.remove(name)).count() > 0 {
-            chronik_command::print::remark(&format!(
+            observer.remark(&format!(
                 "warning: the broker config {name} is left out, because it would apply to other topics of the cluster"
             ));
         }
@@ -95,14 +97,17 @@ pub(super) fn leave_out_retention(settings: &mut [Settings]) {
 }
 
 /// Sets those of the configs that are not set in the cluster.
-pub(super) async fn restore_settings(cluster: &Cluster, saved: &[Settings]) -> Result<(), Failure> {
+pub(super) async fn restore_settings(
+    cluster: &Cluster,
+    saved: &[Settings],
+    observer: &dyn Observer,
+) -> Result<(), Error> {
     let brokers = cluster.metadata(Topics::None).await?.brokers;
     let existing = patiently(cluster, async || read_settings(cluster).await).await?;
     for Settings { resource_type, name, configs } in saved {
         if *resource_type == BROKER && name.parse().is_ok_and(|id| !brokers.contains_key(&id)) {
-            chronik_command::print::remark(&format!(
-                "note: the configs of broker {name} are left out, because no such broker is running"
-            ));
+            observer
+                .remark(&format!("note: the configs of broker {name} are left out, because no such broker is running"));
             continue;
         }
         let existing = existing.iter().find(|found| found.resource_type == *resource_type && found.name == *name);

@@ -1,46 +1,28 @@
-//! `backup delete`: deletes manifests, and then the chunks that no other manifest names.
+//! Deletes backups: their manifests, and then the chunks that no other manifest names.
 
-use chronik_command::confirm::confirm_in;
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
-use chronik_command::text::listed;
 use chronik_state::backup::expired_backups;
-use chronik_tier::Operation;
-use chronik_tier::backup::{Purpose, Repository};
+use chronik_tier::backup::{Inventory, Purpose, Repository};
 
-use super::arguments::DeleteArguments;
-use super::catalogue::{Catalogue, no_backup};
-use super::lease::with_lease;
-use super::report::Report;
+use crate::catalogue::{Catalogue, no_backup};
+use crate::error::Error;
+use crate::lease::with_lease;
+use crate::progress::Observer;
 
-pub(super) async fn run(arguments: &DeleteArguments, repository: &Repository) -> Result<Exit, Failure> {
-    let ids = choose(arguments, repository).await?;
-    let (report, chunks) = if arguments.dry_run {
-        let chunks = repository.unused_without(&ids).await?;
-        let requests = repository.store.deletion_requests(ids.len()) + repository.store.deletion_requests(chunks.len());
-        (Report::new("would be deleted").planning_lease().planning(Operation::Delete, requests as u64, 0), chunks)
-    } else {
-        if !arguments.yes && !ids.is_empty() {
-            let names: Vec<&str> = ids.iter().map(String::as_str).collect();
-            confirm_in(&format!("store {}", repository.store.url()), &format!("delete {}", listed("backup", &names)))?;
-        }
-        let deletion = async { Ok(repository.delete(&ids).await?) };
-        (Report::new("deleted"), with_lease(repository, Purpose::Delete, Box::pin(deletion)).await?)
-    };
-    let report =
-        report.with("backups", ids).with("chunks", chunks.len()).with("freed_bytes", chunks.values().sum::<u64>());
-    report.print(arguments.offline.common.output.output);
-    Ok(Exit::Done)
+/// Deletes the backups under a lease on the store, and returns the deleted chunks.
+pub async fn run(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<Inventory, Error> {
+    let deletion = async { Ok(repository.delete(ids).await?) };
+    with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
 }
 
-async fn choose(arguments: &DeleteArguments, repository: &Repository) -> Result<Vec<String>, Failure> {
-    if !arguments.backups.is_empty() {
-        let ids = repository.ids().await?;
-        let unknown = arguments.backups.iter().find(|id| !ids.contains(id));
-        return unknown.map_or(Ok(arguments.backups.clone()), |id| Err(no_backup(repository, id)));
-    }
+/// Returns the IDs, if the store has all of these backups.
+pub async fn named(repository: &Repository, wanted: &[String]) -> Result<Vec<String>, Error> {
+    let ids = repository.ids().await?;
+    wanted.iter().find(|id| !ids.contains(id)).map_or(Ok(wanted.to_vec()), |id| Err(no_backup(repository, id)))
+}
+
+/// Returns the IDs of the backups from before `before_ms`, without the `keep` newest of each cluster and choice of topics.
+pub async fn expired(repository: &Repository, keep: usize, before_ms: i64) -> Result<Vec<String>, Error> {
     let summaries = Catalogue::load(repository).await?.complete()?;
     let backups: Vec<_> = summaries.iter().map(|summary| (summary.series(), summary.point_ms)).collect();
-    let expired = expired_backups(&backups, arguments.keep.unwrap_or(1).into(), arguments.before.unwrap_or(i64::MAX));
-    Ok(expired.into_iter().map(|index| summaries[index].id.clone()).collect())
+    Ok(expired_backups(&backups, keep, before_ms).into_iter().map(|index| summaries[index].id.clone()).collect())
 }

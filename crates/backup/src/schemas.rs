@@ -1,15 +1,14 @@
 //! The part `schemas`: the topic of the schema registry. It is copied like any compacted topic, but never renamed or cut short.
 
 use chronik_client::{Cluster, Topics};
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
-use chronik_command::print;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::{REGISTRY_CONFIG, SCHEMAS_TOPIC};
 use chronik_tier::backup::{Summary, Topic};
 
+use crate::configs;
+use crate::error::Error;
+use crate::progress::Observer;
 use crate::requests::patiently;
-use crate::{configs, failure};
 
 /// Returns whether a topic of a backup is that of the registry.
 pub(super) fn is_registry(topic: &Topic) -> bool {
@@ -17,7 +16,7 @@ pub(super) fn is_registry(topic: &Topic) -> bool {
 }
 
 /// Returns the registry's topic, if the cluster has one that the user may describe.
-pub(super) async fn find(cluster: &Cluster) -> Result<Option<chronik_client::Topic>, Failure> {
+pub(super) async fn find(cluster: &Cluster) -> Result<Option<chronik_client::Topic>, Error> {
     // A request by name would be a denial in the audit trail of a cluster without a registry.
     let found = cluster.metadata(Topics::All).await?.topics.remove(SCHEMAS_TOPIC).filter(|topic| topic.is_internal);
     if found.is_some() {
@@ -33,7 +32,8 @@ pub(super) async fn plan(
     summary: &Summary,
     mut saved: Topic,
     is_named: bool,
-) -> Result<Option<Topic>, Failure> {
+    observer: &dyn Observer,
+) -> Result<Option<Topic>, Error> {
     saved.configs.insert(RESTORE_CONFIG.to_owned(), format!("{SCHEMAS_TOPIC} --backup {}", summary.id));
     let metadata = cluster.metadata(Topics::All).await?;
     if !metadata.topics.contains_key(SCHEMAS_TOPIC) {
@@ -44,12 +44,8 @@ pub(super) async fn plan(
         return Ok(Some(saved));
     }
     if !is_named && metadata.cluster_id.as_deref() == Some(&*summary.cluster_id) {
-        print::remark("note: the schemas are left out, because the cluster still has its schema registry");
+        observer.remark("note: the schemas are left out, because the cluster still has its schema registry");
         return Ok(None);
     }
-    Err(failure(
-        Exit::Refused,
-        "the cluster has a schema registry already, in which the ids of the restored records may name other schemas",
-        "to replace it by that of the backup, delete the topic `__schemas` first\nto keep it, add --skip schemas",
-    ))
+    Err(Error::RegistryExists)
 }

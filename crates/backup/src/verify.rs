@@ -1,48 +1,39 @@
-//! `backup verify`: reads every chunk, and compares it with the checksum in the manifest.
+//! Verifies a backup: reads every chunk, and compares it with the checksum in the manifest.
 
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
-use chronik_command::text::escaped;
-use chronik_config::Place;
-use chronik_tier::Operation;
-use chronik_tier::backup::{BackupError, Repository};
+use std::ops::Range;
+
+use chronik_tier::backup::{BackupError, Manifest, Repository};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::arguments::VerifyArguments;
-use super::budget::Budget;
-use super::catalogue;
-use super::progress::Progress;
-use super::report::Report;
+use crate::budget::Budget;
+use crate::error::Error;
+use crate::progress::{Observer, Progress};
 
-pub(super) async fn run(arguments: &VerifyArguments, repository: &Repository) -> Result<Exit, Failure> {
-    let manifest = catalogue::manifest(repository, arguments.backup.as_deref()).await?;
-    let (summary, output) = (&manifest.summary, arguments.offline.common.output.output);
+/// A chunk that is missing or damaged.
+pub struct Damage {
+    pub key: String,
+    pub topic: String,
+    pub partition: i32,
+    pub offsets: Range<i64>,
+    pub error: BackupError,
+}
+
+/// Returns the damaged chunks in the order of the manifest. Fails if the store does not answer.
+pub async fn run(repository: &Repository, manifest: &Manifest, observer: &dyn Observer) -> Result<Vec<Damage>, Error> {
     let chunks = manifest.contents.topics.iter().flat_map(|topic| topic.chunks().map(move |chunk| (topic, chunk)));
-    let report =
-        |result| Report::new(result).with("backup", &*summary.id).with_scope(summary).with_contents(&manifest.contents);
-    if arguments.dry_run {
-        report("would be verified").planning(Operation::Get, chunks.count() as u64, summary.size_bytes).print(output);
-        return Ok(Exit::Done);
-    }
     let (progress, budget) = (&Progress::default(), &Budget::new(repository, None));
-    progress.revise(0, summary.size_bytes);
+    progress.revise(0, manifest.summary.size_bytes);
     let reads = stream::iter(chunks).map(|(topic, (partition, chunk))| async move {
-        let key = chunk.key(&topic.id, partition);
+        let (key, offsets) = (chunk.key(&topic.id, partition), chunk.start_offset..chunk.end_offset);
         let _memory = budget.for_chunk(chunk.size_bytes).await;
         let result = repository.read_chunk(&key, chunk).await;
         progress.advance(chunk.size_bytes);
-        let mut failure = match result {
-            Ok(_) => return Ok(None),
-            Err(BackupError::Store(error)) => return Err(error),
-            Err(error) => Failure::from(error),
-        };
-        let place =
-            format!("{}-{partition}, offsets {} to {}", escaped(&topic.name), chunk.start_offset, chunk.end_offset - 1);
-        failure.problem.places.push(Place::Given(place));
-        Ok(Some((key, failure)))
+        match result {
+            Ok(_) => Ok(None),
+            Err(BackupError::Store(error)) => Err(error),
+            Err(error) => Ok(Some(Damage { key, topic: topic.name.clone(), partition, offsets, error })),
+        }
     });
-    let faults: Vec<_> = progress.during(Box::pin(reads.buffered(budget.parallel).try_collect())).await?;
-    let (keys, failures): (Vec<String>, Vec<Failure>) = faults.into_iter().flatten().unzip();
-    let exit = report(if keys.is_empty() { "intact" } else { "damaged" }).with("damaged", keys).conclude(output);
-    Ok(failures.into_iter().fold(exit, |_, failure| failure.print()))
+    let found: Vec<_> = progress.during(observer, Box::pin(reads.buffered(budget.parallel).try_collect())).await?;
+    Ok(found.into_iter().flatten().collect())
 }

@@ -6,72 +6,72 @@ use chronik_config::Flags;
 use clap::{Args, ValueEnum};
 
 #[derive(Debug, Default, Args)]
-pub struct StartArguments {
+pub(crate) struct StartArguments {
     #[command(flatten)]
-    pub node: NodeArguments,
+    pub(crate) node: NodeArguments,
     #[command(flatten)]
-    pub dev: DevArguments,
+    pub(crate) dev: DevArguments,
     /// Old form: refuse to start without peers
     #[arg(long, hide = true, conflicts_with = "dev")]
-    pub cluster: bool,
+    pub(crate) cluster: bool,
 }
 
 /// A cluster on one machine, to be tried and thrown away.
 #[derive(Debug, Default, Args)]
-pub struct DevArguments {
+pub(crate) struct DevArguments {
     /// Start a whole cluster on this machine, for trying out; Ctrl-C stops it and deletes its data
     #[arg(long, conflicts_with_all = ["config", "advertise"])]
-    pub dev: bool,
+    pub(crate) dev: bool,
     /// With --dev: number of nodes [default: 3]
     #[arg(long, value_name = "N", requires = "dev", value_parser = clap::value_parser!(u16).range(2..=9))]
-    pub nodes: Option<u16>,
+    pub(crate) nodes: Option<u16>,
     /// With --dev: keep the data after the cluster stops
     #[arg(long, requires = "dev")]
-    pub keep: bool,
+    pub(crate) keep: bool,
     /// With --dev: ports of the first node; each further node uses the next higher ports [default: 9092:9291:5001:6092]
     #[arg(long, value_name = "KAFKA:WAL:RAFT:HTTP", requires = "dev")]
-    pub first_ports: Option<String>,
+    pub(crate) first_ports: Option<String>,
     /// Stop when the process with this PID, the parent of this one, ends
     #[arg(long, value_name = "PID", hide = true)]
-    pub child_of: Option<i32>,
+    pub(crate) child_of: Option<i32>,
 }
 
 /// What decides how a node runs.
 #[derive(Clone, Debug, Default, Args)]
-pub struct NodeArguments {
+pub(crate) struct NodeArguments {
     /// Configuration file [env: CHRONIK_CONFIG]
     #[arg(short, long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
     /// Directory for all data of the node [env: CHRONIK_DATA_DIR] [default: ./data]
     #[arg(short, long, value_name = "DIR")]
-    pub data_dir: Option<String>,
+    pub(crate) data_dir: Option<String>,
     /// Address to listen on, host or host:port [env: CHRONIK_BIND] [default: [::]:9092]
     #[arg(long, value_name = "ADDR")]
-    pub bind: Option<String>,
+    pub(crate) bind: Option<String>,
     /// Address advertised to clients, host or host:port [env: CHRONIK_ADVERTISE] [default: the address that each
     /// client connected to]
     #[arg(long, value_name = "ADDR")]
-    pub advertise: Option<String>,
+    pub(crate) advertise: Option<String>,
     /// Log level: error, warn, info, debug or trace [env: CHRONIK_LOG_LEVEL] [default: info]
     #[arg(long, value_name = "LEVEL")]
-    pub log_level: Option<String>,
+    pub(crate) log_level: Option<String>,
     /// Acknowledge that other machines can connect without authentication [env: CHRONIK_SECURITY_INSECURE]
     #[arg(long)]
-    pub insecure: bool,
+    pub(crate) insecure: bool,
     /// Treat an unknown CHRONIK_* variable as an error instead of a warning
     #[arg(long)]
-    pub strict: bool,
+    pub(crate) strict: bool,
 }
 
 #[derive(Debug, Args)]
-pub struct OutputArgument {
+pub(crate) struct OutputArgument {
     /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Table)]
-    pub output: Output,
+    pub(crate) output: Output,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Output {
+pub(crate) enum Output {
     Table,
     Json,
     Yaml,
@@ -79,44 +79,44 @@ pub enum Output {
 
 /// Flags of earlier servers. Those that mean something on one node work with a warning; the others stop the start.
 #[derive(Clone, Debug, Default, Args)]
-pub struct OldFlags {
+pub(crate) struct OldFlags {
     #[arg(long, global = true, hide = true, value_name = "PORT")]
-    pub kafka_port: Option<String>,
+    pub(crate) kafka_port: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "ADDR")]
-    pub bind_addr: Option<String>,
+    pub(crate) bind_addr: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "ADDR")]
-    pub advertised_addr: Option<String>,
+    pub(crate) advertised_addr: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "PORT")]
-    pub advertised_port: Option<String>,
+    pub(crate) advertised_port: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "N")]
-    pub node_id: Option<String>,
+    pub(crate) node_id: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "FILE")]
-    pub cluster_config: Option<PathBuf>,
+    pub(crate) cluster_config: Option<PathBuf>,
     #[arg(long, global = true, hide = true, value_name = "PORT")]
-    pub metrics_port: Option<String>,
+    pub(crate) metrics_port: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "PORT")]
-    pub admin_port: Option<String>,
+    pub(crate) admin_port: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "PORT")]
-    pub search_port: Option<String>,
+    pub(crate) search_port: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "ADDR")]
-    pub raft_addr: Option<String>,
+    pub(crate) raft_addr: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "PEERS")]
-    pub peers: Option<String>,
+    pub(crate) peers: Option<String>,
     #[arg(long, global = true, hide = true)]
-    pub bootstrap: bool,
+    pub(crate) bootstrap: bool,
     #[arg(long, global = true, hide = true, value_name = "ADDRS")]
-    pub wal_followers: Option<String>,
+    pub(crate) wal_followers: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "ADDR")]
-    pub wal_receiver: Option<String>,
+    pub(crate) wal_receiver: Option<String>,
     #[arg(long, global = true, hide = true)]
-    pub file_metadata: bool,
+    pub(crate) file_metadata: bool,
     #[arg(long, global = true, hide = true, value_name = "VERSION")]
-    pub version_compat: Option<String>,
+    pub(crate) version_compat: Option<String>,
 }
 
 impl OldFlags {
     /// The flags that were given, with their values.
-    pub fn given(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn given(&self) -> Vec<(&'static str, String)> {
         let file = self.cluster_config.as_ref().map(|path| path.display().to_string());
         let flags = [
             ("--kafka-port", &self.kafka_port),
@@ -142,13 +142,13 @@ impl OldFlags {
 
 impl NodeArguments {
     /// Returns these arguments and the flags of earlier releases as the input of `chronik_config`.
-    pub fn to_flags(&self, old: &OldFlags) -> Flags {
+    pub(crate) fn to_flags(&self, old: &OldFlags) -> Flags {
         let NodeArguments { config, data_dir, bind, advertise, log_level, insecure, strict } = self.clone();
         Flags { config, data_dir, bind, advertise, log_level, insecure, strict, legacy: old.given() }
     }
 
     /// Takes from `before` what is not set here.
-    pub fn complete(&mut self, before: &mut NodeArguments) {
+    pub(crate) fn complete(&mut self, before: &mut NodeArguments) {
         let options = [
             (&mut self.data_dir, &mut before.data_dir),
             (&mut self.bind, &mut before.bind),
@@ -164,7 +164,7 @@ impl NodeArguments {
     }
 
     /// The flag of one that is set.
-    pub fn first_set(&self) -> Option<&'static str> {
+    pub(crate) fn first_set(&self) -> Option<&'static str> {
         let flags = [
             ("--config", self.config.is_some()),
             ("--data-dir", self.data_dir.is_some()),
@@ -179,7 +179,7 @@ impl NodeArguments {
 }
 
 /// Moves `before` into `own`, unless `own` is set.
-pub fn take<T>(own: &mut Option<T>, before: &mut Option<T>) {
+pub(crate) fn take<T>(own: &mut Option<T>, before: &mut Option<T>) {
     let before = before.take();
     if own.is_none() {
         *own = before;
@@ -187,7 +187,7 @@ pub fn take<T>(own: &mut Option<T>, before: &mut Option<T>) {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum StatusOutput {
+pub(crate) enum StatusOutput {
     Table,
     /// A table with more columns, and with all partitions that lack replicas
     Wide,
@@ -197,7 +197,7 @@ pub enum StatusOutput {
 
 impl StatusOutput {
     /// The form of a document; none for a table.
-    pub fn document(self) -> Option<Output> {
+    pub(crate) fn document(self) -> Option<Output> {
         match self {
             StatusOutput::Table | StatusOutput::Wide => None,
             StatusOutput::Json => Some(Output::Json),
@@ -207,8 +207,8 @@ impl StatusOutput {
 }
 
 #[derive(Clone, Copy, Debug, Args)]
-pub struct WideOutputArgument {
+pub(crate) struct WideOutputArgument {
     /// How to print
     #[arg(short, long, value_enum, default_value_t = StatusOutput::Table)]
-    pub output: StatusOutput,
+    pub(crate) output: StatusOutput,
 }

@@ -1,47 +1,61 @@
-//! Turns an error code in a response into the failure of a command.
+//! The exit code and the advice for each error of an operation.
 
-use chronik_client::{ErrorCode, code_text};
+use chronik_client::ClusterError;
 use chronik_config::{Code, Problem};
-use chronik_lines::suggest::closest;
-use chronik_state::metadata::configs::TOPIC_CONFIGS;
-use chronik_transfer::{MayPass, TransferError};
+use chronik_operations::{MayPass, OperationError};
 
-use crate::connection::Failure;
+use crate::connection::{Failure, failure};
 use crate::exit::Exit;
 use crate::text::escaped;
 
 /// An error that a broker gave for one topic or group, in its own words.
-pub fn refusal(what: String, code: i16, message: Option<&str>) -> Failure {
-    let what = format!("{what}: {}", escaped(&code_text(code, message)));
-    let mut problem = Problem::error(Code::Refused, what);
-    // Apache Kafka names the unknown config, and suggests none.
-    let unknown = message.and_then(|message| message.strip_prefix("Unknown topic config name: "));
-    let known = || TOPIC_CONFIGS.iter().filter(|config| !config.internal).map(|config| config.name);
-    if let Some(nearest) = unknown.and_then(|name| closest(name, known())) {
-        problem = problem.fix(format!("did you mean `{nearest}`?"));
-    }
-    Failure::refused(problem, ErrorCode::from_code(code))
+pub(crate) fn refusal(what: String, code: i16, message: Option<&str>) -> Failure {
+    chronik_operations::refusal(what, code, message).into()
 }
 
-impl From<TransferError> for Failure {
-    fn from(error: TransferError) -> Failure {
-        let is_unavailable = error.is_unavailable();
-        match error {
-            TransferError::Cluster(error) => error.into(),
-            TransferError::Refused { action, code, message } => {
-                let refused = refusal(format!("cannot {}", escaped(&action)), code, message.as_deref());
-                if is_unavailable { Failure { exit: Exit::Unhealthy, ..refused } } else { refused }
+impl From<ClusterError> for Failure {
+    fn from(error: ClusterError) -> Failure {
+        OperationError::from(error).into()
+    }
+}
+
+impl From<OperationError> for Failure {
+    fn from(error: OperationError) -> Failure {
+        let problem = |code| Problem::error(code, error.summary()).fix(error.fix().unwrap_or_default());
+        let (problem, exit) = match &error {
+            OperationError::Cluster(error) => return failure::explain(error, problem),
+            OperationError::Refused { .. } => return Failure::refused(problem(Code::Refused), error.code()),
+            OperationError::Unavailable { .. } => (problem(Code::Refused), Exit::Unhealthy),
+            OperationError::NotYet(_) => (problem(Code::BackupFailed), Exit::Unhealthy),
+            OperationError::NoCoordinator(_) => (problem(Code::NoLeader), Exit::Unhealthy),
+            OperationError::Unknown { .. } => (problem(Code::NoTopic), Exit::NotFound),
+            OperationError::NotReady { why } => {
+                let fix = "look at the cluster: chronik-server cluster status; to wait longer: --timeout 2m";
+                (problem(Code::NoLeader).why(why).fix(fix), Exit::StillRunning)
             }
-            TransferError::NotYet(what) => {
-                let fix = "look at chronik-server cluster status, and repeat the command";
-                Failure::new(Problem::error(Code::BackupFailed, escaped(&what)).fix(fix), Exit::Unhealthy)
+            OperationError::GroupNotListed(_) => {
+                let why = "not all coordinators have listed their groups, so it may exist";
+                (problem(Code::Unreachable).why(why), Exit::Incomplete)
             }
-            TransferError::HasMembers(group) => {
+            OperationError::HasMembers(group) => {
                 let what = format!("cannot restore the offsets of group `{group}`, because it has members");
                 let fix = "stop its consumers, or restore the groups under other names with --group-prefix";
-                Failure::new(Problem::error(Code::BackupFailed, escaped(&what)).fix(fix), Exit::Refused)
+                (Problem::error(Code::BackupFailed, escaped(&what)).fix(fix), Exit::Refused)
             }
-        }
+            OperationError::OffsetLikeTime { offset, topic, partition, end } => {
+                let why =
+                    format!("as an offset it is far behind the end of partition {partition} of topic `{topic}`, {end}");
+                let fix = format!("for a time, write --to @{offset}; for the end of the partitions, --to end");
+                (problem(Code::Argument).why(escaped(&why)).fix(fix), Exit::Usage)
+            }
+            OperationError::NoGivenOffset { .. } => {
+                (problem(Code::NoTopic).fix("name only partitions of the file: --topic TOPIC:0,2"), Exit::NotFound)
+            }
+            OperationError::NoCommittedOffset { .. } => {
+                (problem(Code::NoTopic).fix("name a position: --to start, --to end, --to @-2h"), Exit::NotFound)
+            }
+        };
+        Failure::new(problem, exit)
     }
 }
 
@@ -53,6 +67,8 @@ impl MayPass for Failure {
 
 #[cfg(test)]
 mod tests {
+    use chronik_client::ErrorCode;
+
     use super::*;
 
     #[test]

@@ -2,12 +2,12 @@
 
 use std::ffi::OsString;
 
-use chronik_backup::BackupCommand;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::acl::arguments::AclCommand;
 use crate::arguments::{NodeArguments, OldFlags, OutputArgument, StartArguments, take};
+use crate::backup::BackupCommand;
 use crate::bench::arguments::BenchCommand;
 use crate::certs::arguments::CertsArguments;
 use crate::cluster::arguments::ClusterArguments;

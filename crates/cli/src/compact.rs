@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: &CompactArguments, old: &OldFlags) -> Exit {
         Err(exit) => return exit,
     };
     let data_dir = &loaded.node.data_dir;
-    crate::private::restrict_new_files();
+    crate::file_modes::restrict_new_files();
     let done = match compact_running(data_dir) {
         Ok(None) => match foreign_owner(data_dir) {
             Some(owner) => return not_ours("compact", data_dir, owner),

@@ -11,7 +11,7 @@ use crate::configuration::{link_sources, load};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::members_note::members_note;
-use crate::{print, private, store};
+use crate::{file_modes, print, store};
 
 const SOURCE_WITHIN: Duration = Duration::from_secs(10);
 
@@ -26,7 +26,7 @@ pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
         print::problems(&obstacles);
         return Exit::Configuration;
     }
-    directories().for_each(|directory| print::problems(private::exposed(directory).as_slice()));
+    directories().for_each(|directory| print::problems(file_modes::exposed(directory).as_slice()));
     let untried = untried(&loaded, online);
     let verdict = if untried.is_some() { "valid as far as tried" } else { "valid" };
     let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note(&loaded), untried];

@@ -1,9 +1,9 @@
 //! Loads the node's configuration for the commands that act on its data directory.
 
-use chronik_command::connection::link::{source_settings, source_warnings};
 use chronik_config::{LoadedConfig, Problem, process_variables};
 
 use crate::arguments::{NodeArguments, OldFlags};
+use crate::connection::link::{source_settings, source_warnings};
 use crate::exit::Exit;
 use crate::{print, version};
 

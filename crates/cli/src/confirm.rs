@@ -11,7 +11,7 @@ use crate::text::escaped;
 
 /// Names the cluster and asks on a terminal; elsewhere the change needs `--yes`. `change` completes "to …", such as
 /// "delete topic `orders`".
-pub async fn confirm(cluster: &Cluster, change: &str, is_confirmed: bool) -> Result<(), Failure> {
+pub(crate) async fn confirm(cluster: &Cluster, change: &str, is_confirmed: bool) -> Result<(), Failure> {
     if is_confirmed {
         return Ok(());
     }
@@ -19,7 +19,7 @@ pub async fn confirm(cluster: &Cluster, change: &str, is_confirmed: bool) -> Res
 }
 
 /// The same for any place, such as "directory certs".
-pub fn confirm_in(place: &str, change: &str) -> Result<(), Failure> {
+pub(crate) fn confirm_in(place: &str, change: &str) -> Result<(), Failure> {
     if !has_terminal() {
         let problem = Problem::error(Code::Unconfirmed, format!("to {change} in {place} needs --yes"))
             .why("it cannot be undone, and there is no terminal on which to ask")
@@ -30,14 +30,14 @@ pub fn confirm_in(place: &str, change: &str) -> Result<(), Failure> {
 }
 
 /// Demands that `word` is typed before a change that loses records. The caller has checked [`has_terminal`].
-pub async fn confirm_by_word(cluster: &Cluster, change: &str, word: &str) -> Result<(), Failure> {
+pub(crate) async fn confirm_by_word(cluster: &Cluster, change: &str, word: &str) -> Result<(), Failure> {
     let place = capitalised(&place(cluster).await?);
     let question = format!("{place}\n{change}? Records are lost for good. Type `{word}` to continue: ");
     ask(&question, &|answer| answer.trim() == word).inspect(|()| cluster.restart_deadline())
 }
 
 /// Returns whether a question can be shown and answered.
-pub fn has_terminal() -> bool {
+pub(crate) fn has_terminal() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
@@ -47,7 +47,7 @@ async fn place(cluster: &Cluster) -> Result<String, Failure> {
 }
 
 /// Asks on the terminal. The caller has checked [`has_terminal`].
-pub fn ask(question: &str, confirms: &dyn Fn(&str) -> bool) -> Result<(), Failure> {
+pub(crate) fn ask(question: &str, confirms: &dyn Fn(&str) -> bool) -> Result<(), Failure> {
     let mut stderr = std::io::stderr().lock();
     let _ = write!(stderr, "{question}").and_then(|()| stderr.flush());
     let mut answer = String::new();

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Exit {
+pub(crate) enum Exit {
     Done = 0,
     Failed = 1,
     Usage = 2,
@@ -155,7 +155,7 @@ impl From<Exit> for ExitCode {
 
 /// Returns the table for the help of a command, such as `topic create`; empty for a command that is not listed. The empty name
 /// stands for the whole program.
-pub fn table(command: &str) -> String {
+pub(crate) fn table(command: &str) -> String {
     let is_part = |name: &str| command.is_empty() || name == command || name.starts_with(&format!("{command} "));
     let returned: Vec<Exit> =
         CODES.iter().filter(|(name, _)| is_part(name)).flat_map(|(_, codes)| codes.concat()).collect();

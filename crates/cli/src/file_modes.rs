@@ -17,12 +17,12 @@ const STORE_WAIT: Duration = Duration::from_secs(2);
 
 /// From here on, the process creates files and directories for their owner alone. The mask also covers libraries that take
 /// no mode, and yields to a default ACL of the directory.
-pub fn restrict_new_files() {
+pub(crate) fn restrict_new_files() {
     umask(Mode::RWXG | Mode::RWXO);
 }
 
 /// Closes a directory that is open to all users and still empty, as `mkdir` leaves it.
-pub fn close_if_empty(directory: &Path) {
+pub(crate) fn close_if_empty(directory: &Path) {
     if let Some(mode) = open_mode(directory).filter(|_| entries(directory).next().is_none()) {
         // It fails on a volume that belongs to root, whose files will be private all the same.
         let _ = fs::set_permissions(directory, Permissions::from_mode(mode & !OTHERS));
@@ -31,7 +31,7 @@ pub fn close_if_empty(directory: &Path) {
 
 /// Returns a warning if all users of the machine can enter this directory with data. The root of another user's volume
 /// counts only if it holds something open.
-pub fn exposed(directory: &Path) -> Option<Problem> {
+pub(crate) fn exposed(directory: &Path) -> Option<Problem> {
     open_mode(directory)?;
     let is_own = directory.metadata().ok()?.uid() == geteuid().as_raw();
     let path = directory.display();
@@ -43,7 +43,7 @@ pub fn exposed(directory: &Path) -> Option<Problem> {
 }
 
 /// Like [`exposed`] for the directory of a store, whose network file system may hang.
-pub fn exposed_store(directory: &Path) -> Option<Problem> {
+pub(crate) fn exposed_store(directory: &Path) -> Option<Problem> {
     let ((sender, receiver), directory) = (mpsc::channel(), directory.to_owned());
     thread::Builder::new().spawn(move || sender.send(exposed(&directory)).is_ok()).ok()?;
     receiver.recv_timeout(STORE_WAIT).ok()?

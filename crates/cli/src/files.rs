@@ -12,14 +12,14 @@ use crate::exit::Exit;
 
 /// The permissions of a new file.
 #[derive(Clone, Copy)]
-pub enum Mode {
+pub(crate) enum Mode {
     Public = 0o644,
     /// For keys and passwords.
     Private = 0o600,
 }
 
 /// Creates or replaces a file.
-pub fn write(path: &Path, text: &str, mode: Mode) -> Result<(), Failure> {
+pub(crate) fn write(path: &Path, text: &str, mode: Mode) -> Result<(), Failure> {
     let temporary = path.with_added_extension(format!("{}.tmp", std::process::id()));
     let file = OpenOptions::new().write(true).create_new(true).mode(mode as u32).open(&temporary);
     let mut file = file.map_err(|error| unwritable(path, &error))?;
@@ -31,7 +31,7 @@ pub fn write(path: &Path, text: &str, mode: Mode) -> Result<(), Failure> {
 }
 
 /// Fails if a file or link has this name.
-pub fn require_absent(path: &Path, fix: &str) -> Result<(), Failure> {
+pub(crate) fn require_absent(path: &Path, fix: &str) -> Result<(), Failure> {
     if path.symlink_metadata().is_err() {
         return Ok(());
     }
@@ -40,12 +40,12 @@ pub fn require_absent(path: &Path, fix: &str) -> Result<(), Failure> {
     Err(Failure::new(problem.fix(fix), Exit::Refused))
 }
 
-pub fn unwritable(path: &Path, error: &io::Error) -> Failure {
+pub(crate) fn unwritable(path: &Path, error: &io::Error) -> Failure {
     let problem = Problem::error(Code::File, format!("cannot write {}", path.display())).why(error.to_string());
     Failure::new(problem.fix("check the path, the permissions of its directory and the free space"), Exit::Failed)
 }
 
 /// Returns a path that holds in every working directory.
-pub fn absolute(path: &Path) -> String {
+pub(crate) fn absolute(path: &Path) -> String {
     std::path::absolute(path).as_deref().unwrap_or(path).display().to_string()
 }

@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal};
 use std::process;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hangup {
+pub(crate) enum Hangup {
     /// Nothing, as `nohup` asked for.
     Ignored,
     /// The node stops in good order.
@@ -17,7 +17,7 @@ pub enum Hangup {
 
 impl Hangup {
     /// What it means to this process, which reads a configuration file if `has_file`.
-    pub fn of_process(has_file: bool) -> Hangup {
+    pub(crate) fn of_process(has_file: bool) -> Hangup {
         Hangup::of(is_ignored(), has_terminal(), has_file || is_service())
     }
 
@@ -32,7 +32,7 @@ impl Hangup {
 }
 
 /// Whether this process was started with SIGHUP ignored, as `nohup` does.
-pub fn is_ignored() -> bool {
+pub(crate) fn is_ignored() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     // A mask in which SIGHUP, the first signal, is the lowest bit.

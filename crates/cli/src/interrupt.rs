@@ -9,7 +9,7 @@ use crate::hangup;
 
 /// Waits for one of these signals. SIGHUP stays without effect under `nohup`. After the first call these signals no longer end the
 /// process by themselves.
-pub async fn interrupted() -> io::Result<()> {
+pub(crate) async fn interrupted() -> io::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = if hangup::is_ignored() { None } else { Some(signal(SignalKind::hangup())?) };

@@ -1,18 +1,26 @@
-//! `chronik-server`: reads arguments, environment and configuration files, and composes the process. It holds no logic
-//! of the broker. The parts that commands share are in [`chronik_command`], and are imported here under their own names.
+//! The program chronik-server: starts a node, and has the commands of an operator.
+//!
+//! It holds no logic of the broker. Each command has a module of its name; the other modules are the parts that they share.
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `evidence`, `members_note`, `refuse`, `registry`, `start_failure`, `version`
+//! - `arguments`, `exit`, `file_modes`, `hangup`, `record_text`, `text`
+//! - `interrupt`, `print`
+//! - `connection`
+//! - `broker_error`, `confirm`, `files`, `follow`, `http_client`, `listing`, `nearest`, `outcome`, `store`
+//! - `evidence`, `members_note`, `refuse`, `schema_client`, `start_failure`, `version`
 //! - `configuration`
-//! - `acl`, `certs`, `compact`, `config_check`, `consume`, `produce`, `schema`, `setting`, `user`
+//! - `acl`, `backup`, `certs`, `compact`, `config_check`, `consume`, `produce`, `schema`, `setting`, `user`
 //! - `bench`, `partitions`, `repair`, `search`, `topic`
 //! - `cluster`, `group`, `link`, `transaction`
 //! - `complete`, `quota`, `start`
 //! - `command_line`
 
 mod acl;
+mod arguments;
+mod backup;
 mod bench;
+mod broker_error;
 mod certs;
 mod cluster;
 mod command_line;
@@ -20,33 +28,44 @@ mod compact;
 mod complete;
 mod config_check;
 mod configuration;
+mod confirm;
+mod connection;
 mod consume;
 mod evidence;
+mod exit;
+mod file_modes;
+mod files;
+mod follow;
 mod group;
+mod hangup;
+mod http_client;
+mod interrupt;
 mod link;
+mod listing;
 mod members_note;
+mod nearest;
+mod outcome;
 mod partitions;
+mod print;
 mod produce;
 mod quota;
+mod record_text;
 mod refuse;
-mod registry;
 mod repair;
 mod schema;
+mod schema_client;
 mod search;
 mod setting;
 mod start;
 mod start_failure;
+mod store;
+mod text;
 mod topic;
 mod transaction;
 mod user;
 mod version;
 
 use std::process::ExitCode;
-
-use chronik_command::{
-    arguments, broker_error, confirm, connection, exit, files, hangup, interrupt, listing, named_topics, nearest,
-    outcome, patterns, position, print, private, store, text,
-};
 
 use arguments::OldFlags;
 use cluster::arguments::{ClusterArguments, ClusterCommand};
@@ -91,7 +110,7 @@ pub fn main() -> ExitCode {
         Command::Transaction(command) => transaction::run(&command, &old),
         Command::Produce(arguments) => produce::run(&arguments, &old),
         Command::Consume(arguments) => consume::run(&arguments, &old),
-        Command::Backup(command) => chronik_backup::run(&command, &old),
+        Command::Backup(command) => backup::run(&command, &old),
         Command::Link(command) => link::run(&command, &old),
         Command::Bench(command) => bench::run(&command, &old),
         Command::Version { output } => version::print(output.output),

@@ -12,12 +12,12 @@ use crate::text::{counted, escaped};
 const ERRORS_MAX: usize = 10;
 
 /// The header of each column of a table, and its key in the JSON object of a row. A document has all keys.
-pub type Columns<'a> = &'a [(&'static str, &'static str)];
+pub(crate) type Columns<'a> = &'a [(&'static str, &'static str)];
 
 /// A row, and the result of its change.
-pub type Changed = (Json, Result<&'static str, Failure>);
+pub(crate) type Changed = (Json, Result<&'static str, Failure>);
 
-pub fn print(columns: Columns<'_>, rows: Vec<Json>, output: Output) {
+pub(crate) fn print(columns: Columns<'_>, rows: Vec<Json>, output: Output) {
     if output != Output::Table {
         return print::document(&rows.into(), output);
     }
@@ -30,7 +30,7 @@ pub fn print(columns: Columns<'_>, rows: Vec<Json>, output: Output) {
 }
 
 /// Prints the rows with their results, and the errors on standard error. Returns the exit code of the whole.
-pub fn finish(columns: Columns<'_>, changed: Vec<Changed>, output: Output) -> Exit {
+pub(crate) fn finish(columns: Columns<'_>, changed: Vec<Changed>, output: Output) -> Exit {
     let (count, mut rows, mut failures) = (changed.len(), Vec::new(), Vec::new());
     for (mut row, result) in changed {
         row["result"] = (*result.as_ref().unwrap_or(&"failed")).into();

@@ -10,21 +10,21 @@ use crate::text::escaped;
 
 /// The result for one name.
 #[derive(Debug)]
-pub struct Outcome {
-    pub name: String,
-    pub result: Result<&'static str, Failure>,
+pub(crate) struct Outcome {
+    pub(crate) name: String,
+    pub(crate) result: Result<&'static str, Failure>,
     /// Further columns, the same for all outcomes of a command: header, key, value.
-    pub details: Vec<(&'static str, &'static str, Json)>,
+    pub(crate) details: Vec<(&'static str, &'static str, Json)>,
 }
 
 impl Outcome {
-    pub fn new(name: impl Into<String>, result: Result<&'static str, Failure>) -> Outcome {
+    pub(crate) fn new(name: impl Into<String>, result: Result<&'static str, Failure>) -> Outcome {
         Outcome { name: name.into(), result, details: Vec::new() }
     }
 }
 
 /// Prints what was done on standard output and errors on standard error. `header` names the first column.
-pub fn finish(header: &'static str, outcomes: Vec<Outcome>, output: Output) -> Exit {
+pub(crate) fn finish(header: &'static str, outcomes: Vec<Outcome>, output: Output) -> Exit {
     let exit = exit_of(&outcomes);
     match output {
         Output::Table => print::out(&table(header, &outcomes)),

@@ -9,8 +9,8 @@ use clap::Args;
 
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::named_topics::{Selected, select};
 use crate::text::{counted, escaped};
+use chronik_operations::topics::named::{Selected, select};
 
 #[derive(Debug, Args)]
 pub(crate) struct PartitionArguments {
@@ -29,7 +29,7 @@ impl PartitionArguments {
             None => cluster.metadata(Topics::All).await?.topics.into_values().collect(),
             Some(name) => {
                 let Selected { topics, mut missing } = select(cluster, std::slice::from_ref(name)).await?;
-                missing.pop().map_or(Ok(topics), |(_, failure)| Err(failure))?
+                missing.pop().map_or(Ok(topics), |(_, failure)| Err(Failure::from(failure)))?
             }
         };
         let mut found = BTreeMap::new();

@@ -15,8 +15,11 @@ use crate::arguments::Output;
 use crate::exit::Exit;
 use crate::text::{escaped_json, escaped_lines};
 
+pub(crate) use chronik_units::quantity::rounded_bytes as bytes;
+pub(crate) use chronik_units::text::harmless;
+
 /// Tells `problems` on standard error, warnings first as they came, and how many errors there are.
-pub fn problems(problems: &[Problem]) {
+pub(crate) fn problems(problems: &[Problem]) {
     let mut stderr = std::io::stderr().lock();
     for problem in problems {
         let _ = writeln!(stderr, "{}", coloured(problem));
@@ -28,7 +31,7 @@ pub fn problems(problems: &[Problem]) {
 }
 
 /// Whether standard error may be coloured: a terminal whose user did not object (no-color.org).
-pub fn is_colourful() -> bool {
+pub(crate) fn is_colourful() -> bool {
     std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none()
 }
 
@@ -46,7 +49,7 @@ fn coloured(problem: &Problem) -> String {
 }
 
 /// The value of every key.
-pub fn settings(settings: &Settings, origin: bool, output: Output) -> Exit {
+pub(crate) fn settings(settings: &Settings, origin: bool, output: Output) -> Exit {
     if output == Output::Table {
         let mut header = vec!["KEY", "VALUE"];
         header.extend(origin.then_some("ORIGIN"));
@@ -178,7 +181,7 @@ fn with_origin(value: Json, origin: &Origin) -> Json {
 }
 
 /// Every variable that is read.
-pub fn variables(output: Output) -> Exit {
+pub(crate) fn variables(output: Output) -> Exit {
     let names = variable_names();
     let about = |name: &str, key: Option<&'static Key>| match key {
         Some(key) => (key.toml_path(), key.default.unwrap_or("-").to_owned()),
@@ -207,7 +210,7 @@ pub fn variables(output: Output) -> Exit {
 }
 
 /// Where the configuration came from, in a few words.
-pub fn source(loaded: &LoadedConfig) -> String {
+pub(crate) fn source(loaded: &LoadedConfig) -> String {
     let origins: BTreeSet<&Origin> = KEYS.iter().map(|key| &loaded.settings.entry(key).origin).collect();
     let from = |wanted: fn(&Origin) -> bool| origins.iter().filter(|origin| wanted(origin)).count();
     let mut parts: Vec<String> = loaded.file.iter().map(|path| format!("file {}", path.display())).collect();
@@ -225,7 +228,7 @@ pub fn source(loaded: &LoadedConfig) -> String {
 }
 
 /// Prints one document as JSON or YAML.
-pub fn document(document: &Json, output: Output) {
+pub(crate) fn document(document: &Json, output: Output) {
     match output {
         Output::Yaml => out(&escaped_json(&yaml(document))),
         _ => out(&escaped_json(&format!("{document:#}\n"))),
@@ -233,13 +236,13 @@ pub fn document(document: &Json, output: Output) {
 }
 
 /// Writes to standard output. Whoever read it may have seen enough and be gone: no reason to complain.
-pub fn out(text: &str) {
+pub(crate) fn out(text: &str) {
     let mut stdout = std::io::stdout().lock();
     let _ = stdout.write_all(escaped_lines(text).as_bytes()).and_then(|()| stdout.flush());
 }
 
 /// Writes bytes to standard output. A reader that has seen enough is no error.
-pub fn bytes_out(bytes: &[u8]) -> std::io::Result<()> {
+pub(crate) fn bytes_out(bytes: &[u8]) -> std::io::Result<()> {
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
@@ -248,23 +251,23 @@ pub fn bytes_out(bytes: &[u8]) -> std::io::Result<()> {
 }
 
 /// A line on standard error that is no problem of the configuration.
-pub fn remark(text: &str) {
+pub(crate) fn remark(text: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{}", escaped_lines(text));
 }
 
 /// A column of a table.
-pub struct Column {
+pub(crate) struct Column {
     header: &'static str,
     /// As numbers stand.
     right: bool,
 }
 
 impl Column {
-    pub fn left(header: &'static str) -> Column {
+    pub(crate) fn left(header: &'static str) -> Column {
         Column { header, right: false }
     }
 
-    pub fn right(header: &'static str) -> Column {
+    pub(crate) fn right(header: &'static str) -> Column {
         Column { header, right: true }
     }
 }
@@ -275,7 +278,7 @@ fn table(header: &[&'static str], rows: Vec<Vec<String>>) {
 }
 
 /// Columns as wide as their widest cell, with nothing behind the last.
-pub fn aligned(columns: &[Column], rows: &[Vec<String>]) -> String {
+pub(crate) fn aligned(columns: &[Column], rows: &[Vec<String>]) -> String {
     let header: Vec<String> = columns.iter().map(|column| column.header.to_owned()).collect();
     let width =
         |column: usize| rows.iter().chain([&header]).map(|row| row[column].chars().count()).max().unwrap_or_default();
@@ -292,31 +295,6 @@ pub fn aligned(columns: &[Column], rows: &[Vec<String>]) -> String {
         text.push('\n');
     }
     text
-}
-
-/// A size in the unit that suits it.
-pub fn bytes(bytes: u64) -> String {
-    let units = ["KiB", "MiB", "GiB", "TiB", "PiB"];
-    let mut amount = bytes as f64;
-    let mut unit = "B";
-    for larger in units {
-        if amount < 1024.0 {
-            break;
-        }
-        (amount, unit) = (amount / 1024.0, larger);
-    }
-    match unit {
-        "B" => format!("{bytes} B"),
-        _ if amount < 10.0 => format!("{amount:.1} {unit}"),
-        _ => format!("{amount:.0} {unit}"),
-    }
-}
-
-/// Without what moves the cursor of a terminal: some of it was said by others.
-pub fn harmless(text: &str) -> String {
-    text.chars()
-        .map(|c| if chronik_runtime::text::is_unprintable(c) { char::REPLACEMENT_CHARACTER } else { c })
-        .collect()
 }
 
 /// Scalars, and lists of scalars, are written as JSON writes them, which YAML reads alike.

@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     if let Some(owner) = foreign_owner(&config.data_dir) {
         return not_ours("repair", &config.data_dir, owner);
     }
-    crate::private::restrict_new_files();
+    crate::file_modes::restrict_new_files();
     let (problem, exit) = match repair_stopped(&config, *accept_data_loss) {
         Ok(examined) => {
             tell(&examined, output.output);

@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 
-use chronik_command::http::{HttpClient, Method, segment};
 use chronik_config::{Code, Problem};
 use chronik_schema::limits::TOTAL_BYTES_MAX;
 use chronik_schema::{Dependency, Format, MessageIndexes, Schema, SchemaId, Validation};
@@ -10,6 +9,7 @@ use serde_json::Value as Json;
 
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::http_client::{HttpClient, Method, segment};
 use crate::print::harmless;
 
 pub(crate) const SUBJECT_NOT_FOUND: u64 = 40401;

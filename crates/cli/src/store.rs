@@ -1,21 +1,19 @@
 //! The object store on the command line: `config check --online`, and the advice for a store's errors.
 
 use chronik_config::{Code, Problem};
-use chronik_tier::backup::{BackupError, LEASE_DURATION};
 use chronik_tier::{ErrorKind, Store, StoreConfig, StoreError};
 
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print;
-use crate::text::escaped;
 
 /// Tries each kind of request, and prints a line for each.
-pub fn check_online(config: Option<&StoreConfig>) -> Exit {
+pub(crate) fn check_online(config: Option<&StoreConfig>) -> Exit {
     let Some(config) = config else {
         print::remark("note: `tier.url` is not set, so there is no object store to check");
         return Exit::Done;
     };
-    crate::private::restrict_new_files();
+    crate::file_modes::restrict_new_files();
     block_on(Box::pin(async {
         let mut exit = Exit::Done;
         for (request, operation, result) in Store::open(config)?.check().await {
@@ -33,7 +31,7 @@ pub fn check_online(config: Option<&StoreConfig>) -> Exit {
 }
 
 /// Runs a command that needs no cluster, and prints its error.
-pub fn block_on(command: std::pin::Pin<Box<dyn Future<Output = Result<Exit, Failure>> + '_>>) -> Exit {
+pub(crate) fn block_on(command: std::pin::Pin<Box<dyn Future<Output = Result<Exit, Failure>> + '_>>) -> Exit {
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             let exit = runtime.block_on(command).unwrap_or_else(Failure::print);
@@ -63,41 +61,5 @@ impl From<StoreError> for Failure {
             }
         };
         Failure::new(Problem::error(Code::Store, error.to_string()).fix(fix), exit)
-    }
-}
-
-/// Returns the failure of a `backup` command.
-pub fn backup_failure(exit: Exit, what: &str, fix: &str) -> Failure {
-    Failure::new(Problem::error(Code::BackupFailed, escaped(what)).fix(fix), exit)
-}
-
-/// Returns the failure for a backup that is missing, damaged, or of an unknown format.
-pub fn unreadable_backup(exit: Exit, what: &str, fix: &str) -> Failure {
-    Failure::new(Problem::error(Code::Backup, escaped(what)).fix(fix), exit)
-}
-
-impl From<BackupError> for Failure {
-    fn from(error: BackupError) -> Failure {
-        let what = error.to_string();
-        match error {
-            BackupError::Store(error) => error.into(),
-            BackupError::Missing(_) | BackupError::Damaged { .. } => unreadable_backup(
-                Exit::Failed,
-                &what,
-                "use another backup; if the cluster still has the records, run: chronik-server backup create --full",
-            ),
-            BackupError::Version { .. } => {
-                unreadable_backup(Exit::Failed, &what, "use a newer version of chronik-server")
-            }
-            BackupError::Busy(_) => {
-                let minutes = LEASE_DURATION.as_secs() / 60;
-                backup_failure(
-                    Exit::Refused,
-                    &what,
-                    &format!("wait until it ends; the lease of a killed command ends after {minutes} minutes"),
-                )
-            }
-            BackupError::LeaseExpired(_) => backup_failure(Exit::Failed, &what, "repeat the command"),
-        }
     }
 }

@@ -1,19 +1,7 @@
 //! Text that users gave to topics and groups, made fit for a terminal.
 
-use chronik_runtime::text::is_unprintable;
-
-/// Escapes what moves a terminal's cursor or turns the direction of writing: `\n`, `\u{1b}`, `\u{202e}`.
-pub fn escaped(text: &str) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            '\n' | '\r' | '\t' => safe.extend(letter.escape_default()),
-            letter if is_unprintable(letter) => safe.extend(letter.escape_unicode()),
-            letter => safe.push(letter),
-        }
-    }
-    safe
-}
+use chronik_units::text::is_unprintable;
+pub(crate) use chronik_units::text::{counted, escaped, listed};
 
 /// Like [`escaped`] for finished output, which keeps its line feeds and tabs.
 pub(crate) fn escaped_lines(text: &str) -> String {
@@ -21,7 +9,7 @@ pub(crate) fn escaped_lines(text: &str) -> String {
 }
 
 /// Escapes the unprintable characters that JSON and YAML allow in their strings. The document keeps its values.
-pub fn escaped_json(document: &str) -> String {
+pub(crate) fn escaped_json(document: &str) -> String {
     replace_unprintable(document, |letter| format!("\\u{:04x}", u32::from(letter)))
 }
 
@@ -34,24 +22,6 @@ fn replace_unprintable(text: &str, replacement: fn(char) -> String) -> String {
         }
     }
     safe
-}
-
-/// `1 topic`, `2 topics`.
-pub fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-/// Names that [`listed`] spells out; of more it says only how many there are.
-const LISTED: usize = 10;
-
-/// ``topic `a` ``, ``2 topics (`a`, `b`)``.
-pub fn listed(noun: &str, names: &[&str]) -> String {
-    let quoted: Vec<String> = names.iter().take(LISTED).map(|name| format!("`{}`", escaped(name))).collect();
-    match names.len() {
-        1 => format!("{noun} {}", quoted[0]),
-        count if count <= LISTED => format!("{} ({})", counted(count, noun), quoted.join(", ")),
-        count => format!("{} ({}, …)", counted(count, noun), quoted.join(", ")),
-    }
 }
 
 #[cfg(test)]

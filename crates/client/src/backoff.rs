@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+use crate::retry::{PAUSE_MAX, PAUSE_MIN};
 
 /// Failures since the last success. Each doubles the pause before the next attempt.
 #[derive(Clone, Copy, Debug, Default)]

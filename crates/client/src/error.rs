@@ -207,6 +207,11 @@ impl From<io::Error> for ClientError {
 }
 
 impl ClientError {
+    /// Whether the peer has sent an answer that no broker gives.
+    pub fn is_foreign(&self) -> bool {
+        !matches!(self, ClientError::Io(_) | ClientError::UnknownHost { .. } | ClientError::Timeout(_))
+    }
+
     /// Whether the peer has closed the connection.
     pub(crate) fn is_closed(&self) -> bool {
         let kinds = [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset, ErrorKind::BrokenPipe];

@@ -1,4 +1,4 @@
-//! Outgoing Kafka connections, for the command line, the HTTP API and the tests.
+//! A Kafka client, for commands, the HTTP API, links, backups and tests.
 //!
 //! ```no_run
 //! # use chronik_client::{Cluster, Settings, To, Versions, message, messages::ListGroupsRequest};
@@ -18,8 +18,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `backoff`, `local`, `records`
-//! - `error`
+//! - `local`, `records`, `retry`
+//! - `backoff`, `error`
 //! - `response`, `stream`
 //! - `login`
 //! - `security`
@@ -42,6 +42,7 @@ mod node;
 pub mod producer;
 pub mod records;
 mod response;
+mod retry;
 mod security;
 mod settings;
 mod stream;
@@ -56,5 +57,6 @@ pub use connection::Connection;
 pub use error::{AccessError, ClientError, ClusterError, code_text};
 pub use login::{Login, SaltedPassword, Sasl};
 pub use node::{InFlight, NodeClient};
+pub use retry::Retry;
 pub use security::{Security, server_name};
 pub use settings::Settings;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use chronik_registry::{Product, Registry, RegistryConfig, check_url};
+use chronik_discovery::{Product, Registry, RegistryConfig, check_url};
 use chronik_runtime::config::discovery::{Discovery, Seeds};
 use chronik_runtime::config::{Config, Dns, HostPort};
 use chronik_security::Secret;

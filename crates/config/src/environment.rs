@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use chronik_lines::suggest::closest;
+use chronik_units::suggest::closest;
 
 use crate::flags::empty;
 use crate::foreign::{self, OLD_VARIABLES};

@@ -10,7 +10,7 @@ mod peers;
 use std::ops::Range;
 use std::path::Path;
 
-use chronik_lines::suggest::closest;
+use chronik_units::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

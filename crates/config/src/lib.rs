@@ -1,4 +1,4 @@
-//! Turns files and variables into typed settings.
+//! Reads and checks the configuration of a node: its file, environment variables and flags.
 //!
 //! [`load`] reads the configuration file, the environment and the [`Flags`], in rising precedence, and checks the result
 //! as a whole. It returns a node's [`Config`](chronik_runtime::config::Config), or every [`Problem`] at once.
@@ -82,4 +82,4 @@ pub use schema::links::LINKS_TABLE;
 pub use secret_file::{exposed_secret, unusable_file};
 pub use settings::{Entry, Link, Listener, Located, Origin, Peer, Settings};
 pub use shared::OWN_HOST;
-pub use value::{Address, Kind, Value, ValueError, bytes_text, duration_text};
+pub use value::{Address, Kind, Value, ValueError};

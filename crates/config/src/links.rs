@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use chronik_lines::suggest::closest;
 use chronik_runtime::config::links::LinkConfig;
 use chronik_state::link::{LEVEL, Selection};
+use chronik_units::suggest::closest;
 
 use crate::addresses::is_wildcard;
 use crate::problem::{Code, Problem};

@@ -185,7 +185,7 @@ fn routed(settings: &Settings, machine: &Machine) -> Option<Found> {
 fn route_targets(settings: &Settings) -> Vec<(String, bool)> {
     let nodes = discovery::join_list(settings).iter().filter_map(|address| Some((address.host.clone()?, true)));
     let urls = discovery::urls(settings);
-    nodes.chain(urls.iter().filter_map(|url| Some((chronik_registry::host_of(url)?, false)))).collect()
+    nodes.chain(urls.iter().filter_map(|url| Some((chronik_discovery::host_of(url)?, false)))).collect()
 }
 
 fn only_interface(machine: &Machine) -> Result<Found, Problem> {

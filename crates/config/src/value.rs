@@ -4,6 +4,7 @@ use std::fmt;
 use std::num::IntErrorKind;
 
 use chronik_state::access::acl::ALL_PRINCIPALS;
+use chronik_units::quantity::{self, QuantityError, SIZE_UNITS, TIME_UNITS, bytes_text, duration_text};
 
 use crate::look_alike;
 use crate::problem::Code;
@@ -362,15 +363,12 @@ fn parse_choice(text: &str, choices: &[&str]) -> Result<Value, ValueError> {
     Err(mismatch(
         Reason::Range,
         format!("`{text}` is not one of {}", choices.join(", ")),
-        match chronik_lines::suggest::closest(text, choices.iter().copied()) {
+        match chronik_units::suggest::closest(text, choices.iter().copied()) {
             Some(choice) => format!("did you mean `{choice}`?"),
             None => format!("write one of {}", choices.join(", ")),
         },
     ))
 }
-
-const SIZE_UNITS: &[(&str, u64)] = &[("B", 1), ("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40)];
-const TIME_UNITS: &[(&str, u64)] = &[("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
 fn parse_bytes(text: &str, min: u64, max: u64) -> Result<Value, ValueError> {
     let bytes = parse_unit(text, SIZE_UNITS, "size", "64MiB")?;
@@ -397,71 +395,29 @@ fn out_of_range(text: &str, min: &str, max: &str) -> ValueError {
 }
 
 fn parse_unit(text: &str, units: &[(&str, u64)], noun: &str, example: &str) -> Result<u64, ValueError> {
-    let digits_end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (digits, unit) = text.split_at(digits_end);
-    let unit = unit.trim_start();
-    let names = || units.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-    if digits.is_empty() {
-        return Err(mismatch(
-            Reason::Type,
-            format!("expected a {noun}, found `{text}`"),
-            format!("write a whole number and one of the units {}, for example \"{example}\"", names()),
-        ));
-    }
-    if unit.is_empty() {
-        return Err(mismatch(
-            Reason::Unit,
-            format!("`{text}` has no unit"),
-            format!("add one of the units {}, for example \"{example}\"", names()),
-        ));
-    }
-    let Some((_, factor)) = units.iter().find(|(name, _)| *name == unit) else {
-        let fix = match similar_unit(unit, units) {
-            Some(name) => format!("did you mean \"{digits}{name}\"?"),
-            None => format!("use one of the units {}, for example \"{example}\"", names()),
-        };
-        return Err(mismatch(Reason::Unit, format!("`{unit}` is not a unit of {noun}"), fix));
-    };
-    digits.parse::<u64>().ok().and_then(|n| n.checked_mul(*factor)).ok_or_else(|| {
-        mismatch(Reason::Range, format!("{text} is too large"), "give a smaller value".to_owned())
+    let names = units.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    let accepted = format!("one of the units {names}, for example \"{example}\"");
+    quantity::parse(text, units).map_err(|error| match error {
+        QuantityError::NoNumber => {
+            let fix = format!("write a whole number and {accepted}");
+            mismatch(Reason::Type, format!("expected a {noun}, found `{text}`"), fix)
+        }
+        QuantityError::NoUnit => mismatch(Reason::Unit, format!("`{text}` has no unit"), format!("add {accepted}")),
+        QuantityError::UnknownUnit { digits, unit } => {
+            let fix = match quantity::similar_unit(unit, units) {
+                Some(name) => format!("did you mean \"{digits}{name}\"?"),
+                None => format!("use {accepted}"),
+            };
+            mismatch(Reason::Unit, format!("`{unit}` is not a unit of {noun}"), fix)
+        }
+        QuantityError::TooLarge => {
+            mismatch(Reason::Range, format!("{text} is too large"), "give a smaller value".to_owned())
+        }
     })
-}
-
-/// `MB`, `mb`, `sec`: close enough to a unit to name it.
-fn similar_unit<'a>(unit: &str, units: &[(&'a str, u64)]) -> Option<&'a str> {
-    let lower = unit.to_ascii_lowercase();
-    let spelled = match lower.as_str() {
-        "sec" | "secs" | "second" | "seconds" => "s",
-        "min" | "mins" | "minute" | "minutes" => "m",
-        "hour" | "hours" | "hr" => "h",
-        "day" | "days" => "d",
-        "k" | "kb" | "kib" => "KiB",
-        "m" | "mb" | "mib" => "MiB",
-        "g" | "gb" | "gib" => "GiB",
-        "t" | "tb" | "tib" => "TiB",
-        other => other,
-    };
-    units.iter().map(|(name, _)| *name).find(|name| name.eq_ignore_ascii_case(spelled))
 }
 
 fn mismatch(reason: Reason, what: String, fix: String) -> ValueError {
     ValueError { reason, what, fix }
-}
-
-/// Formats a size in the largest unit that holds it exactly.
-pub fn bytes_text(bytes: u64) -> String {
-    in_largest_unit(bytes, SIZE_UNITS)
-}
-
-/// Formats a duration in the largest unit that holds it exactly.
-pub fn duration_text(ms: u64) -> String {
-    in_largest_unit(ms, TIME_UNITS)
-}
-
-fn in_largest_unit(amount: u64, units: &[(&str, u64)]) -> String {
-    let (name, factor) =
-        units.iter().rev().find(|(_, factor)| amount >= *factor && amount.is_multiple_of(*factor)).unwrap_or(&units[0]);
-    format!("{}{name}", amount / factor)
 }
 
 impl fmt::Display for Value {

@@ -1,4 +1,4 @@
-//! Keeps the metadata, and talks to the other nodes about it.
+//! Keeps the cluster's metadata on a node: forms the cluster, commits changes, and exchanges them with other nodes.
 //!
 //! [`metadata::Metadata`] holds the metadata log and its image. [`client::ClusterClient`] sends requests to other nodes, and the
 //! thread of [`control`] serves theirs. This crate knows no partition and no client connection: it reaches the layers above it

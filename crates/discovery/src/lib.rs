@@ -1,4 +1,4 @@
-//! Calls Consul and etcd over HTTP: registers a node, lists the nodes, and writes the founders of a cluster once.
+//! Finds the nodes of a new cluster through Consul or etcd.
 //!
 //! A [`Registry`] decides nothing, and repeats no call: its caller works in rounds.
 //!

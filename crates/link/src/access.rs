@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use chronik_client::{Cluster, To};
+use chronik_operations::OperationError;
+use chronik_operations::acls::{known_acl, read_enforced_acls};
+use chronik_operations::quotas::{Quota, read_quotas};
 use chronik_state::access::acl::Permission;
 use chronik_state::access::quota::Alteration;
 use chronik_state::link::{SourceAccess, is_fence};
 use chronik_state::metadata::record::Record;
 use chronik_state::metadata::{Controller, Decision};
-use chronik_transfer::TransferError;
-use chronik_transfer::access::{Quota, known_acl, read_enforced_acls, read_quotas};
 use chronik_wire::links::LinkQuery;
 use tokio::time::Instant;
 
@@ -39,7 +40,7 @@ pub(crate) async fn copy(link: &Link, source: &Cluster, cluster_id: &str) -> Cop
     copied
 }
 
-async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<CopiedAccess, TransferError> {
+async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<CopiedAccess, OperationError> {
     // One broker answers all requests: the keys that it has copied then belong to the ACLs that it lists.
     let settings = source.open(To::Any).await.map(|node| chronik_client::Settings {
         bootstrap_servers: vec![node.address().to_owned()],
@@ -80,7 +81,7 @@ async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Cop
         Decision { records, reply: (reply, withdrawals) }
     };
     let stored = link.links.metadata.submit(link.appender.reactor(), decide).await;
-    let (left_out, withdrawals) = stored.map_err(|error| TransferError::NotYet(error.to_string()))?;
+    let (left_out, withdrawals) = stored.map_err(|error| OperationError::NotYet(error.to_string()))?;
     notes.extend(left_out);
     let fences = access.acls.iter().flatten().filter(|acl| is_fence(acl)).map(ToString::to_string).collect();
     Ok(CopiedAccess { notes, acls_missing, fences, withdrawals: remember(link, withdrawals) })
@@ -104,8 +105,8 @@ fn remember(link: &Link, withdrawals: Vec<String>) -> Vec<String> {
     recent.iter().map(|(_, text)| text.clone()).collect()
 }
 
-async fn copied_keys(source: &Cluster) -> Result<BTreeSet<String>, TransferError> {
-    let report = chronik_transfer::links::report(source, To::Any, LinkQuery { only_copied_keys: true }).await?;
+async fn copied_keys(source: &Cluster) -> Result<BTreeSet<String>, OperationError> {
+    let report = chronik_operations::links::report(source, To::Any, LinkQuery { only_copied_keys: true }).await?;
     Ok(report.into_iter().flat_map(|report| report.copied_keys).collect())
 }
 

@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use chronik_client::{ClusterError, NodeClient, OffsetQuery, Partition};
+use chronik_operations::epochs::{self, Question};
+use chronik_operations::{OperationError, check};
 use chronik_runtime::clock::now_ms;
 use chronik_state::link::{Report, Step};
-use chronik_transfer::epochs::{self, Question};
-use chronik_transfer::{TransferError, check};
 use chronik_wire::links::Cause;
 use chronik_wire::messages::fetch_response::PartitionData;
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -74,7 +74,7 @@ impl Fetcher {
         Rc::clone(&self.assigned.borrow())
     }
 
-    async fn connect_and_fetch(&self) -> Result<std::convert::Infallible, TransferError> {
+    async fn connect_and_fetch(&self) -> Result<std::convert::Infallible, OperationError> {
         self.assigned().iter().for_each(|(copy, _)| copy.on_disconnect());
         let began = Instant::now();
         let connected = NodeClient::connect(&self.address, &self.link.source.settings).await;
@@ -88,7 +88,7 @@ impl Fetcher {
     }
 
     /// Sends each partition's next request.
-    async fn exchange(&self, connection: &mut Connection) -> Result<(), TransferError> {
+    async fn exchange(&self, connection: &mut Connection) -> Result<(), OperationError> {
         let (assigned, image, now) = (self.assigned(), self.link.image(), (Instant::now(), now_ms()));
         let (mut checks, mut starts, mut fetches, mut reports, mut stopped) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new(), 0);
@@ -126,7 +126,7 @@ impl Fetcher {
         Ok(())
     }
 
-    async fn check_epochs(&self, node: &mut NodeClient, checks: &[Work<'_>]) -> Result<Vec<Report>, TransferError> {
+    async fn check_epochs(&self, node: &mut NodeClient, checks: &[Work<'_>]) -> Result<Vec<Report>, OperationError> {
         let questions = checks.iter().map(|((copy, partition), asked)| {
             let Step::CheckEpoch(epoch) = asked.step else { unreachable!("the caller has sorted the steps") };
             Question { topic: &copy.source.topic, partition, epoch }
@@ -144,7 +144,7 @@ impl Fetcher {
         Ok(reports)
     }
 
-    async fn find_starts(&self, node: &mut NodeClient, starts: &[Work<'_>]) -> Result<(), TransferError> {
+    async fn find_starts(&self, node: &mut NodeClient, starts: &[Work<'_>]) -> Result<(), OperationError> {
         let topics = starts.chunk_by(|((a, _), _), ((b, _), _)| a.source.topic == b.source.topic).map(|works| {
             let partitions = works.iter().map(|((_, partition), _)| {
                 message!(ListOffsetsPartition {
@@ -179,7 +179,7 @@ impl Fetcher {
         connection: &mut Connection,
         fetches: &[Work<'_>],
         wait_ms: i32,
-    ) -> Result<(), TransferError> {
+    ) -> Result<(), OperationError> {
         let unanswered = fetches.iter().filter(|((copy, _), _)| copy.source_offsets.get().is_none());
         unanswered.for_each(|work| connection.session.ask_again_for(key(work)));
         let bytes_max = connection.window.bytes() as i32;
@@ -264,11 +264,11 @@ impl Fetcher {
         copy.expects(&image, asked).then(|| copy.on_fetched(&self.link, &image, asked, batches))?
     }
 
-    async fn commit(&self, reports: &[Report]) -> Option<TransferError> {
+    async fn commit(&self, reports: &[Report]) -> Option<OperationError> {
         self.link.report(reports).await.err()
     }
 
-    fn refused(&self, copy: &PartitionCopy, error: TransferError) {
+    fn refused(&self, copy: &PartitionCopy, error: OperationError) {
         if !error.is_denied() {
             self.link.leaders_changed.notify_one();
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use chronik_client::{Cluster, ClusterError, Metadata as SourceMetadata, Topics};
 use chronik_controller::cluster::Cluster as Membership;
+use chronik_operations::OperationError;
 use chronik_replica::partition::appender::Appender;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::links::LinkConfig;
@@ -17,7 +18,6 @@ use chronik_runtime::task::catch_panic;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::link::Report;
 use chronik_state::metadata::Image;
-use chronik_transfer::TransferError;
 use chronik_wire::links::{Cause, Trouble};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
@@ -96,9 +96,9 @@ impl Link {
     }
 
     /// Sends reports to the metadata leader. The metadata shows which of them it has committed.
-    pub(crate) async fn report(&self, reports: &[Report]) -> Result<(), TransferError> {
+    pub(crate) async fn report(&self, reports: &[Report]) -> Result<(), OperationError> {
         for reports in reports.chunks(REPORTS_PER_REQUEST) {
-            chronik_transfer::links::command(&self.local.cluster().await?, &commands::of_reports(reports)).await?;
+            chronik_operations::links::command(&self.local.cluster().await?, &commands::of_reports(reports)).await?;
         }
         Ok(())
     }
@@ -122,14 +122,14 @@ pub(crate) async fn or_stop(shutdown: Arc<Shutdown>, task: impl Future<Output = 
 }
 
 /// Returns the trouble that a failed request to the source is shown as.
-pub(crate) fn source_trouble(error: impl Into<TransferError>) -> Trouble {
+pub(crate) fn source_trouble(error: impl Into<OperationError>) -> Trouble {
     match error.into() {
-        TransferError::Cluster(error) if matches!(error.cause(), ClusterError::Version { .. }) => trouble(
+        OperationError::Cluster(error) if matches!(error.cause(), ClusterError::Version { .. }) => trouble(
             Cause::Unsupported,
             format_args!("{error}; a source needs topic ids, as Kafka has them from 3.1 on"),
         ),
         error if error.is_denied() => trouble(Cause::Denied, error),
-        TransferError::Cluster(error) => trouble(Cause::Unreachable, error.cause()),
+        OperationError::Cluster(error) => trouble(Cause::Unreachable, error.cause()),
         error => trouble(Cause::Unreachable, error),
     }
 }

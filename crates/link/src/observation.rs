@@ -37,7 +37,7 @@ pub(crate) fn trouble(cause: Cause, detail: impl std::fmt::Display) -> Trouble {
 
 /// Returns a text of bounded length, without control characters.
 pub(crate) fn printable(text: impl std::fmt::Display) -> String {
-    let replace = |letter: char| if chronik_runtime::text::is_unprintable(letter) { ' ' } else { letter };
+    let replace = |letter: char| if chronik_units::text::is_unprintable(letter) { ' ' } else { letter };
     text.to_string().chars().take(DETAIL_CHARACTERS_MAX).map(replace).collect()
 }
 

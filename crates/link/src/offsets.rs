@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use chronik_client::{Cluster, To, Topics};
+use chronik_operations::OperationError;
+use chronik_operations::groups::{self, Group, GroupOffset, Members, Survey, Wanted};
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::link::{GroupPosition, GroupStep};
-use chronik_transfer::TransferError;
-use chronik_transfer::groups::{self, Group, GroupOffset, Members, Survey, Wanted};
 use chronik_wire::links::{LinkQuery, PartitionState, Remarks};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
@@ -30,7 +30,7 @@ pub(crate) struct Copied {
     /// An entry for each mirror of the round.
     pub(crate) remarks: BTreeMap<TopicId, Remarks>,
     /// One for each group whose offsets were not committed.
-    pub(crate) failures: Vec<TransferError>,
+    pub(crate) failures: Vec<OperationError>,
 }
 
 /// One group in both clusters.
@@ -44,11 +44,11 @@ struct Sides {
 }
 
 /// Returns the state of the mirror partitions, from their leaders.
-pub(crate) async fn leaders_view(link: &Link) -> Result<BTreeMap<LogId, PartitionState>, TransferError> {
+pub(crate) async fn leaders_view(link: &Link) -> Result<BTreeMap<LogId, PartitionState>, OperationError> {
     let local = link.local.cluster().await?;
     let nodes = local.metadata(Topics::None).await?.brokers.into_keys();
     let ask =
-        |id| timeout(REPORT_WITHIN, chronik_transfer::links::report(&local, To::Broker(id), LinkQuery::default()));
+        |id| timeout(REPORT_WITHIN, chronik_operations::links::report(&local, To::Broker(id), LinkQuery::default()));
     let reports = join_all(nodes.map(ask)).await.into_iter().flatten().flatten().flatten();
     let (image, mut view) = (link.image(), BTreeMap::new());
     for report in reports {
@@ -72,7 +72,7 @@ pub(crate) async fn copy(
     topics: &BTreeSet<TopicId>,
     written: &mut Written,
     is_final: bool,
-) -> Result<Copied, TransferError> {
+) -> Result<Copied, OperationError> {
     let (image, config) = (link.image(), link.config());
     written.mirrors.retain(|id| image.links().mirror(*id).is_some_and(|mirror| !mirror.phase.is_open()));
     let mirrors = || image.mirrors_of(&config.name).filter(|(topic, _)| topics.contains(&topic.id));
@@ -163,14 +163,14 @@ fn inherit(written: &mut Written, groups: &BTreeMap<&str, Sides>, topics: &BTree
 }
 
 /// Checks that a promotion leaves the group with an offset for each partition that it has read at the source.
-fn check_complete(name: &str, sides: &Sides, view: &BTreeMap<LogId, PartitionState>) -> Result<(), TransferError> {
+fn check_complete(name: &str, sides: &Sides, view: &BTreeMap<LogId, PartitionState>) -> Result<(), OperationError> {
     // The high watermark of a new leader may be below that of its predecessor.
     let is_settled = |state: &PartitionState| state.source_end_offset.is_some_and(|end| end <= state.high_watermark);
     if let Some(log) = sides.source.keys().find(|log| !view.get(log).is_some_and(is_settled)) {
-        return Err(TransferError::NotYet(format!("partition {} has no leader here with all records", log.partition)));
+        return Err(OperationError::NotYet(format!("partition {} has no leader here with all records", log.partition)));
     }
     if sides.members == Some(Members::Present) && sides.source.keys().any(|log| !sides.here.contains_key(log)) {
-        return Err(TransferError::NotYet(format!(
+        return Err(OperationError::NotYet(format!(
             "group `{name}` has members here and no offsets for the topic; stop them for the promotion"
         )));
     }
@@ -232,7 +232,7 @@ async fn write_all(
     local: &Cluster,
     changed: Vec<(&str, bool, GroupOffsets)>,
     written: &mut Written,
-) -> Vec<TransferError> {
+) -> Vec<OperationError> {
     let write = async |(name, is_share_group, offsets): (&str, bool, GroupOffsets)| {
         // A topic that has opened meanwhile belongs to its own consumers.
         let image = link.image();

@@ -5,6 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use chronik_client::{Cluster, OffsetQuery, To, Topic as SourceTopic, Topics};
+use chronik_operations::configs::{self, Described, TOPIC};
+use chronik_operations::epochs::{self, Question};
+use chronik_operations::{OperationError, check};
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use chronik_state::link::{
@@ -13,9 +16,6 @@ use chronik_state::link::{
 };
 use chronik_state::metadata::configs::is_true;
 use chronik_state::metadata::{Controller, Decision};
-use chronik_transfer::configs::{self, Described, TOPIC};
-use chronik_transfer::epochs::{self, Question};
-use chronik_transfer::{TransferError, check};
 use chronik_wire::links::Remarks;
 use chronik_wire::messages::IncrementalAlterConfigsRequest;
 use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -68,7 +68,7 @@ async fn round(
     mirrors: &[(TopicId, &Mirror)],
     promotions: &mut Promotions,
     obstacles: &mut Obstacles,
-) -> Result<(), TransferError> {
+) -> Result<(), OperationError> {
     let names: Vec<&str> = mirrors.iter().map(|(_, mirror)| mirror.source.topic.as_str()).collect();
     let (source, metadata) = link.source_metadata(Topics::Named(&names)).await?;
     let mut found = Vec::new();
@@ -137,13 +137,13 @@ async fn shortened(
     link: &Link,
     source: &Cluster,
     topics: &BTreeMap<TopicId, SourceTopic>,
-) -> Result<Obstacles, TransferError> {
+) -> Result<Obstacles, OperationError> {
     let (image, local) = (link.image(), link.local.cluster().await?);
     let names: Vec<&str> = topics.keys().filter_map(|id| Some(&*image.topic_by_id(*id)?.name)).collect();
     let mirrors = Vec::from_iter(local.metadata(Topics::Named(&names)).await?.topics.into_values());
-    let ours = chronik_transfer::offsets(&local, &mirrors, OffsetQuery::EARLIEST).await?;
+    let ours = chronik_operations::offsets(&local, &mirrors, OffsetQuery::EARLIEST).await?;
     let theirs =
-        chronik_transfer::offsets(source, &Vec::from_iter(topics.values().cloned()), OffsetQuery::EARLIEST).await?;
+        chronik_operations::offsets(source, &Vec::from_iter(topics.values().cloned()), OffsetQuery::EARLIEST).await?;
     let obstacle = |((name, index), start): ((String, i32), i64)| {
         let id = image.topic(&name)?.id;
         let missing = missing_head(start, *theirs.get(&(topics.get(&id)?.name.clone(), index))?)?;
@@ -158,16 +158,16 @@ async fn copy_the_rest(
     source: &Cluster,
     mut topics: BTreeSet<TopicId>,
     obstacles: &mut Obstacles,
-) -> Result<BTreeSet<TopicId>, TransferError> {
+) -> Result<BTreeSet<TopicId>, OperationError> {
     let round = sync::run_round(link).await;
-    let round = round.ok_or_else(|| TransferError::NotYet("the metadata leader is changing".to_owned()))?;
+    let round = round.ok_or_else(|| OperationError::NotYet("the metadata leader is changing".to_owned()))?;
     let acls_missing = round
         .access
         .acls_missing
         .as_ref()
         .map(|why| format!("the source's ACLs have to be copied, unless the link has skip = [\"acls\"]: {why}"));
     if let Some(why) = round.trouble.map(|trouble| trouble.detail).or(acls_missing) {
-        return Err(TransferError::NotYet(why));
+        return Err(OperationError::NotYet(why));
     }
     // These two concern another topic of the source, whose mirror would have the same name.
     for (id, finding) in
@@ -205,7 +205,10 @@ fn publish(link: &Link, id: TopicId, mut remarks: Remarks, access: &CopiedAccess
 }
 
 /// Makes the topics of a Chronik source read-only. Returns for each topic how far that is.
-async fn fences(source: &Cluster, topics: &[&SourceTopic]) -> Result<Vec<Result<Fence, TransferError>>, TransferError> {
+async fn fences(
+    source: &Cluster,
+    topics: &[&SourceTopic],
+) -> Result<Vec<Result<Fence, OperationError>>, OperationError> {
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
     let is_read_only = |described: &Described| is_true(&described.own, READ_ONLY_CONFIG);
     let mut fences = Vec::new();
@@ -234,7 +237,7 @@ async fn fences(source: &Cluster, topics: &[&SourceTopic]) -> Result<Vec<Result<
     Ok(fences)
 }
 
-async fn make_read_only(source: &Cluster, name: &str) -> Result<Fence, TransferError> {
+async fn make_read_only(source: &Cluster, name: &str) -> Result<Fence, OperationError> {
     let configs = vec![message!(AlterableConfig { name: READ_ONLY_CONFIG.into(), value: Some("true".into()) })];
     let resources = vec![message!(AlterConfigsResource { resource_type: TOPIC, resource_name: name.into(), configs })];
     let response = source
@@ -252,7 +255,7 @@ fn fence_after(code: i16, message: Option<&str>) -> Result<Fence, TransferError>
     check("make the source read-only", code, message).map(|()| Fence::Pending)
 }
 
-async fn open(link: &Link, ready: &[(TopicId, TimestampMs)]) -> Result<(), TransferError> {
+async fn open(link: &Link, ready: &[(TopicId, TimestampMs)]) -> Result<(), OperationError> {
     if ready.is_empty() {
         return Ok(());
     }
@@ -268,7 +271,7 @@ async fn open(link: &Link, ready: &[(TopicId, TimestampMs)]) -> Result<(), Trans
         .metadata
         .submit(link.appender.reactor(), decide)
         .await
-        .map_err(|error| TransferError::NotYet(error.to_string()))?;
+        .map_err(|error| OperationError::NotYet(error.to_string()))?;
     tracing::info!(link = link.config().name, topics, "mirrors promoted: they accept producers");
     Ok(())
 }

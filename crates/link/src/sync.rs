@@ -5,13 +5,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use chronik_client::{Cluster, Topics};
+use chronik_operations::OperationError;
+use chronik_operations::configs::{self, TOPIC};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_id;
 use chronik_state::ids::TopicId;
 use chronik_state::link::{self, Finding, OtherCluster, Phase, Selection, SourceCluster, SourceTopic};
 use chronik_state::metadata::record::Record;
-use chronik_transfer::TransferError;
-use chronik_transfer::configs::{self, TOPIC};
 use chronik_wire::links::{Cause, Remarks, Trouble};
 use chronik_wire::{ApiKey, ErrorCode};
 use tokio::time::sleep;
@@ -139,7 +139,7 @@ async fn round(link: &Link) -> Result<Option<Round>, Trouble> {
 }
 
 /// Reads the topics that the link selects or has a mirror of.
-async fn read_source(link: &Link) -> Result<(Cluster, SourceCluster), TransferError> {
+async fn read_source(link: &Link) -> Result<(Cluster, SourceCluster), OperationError> {
     let (image, config) = (link.image(), link.config());
     let (cluster, mut metadata) = link.source_metadata(Topics::All).await?;
     cluster.version(ApiKey::Fetch, FETCH).await?;

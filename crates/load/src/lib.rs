@@ -1,5 +1,4 @@
-//! Load for a Kafka broker, and how long it took: what `chronik-server bench` and the benchmark of this tree put on a
-//! broker, ours or another.
+//! Generates load for any Kafka broker and measures it, for the command bench and the benchmarks.
 //!
 //! ```text
 //! Cluster ── create_topic ──> Target ──┬── produce ─────> Produced

@@ -49,7 +49,6 @@ pub use chronik_replica::upkeep::compact::{Compaction, WalUse};
 pub use chronik_runtime::clock::now_ms;
 pub use chronik_runtime::live::is_reloadable;
 pub use chronik_runtime::socket::bind;
-pub use chronik_runtime::text::is_unprintable;
 pub use chronik_runtime::{config, settings};
 pub use chronik_state::health;
 pub use config::http::HttpSecurity;

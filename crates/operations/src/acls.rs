@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use chronik_client::messages::create_acls_request::AclCreation;
 use chronik_client::messages::delete_acls_request::DeleteAclsFilter;
-use chronik_client::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use chronik_client::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
     DescribeAclsResponse,
 };
-use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_client::{Cluster, ClusterError, ErrorCode, To, Versions, message};
 use chronik_state::access::acl::{Acl, AclFilter, CHANGES_MAX, Operation, PatternType, Permission, ResourceType};
+use chronik_tier::backup::Acl as RawAcl;
 
-use crate::broker_error::refusal;
-use crate::connection::Failure;
+use crate::{OperationError, if_served, refusal};
 
-const VERSIONS: Versions = Versions::new(1, 3);
+/// The versions of the APIs for ACLs.
+pub const VERSIONS: Versions = Versions::new(1, 3);
 
 /// The ACLs of a cluster.
 pub struct Described {
@@ -25,17 +25,48 @@ pub struct Described {
 }
 
 /// Returns all ACLs of the cluster.
-pub async fn describe(cluster: &Cluster) -> Result<Described, Failure> {
+pub async fn describe(cluster: &Cluster) -> Result<Described, OperationError> {
     parse_all(&ask(cluster, None).await?)
 }
 
 /// Returns the ACLs of one principal, or all; none if the broker has ACLs disabled.
-pub async fn describe_if_enabled(cluster: &Cluster, principal: Option<&str>) -> Result<Option<Described>, Failure> {
+pub async fn describe_if_enabled(
+    cluster: &Cluster,
+    principal: Option<&str>,
+) -> Result<Option<Described>, OperationError> {
     let response = ask(cluster, principal).await?;
     (response.error_code != ErrorCode::SecurityDisabled.code()).then(|| parse_all(&response)).transpose()
 }
 
-async fn ask(cluster: &Cluster, principal: Option<&str>) -> Result<DescribeAclsResponse, Failure> {
+/// Returns all ACLs with the codes of the protocol; none if the cluster has no authorizer.
+pub async fn read_acls(cluster: &Cluster) -> Result<Vec<RawAcl>, OperationError> {
+    Ok(read_enforced_acls(cluster).await?.unwrap_or_default())
+}
+
+/// The same; `None` if the broker that answers has no authorizer.
+pub async fn read_enforced_acls(cluster: &Cluster) -> Result<Option<Vec<RawAcl>>, OperationError> {
+    let response = if_served(ask(cluster, None).await)?;
+    let Some(response) = response.filter(|response| response.error_code != ErrorCode::SecurityDisabled.code()) else {
+        return Ok(None);
+    };
+    crate::check("read the ACLs", response.error_code, response.error_message.as_deref())?;
+    Ok(Some(raw_acls(&response)))
+}
+
+/// Returns an ACL as this server stores it; `None` if it has a type or an operation that this server lacks.
+pub fn known_acl(read: &RawAcl) -> Option<Acl> {
+    Some(Acl {
+        principal: read.principal.clone(),
+        resource_type: ResourceType::from_code(read.resource_type)?,
+        pattern_type: PatternType::from_code(read.pattern_type)?,
+        name: read.resource_name.clone(),
+        host: read.host.clone(),
+        operation: Operation::from_code(read.operation)?,
+        permission: Permission::from_code(read.permission_type)?,
+    })
+}
+
+async fn ask(cluster: &Cluster, principal: Option<&str>) -> Result<DescribeAclsResponse, ClusterError> {
     let request = message!(DescribeAclsRequest {
         resource_type_filter: AclFilter::ANY,
         resource_name_filter: None,
@@ -45,18 +76,16 @@ async fn ask(cluster: &Cluster, principal: Option<&str>) -> Result<DescribeAclsR
         operation: AclFilter::ANY,
         permission_type: AclFilter::ANY,
     });
-    Ok(cluster.ask(To::Any, &request, VERSIONS, |response: &DescribeAclsResponse| response.error_code).await?)
+    cluster.ask(To::Any, &request, VERSIONS, |response| response.error_code).await
 }
 
-fn parse_all(response: &DescribeAclsResponse) -> Result<Described, Failure> {
+fn parse_all(response: &DescribeAclsResponse) -> Result<Described, OperationError> {
     check("the ACLs cannot be listed", response.error_code, response.error_message.as_deref())?;
-    let acls =
-        response.resources.iter().flat_map(|resource| resource.acls.iter().map(move |entry| parse(resource, entry)));
-    let acls: Vec<_> = acls.collect();
+    let acls: Vec<_> = raw_acls(response).iter().map(known_acl).collect();
     Ok(Described { has_unknown: acls.contains(&None), acls: acls.into_iter().flatten().collect() })
 }
 
-pub async fn create(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
+pub async fn create(cluster: &Cluster, acls: &[&Acl]) -> Result<(), OperationError> {
     for part in acls.chunks(CHANGES_MAX) {
         let request = message!(CreateAclsRequest { creations: part.iter().copied().map(creation).collect() });
         let code = |response: &CreateAclsResponse| response.results.first().map_or(0, |result| result.error_code);
@@ -68,7 +97,7 @@ pub async fn create(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
 }
 
 /// Each filter matches one ACL, so that an ACL that was added after the confirmation stays.
-pub async fn delete(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
+pub async fn delete(cluster: &Cluster, acls: &[&Acl]) -> Result<(), OperationError> {
     for part in acls.chunks(CHANGES_MAX) {
         let request = message!(DeleteAclsRequest { filters: part.iter().copied().map(exact_filter).collect() });
         let code =
@@ -83,20 +112,23 @@ pub async fn delete(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
     Ok(())
 }
 
-fn check(what: &str, code: i16, message: Option<&str>) -> Result<(), Failure> {
+fn check(what: &str, code: i16, message: Option<&str>) -> Result<(), OperationError> {
     if code == 0 { Ok(()) } else { Err(refusal(what.to_owned(), code, message)) }
 }
 
-fn parse(resource: &DescribeAclsResource, entry: &AclDescription) -> Option<Acl> {
-    Some(Acl {
-        principal: entry.principal.to_string(),
-        resource_type: ResourceType::from_code(resource.resource_type)?,
-        pattern_type: PatternType::from_code(resource.pattern_type)?,
-        name: resource.resource_name.to_string(),
-        host: entry.host.to_string(),
-        operation: Operation::from_code(entry.operation)?,
-        permission: Permission::from_code(entry.permission_type)?,
-    })
+fn raw_acls(response: &DescribeAclsResponse) -> Vec<RawAcl> {
+    let acls = response.resources.iter().flat_map(|resource| {
+        resource.acls.iter().map(|acl| RawAcl {
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.to_string(),
+            pattern_type: resource.pattern_type,
+            principal: acl.principal.to_string(),
+            host: acl.host.to_string(),
+            operation: acl.operation,
+            permission_type: acl.permission_type,
+        })
+    });
+    acls.collect()
 }
 
 fn creation(acl: &Acl) -> AclCreation {

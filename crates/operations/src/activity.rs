@@ -10,7 +10,7 @@ use chronik_client::{Activity, ActivityQuery, Cluster, OffsetQuery, To, Versions
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 
-use crate::request::IN_FLIGHT_MAX;
+use crate::requests::IN_FLIGHT_MAX;
 
 /// Version 6 brought tagged fields.
 const LIST_OFFSETS: Versions = Versions::new(6, 7);

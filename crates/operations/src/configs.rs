@@ -7,7 +7,7 @@ use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::{Cluster, To, Versions, message};
 use chronik_state::metadata::configs::{ConfigMap, ConfigSource, STATE_CONFIGS};
 
-use crate::requests::{TransferError, check, not_yet};
+use crate::error::{OperationError, check, not_yet};
 
 /// Kafka's resource types.
 pub const TOPIC: i8 = 2;
@@ -15,6 +15,7 @@ pub const BROKER: i8 = 4;
 pub const CLIENT_METRICS: i8 = 16;
 pub const GROUP: i8 = 32;
 
+pub(crate) const DESCRIBE: Versions = Versions::new(1, 4);
 const RESOURCES_PER_REQUEST: usize = 500;
 
 /// The configs of one resource.
@@ -27,10 +28,10 @@ pub struct Described {
 }
 
 /// One result for each name, in their order.
-pub type Descriptions = Vec<Result<Described, TransferError>>;
+pub type Descriptions = Vec<Result<Described, OperationError>>;
 
 /// Describes resources at any broker. A broker has to be described alone, and is asked itself.
-pub async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str]) -> Result<Descriptions, TransferError> {
+pub async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str]) -> Result<Descriptions, OperationError> {
     let broker = names.first().filter(|_| resource_type == BROKER).and_then(|name| name.parse().ok());
     describe_at(cluster, broker.map_or(To::Any, To::Broker), resource_type, names).await
 }
@@ -41,7 +42,7 @@ pub async fn describe_at(
     to: To<'_>,
     resource_type: i8,
     names: &[&str],
-) -> Result<Descriptions, TransferError> {
+) -> Result<Descriptions, OperationError> {
     let source = match (resource_type, to) {
         (BROKER, To::Broker(_)) => ConfigSource::DynamicBroker,
         (BROKER, _) => ConfigSource::DynamicDefaultBroker,
@@ -51,11 +52,8 @@ pub async fn describe_at(
     };
     let mut described = BTreeMap::new();
     for names in names.chunks(RESOURCES_PER_REQUEST) {
-        let resource = |name: &&str| {
-            message!(DescribeConfigsResource { resource_type, resource_name: (*name).into(), configuration_keys: None })
-        };
-        let request = message!(DescribeConfigsRequest { resources: names.iter().map(resource).collect() });
-        for result in cluster.ask(to, &request, Versions::new(1, 4), |_| 0).await?.results {
+        let request = request(resource_type, names, None);
+        for result in cluster.ask(to, &request, DESCRIBE, |_| 0).await?.results {
             let (name, mut found) = (result.resource_name.to_string(), Described::default());
             for config in result.configs {
                 let entry = || Some((config.name.to_string(), config.value.as_ref()?.to_string()));
@@ -71,4 +69,17 @@ pub async fn describe_at(
     }
     let missing = |name| Err(not_yet(&format!("`{name}` was not described")));
     Ok(names.iter().map(|name| described.remove(*name).unwrap_or_else(|| missing(name))).collect())
+}
+
+/// Returns the request for the configs `keys`, or all, of resources of one type.
+pub(crate) fn request(
+    resource_type: i8,
+    names: impl IntoIterator<Item = impl AsRef<str>>,
+    keys: Option<&[&str]>,
+) -> DescribeConfigsRequest {
+    let resources = names.into_iter().map(|name| {
+        let configuration_keys = keys.map(|keys| keys.iter().map(|key| (*key).into()).collect());
+        message!(DescribeConfigsResource { resource_type, resource_name: name.as_ref().into(), configuration_keys })
+    });
+    message!(DescribeConfigsRequest { resources: resources.collect() })
 }

@@ -14,11 +14,10 @@ use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
 use chronik_security::Secret;
 use chronik_security::sasl::Mechanism;
 use chronik_security::scram::{Hash, ITERATIONS, new_salt};
+use chronik_units::text::escaped;
 use tokio::time::{sleep, timeout};
 
-use crate::broker_error::refusal;
-use crate::connection::Failure;
-use crate::text::escaped;
+use crate::{OperationError, refusal};
 
 const VERSIONS: Versions = Versions::new(0, 0);
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,7 +25,7 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The hash functions of a user with their iterations, in the order of [`Hash::ALL`].
 pub type Credentials = Vec<(Hash, u32)>;
 
-pub async fn list(cluster: &Cluster, to: To<'_>) -> Result<BTreeMap<String, Credentials>, Failure> {
+pub async fn list(cluster: &Cluster, to: To<'_>) -> Result<BTreeMap<String, Credentials>, OperationError> {
     // Null means all users too, but Apache Kafka 4.3 then closes the connection instead of answering a denial.
     let request = message!(DescribeUserScramCredentialsRequest { users: Some(Vec::new()) });
     let response = cluster.ask(to, &request, VERSIONS, |response| response.error_code).await?;
@@ -59,7 +58,7 @@ pub async fn replace(
     old: &[(Hash, u32)],
     new: &[(Hash, u32)],
     password: &Secret,
-) -> Result<(), Failure> {
+) -> Result<(), OperationError> {
     for &(hash, iterations) in new {
         let salt = new_salt();
         let upsertion = message!(ScramCredentialUpsertion {
@@ -80,7 +79,7 @@ pub async fn replace(
     Ok(())
 }
 
-async fn alter(cluster: &Cluster, user: &str, hash: Hash, request: &AlterRequest) -> Result<(), Failure> {
+async fn alter(cluster: &Cluster, user: &str, hash: Hash, request: &AlterRequest) -> Result<(), OperationError> {
     let code = |response: &AlterResponse| response.results.first().map_or(-1, |result| result.error_code);
     let response = cluster.ask(To::Controller, request, VERSIONS, code).await?;
     // A deletion is repeated if its answer was lost.
@@ -93,7 +92,7 @@ async fn alter(cluster: &Cluster, user: &str, hash: Hash, request: &AlterRequest
 }
 
 /// Clients do not retry a failed login, so a new user has to be known to every broker.
-async fn wait_for_brokers(cluster: &Cluster, user: &str, expected: &[(Hash, u32)]) -> Result<(), Failure> {
+async fn wait_for_brokers(cluster: &Cluster, user: &str, expected: &[(Hash, u32)]) -> Result<(), OperationError> {
     for id in cluster.metadata(Topics::None).await?.brokers.into_keys() {
         while list(cluster, To::Broker(id)).await?.remove(user).unwrap_or_default() != expected {
             sleep(Duration::from_millis(20)).await;

@@ -8,7 +8,7 @@ use chronik_client::{Cluster, Partition, To, Versions, message};
 use chronik_state::partition::epochs::EpochEnd;
 use futures_util::future::join_all;
 
-use crate::requests::{TransferError, check, not_yet};
+use crate::error::{OperationError, check, not_yet};
 
 /// The versions of OffsetForLeaderEpoch that a consumer may send.
 pub const VERSIONS: Versions = Versions::new(3, 4);
@@ -23,7 +23,7 @@ pub struct Question<'a> {
 }
 
 /// `None` if the leader knows no such epoch.
-pub type Answer = Result<Option<EpochEnd>, TransferError>;
+pub type Answer = Result<Option<EpochEnd>, OperationError>;
 
 /// Sends one request to each leader. Returns the answers in the order of the questions, of which each has another partition.
 pub async fn ask(cluster: &Cluster, questions: &[Question<'_>]) -> Vec<Answer> {

@@ -1,24 +1,34 @@
-//! The Kafka requests behind an operator's tasks, for the command line and the HTTP API. It prints nothing and parses no
-//! arguments. The parts of [`chronik_command`] are imported here under their own names.
+//! The Kafka requests that inspect and change a cluster, for commands, the HTTP API, backups and links.
+//!
+//! It prints nothing, and knows neither exit codes nor HTTP. Each caller translates an [`OperationError`] for its users.
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `request`
-//! - `acls`, `activity`, `credentials`, `links`, `partitions`, `quotas`, `sizes`
-//! - `groups`, `moves`, `status`, `topics`, `transactions`
+//! - `partitions`, `patterns`, `position`
+//! - `error`
+//! - `requests`
+//! - `acls`, `activity`, `configs`, `credentials`, `epochs`, `links`, `quotas`, `sizes`
+//! - `groups`, `moves`, `settings`, `status`, `topics`, `transactions`
 
 pub mod acls;
 pub mod activity;
+pub mod configs;
 pub mod credentials;
+pub mod epochs;
+mod error;
 pub mod groups;
 pub mod links;
 pub mod moves;
 pub mod partitions;
+pub mod patterns;
+pub mod position;
 pub mod quotas;
-pub mod request;
+mod requests;
+pub mod settings;
 pub mod sizes;
 pub mod status;
 pub mod topics;
 pub mod transactions;
 
-use chronik_command::{broker_error, connection, exit, patterns, position, print, text};
+pub use error::{ErrorKind, OperationError, Subject, check, refusal};
+pub use requests::{Answers, MayPass, ask_coordinators, if_served, offsets, patiently, timeout_ms};

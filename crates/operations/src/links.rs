@@ -5,15 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use chronik_client::links::{
-    Cause, LinkQuery, LinkReport, LinkScope, LinkState, PartitionState, Phase, TopicState, Trouble,
+    self, Cause, LinkCommand, LinkQuery, LinkReply, LinkReport, LinkScope, LinkState, PartitionState, Phase,
+    TopicState, Trouble,
 };
-use chronik_client::{Cluster, ErrorCode, To, Topics};
-use chronik_transfer::TransferError;
-use chronik_transfer::links::report;
+use chronik_client::messages::{AlterPartitionReassignmentsRequest, DescribeClusterRequest};
+use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
+use chronik_units::text::escaped;
 use futures_util::future::join_all;
 use serde_json::{Value as Json, json};
 
-use crate::text::escaped;
+use crate::{OperationError, check, if_served, refusal};
 
 /// The wait for one node.
 const WITHIN: Duration = Duration::from_secs(5);
@@ -61,7 +62,7 @@ pub struct MirrorStatus {
 }
 
 /// Asks every running node. Fails if none reports, or if one refuses the caller.
-pub async fn gather(cluster: &Cluster) -> Result<LinksStatus, TransferError> {
+pub async fn gather(cluster: &Cluster) -> Result<LinksStatus, OperationError> {
     let nodes: Vec<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().collect();
     let cluster = cluster.with_total_timeout(WITHIN.min(cluster.time_left()));
     let answers = join_all(nodes.iter().map(|id| report(&cluster, To::Broker(*id), LinkQuery::default()))).await;
@@ -82,10 +83,28 @@ pub async fn gather(cluster: &Cluster) -> Result<LinksStatus, TransferError> {
     Ok(merge(reports, silent_nodes))
 }
 
+/// Returns one node's view of the links; `None` from a broker without links.
+pub async fn report(cluster: &Cluster, to: To<'_>, query: LinkQuery) -> Result<Option<LinkReport>, OperationError> {
+    let request = message!(DescribeClusterRequest { unknown_tagged_fields: links::to_fields(&query) });
+    let Some(response) = if_served(cluster.ask(to, &request, Versions::new(0, 2), |_| 0).await)? else {
+        return Ok(None);
+    };
+    check("read the state of the links", response.error_code, response.error_message.as_deref())?;
+    Ok(links::from_fields(&response.unknown_tagged_fields))
+}
+
+/// Sends a command to the metadata leader, perhaps twice. Returns `None` from a broker without links.
+pub async fn command(cluster: &Cluster, command: &LinkCommand) -> Result<Option<LinkReply>, OperationError> {
+    let request = message!(AlterPartitionReassignmentsRequest { unknown_tagged_fields: links::to_fields(command) });
+    let response = cluster.ask(To::Any, &request, Versions::new(0, 1), |response| response.error_code).await?;
+    check("change the mirrors", response.error_code, response.error_message.as_deref())?;
+    Ok(links::from_fields(&response.unknown_tagged_fields))
+}
+
 /// Returns the error for a broker that ignores the requests of links. `action` completes "cannot …".
-pub fn without_links(action: &str) -> TransferError {
-    let message = Some("This cluster has no links: they need Chronik 0.11 or later.".to_owned());
-    TransferError::Refused { action: action.to_owned(), code: ErrorCode::UnsupportedVersion.code(), message }
+pub fn without_links(action: &str) -> OperationError {
+    let message = Some("This cluster has no links: they need Chronik 0.11 or later.");
+    refusal(format!("cannot {action}"), ErrorCode::UnsupportedVersion.code(), message)
 }
 
 /// Joins the views of the nodes. Where their metadata differs, that of the metadata leader counts, or else the newest.

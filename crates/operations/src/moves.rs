@@ -9,11 +9,10 @@ use chronik_client::messages::{
 use chronik_client::{Cluster, ClusterError, To, Versions, message};
 use futures_util::future::join_all;
 
-use crate::broker_error::refusal;
-use crate::connection::Failure;
 use crate::partitions::{self, PartitionId};
-use crate::request::timeout_ms;
+use crate::requests::timeout_ms;
 use crate::sizes::Sizes;
+use crate::{OperationError, refusal};
 
 const REASSIGNMENTS: Versions = Versions::new(0, 0);
 /// The version that also lists brokers that are down (KIP-1073).
@@ -38,7 +37,7 @@ impl Move {
     }
 }
 
-pub async fn list(cluster: &Cluster) -> Result<Moves, Failure> {
+pub async fn list(cluster: &Cluster) -> Result<Moves, OperationError> {
     let request = message!(ListPartitionReassignmentsRequest { timeout_ms: timeout_ms(cluster), topics: None });
     let response = cluster.ask(To::Controller, &request, REASSIGNMENTS, |response| response.error_code).await?;
     if response.error_code != 0 {
@@ -62,7 +61,7 @@ pub async fn list(cluster: &Cluster) -> Result<Moves, Failure> {
 pub async fn alter(
     cluster: &Cluster,
     changes: &[(&PartitionId, Option<&Vec<i32>>)],
-) -> Result<BTreeMap<PartitionId, Failure>, Failure> {
+) -> Result<BTreeMap<PartitionId, OperationError>, OperationError> {
     let mut refused = BTreeMap::new();
     if changes.is_empty() {
         return Ok(refused);
@@ -98,7 +97,7 @@ pub async fn alter(
 }
 
 /// Returns the ids of all nodes, also of those that are down; none if the cluster is too old to list these.
-pub async fn registered(cluster: &Cluster) -> Result<Option<BTreeSet<i32>>, Failure> {
+pub async fn registered(cluster: &Cluster) -> Result<Option<BTreeSet<i32>>, OperationError> {
     let request = message!(DescribeClusterRequest { endpoint_type: 1, include_fenced_brokers: true });
     match cluster.ask(To::Controller, &request, DESCRIBE_CLUSTER, |response| response.error_code).await {
         Ok(response) => {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::text::listed;
+use chronik_units::text::listed;
 
 /// A topic and the index of one of its partitions.
 pub type PartitionId = (String, i32);

@@ -6,23 +6,14 @@
 //!                     @2026-12-20
 //! ```
 
-use std::ops::RangeInclusive;
 use std::str::FromStr;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use chronik_config::{Kind, Value};
-use chronik_lines::timestamp;
+use chronik_units::quantity::digits;
+use chronik_units::time::{self, explain_number, now_ms};
 
 /// The accepted forms, for errors and help texts.
 pub const ACCEPTED: &str = "start, end, an offset (100), +10 (from the start), -10 (from the end), or a time: \
      @2026-12-20, @2026-12-20T10:00:00Z, @1797785738000 (milliseconds), @-48h (ago)";
-
-/// Times ago are read in the units of the configuration.
-const AGO: Kind = Kind::Duration { min_ms: 0, max_ms: 100 * 365 * 24 * 3600 * 1000 };
-/// Digits of a number of seconds since 1970, from 2001 to 2286. As milliseconds it would be a time in early 1970.
-const SECONDS: RangeInclusive<i64> = 1_000_000_000..=9_999_999_999;
-/// Milliseconds since 1970, from 2001 to 2286.
-const MILLISECONDS: RangeInclusive<i64> = 1_000_000_000_000..=9_999_999_999_999;
 
 /// A position in the log of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,8 +54,8 @@ impl Position {
     }
 
     fn parse(text: &str, now_ms: i64) -> Option<Position> {
-        if let Some(time) = text.strip_prefix('@') {
-            return parse_time(time, now_ms).map(|timestamp_ms| Position::Time { timestamp_ms });
+        if text.starts_with('@') {
+            return time::parse(text, now_ms).map(|timestamp_ms| Position::Time { timestamp_ms });
         }
         match text {
             "start" | "beginning" | "earliest" => Some(Position::Start),
@@ -126,7 +117,8 @@ impl PositionRange {
 
 /// Splits `FROM:TO`. Times have colons, too: FROM is the longest text before a colon, or the whole, that is a position.
 fn split(text: &str, now_ms: i64) -> (&str, Option<&str>) {
-    if Position::parse(text, now_ms).is_some() {
+    // A single digit at the end is an offset, though it could be the seconds of a time.
+    if !matches!(text.as_bytes(), [.., b':', _]) && Position::parse(text, now_ms).is_some() {
         return (text, None);
     }
     let mut colons = text.rmatch_indices(':').map(|(at, _)| at);
@@ -138,68 +130,15 @@ fn split(text: &str, now_ms: i64) -> (&str, Option<&str>) {
     }
 }
 
-/// Reads a time without the @, as an argument that is nothing else. Returns milliseconds since 1970.
-pub fn time(text: &str) -> Result<i64, String> {
-    let time = text.strip_prefix('@').unwrap_or(text);
-    let forms = "a time is wanted: 2026-12-20, 2026-12-20T10:00:00Z, milliseconds, or -48h (ago)";
-    parse_time(time, now_ms()).ok_or_else(|| explain_number(time).unwrap_or_else(|| forms.to_owned()))
-}
-
-/// Whether an offset has as many digits as a time in seconds, milliseconds or a finer unit.
-pub fn is_like_time(offset: i64) -> bool {
-    offset >= *SECONDS.start()
-}
-
-fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
-    if let Some(ago) = text.strip_prefix('-') {
-        let Ok(Value::Duration { ms }) = AGO.parse(ago, false) else { return None };
-        return now_ms.checked_sub(i64::try_from(ms).ok()?);
-    }
-    let Some(number) = digits(text) else {
-        return text.strip_suffix("ms").map_or_else(|| timestamp::parse(text), digits);
-    };
-    let as_date = match text.split_at_checked(8) {
-        Some((date, "")) => timestamp::parse(date),
-        Some((date, time)) => timestamp::parse(&format!("{date}T{time}")),
-        None => None,
-    };
-    match (number, as_date.filter(|_| text.starts_with("20"))) {
-        (0, _) => Some(0),
-        // 2026122010 is an hour in 2026, or a second in 2034.
-        (seconds, Some(_)) if SECONDS.contains(&seconds) && seconds * 1000 > now_ms => None,
-        (seconds, _) if SECONDS.contains(&seconds) => Some(seconds * 1000),
-        (timestamp_ms, _) if MILLISECONDS.contains(&timestamp_ms) => Some(timestamp_ms),
-        (_, as_date) => as_date,
-    }
-}
-
-/// Returns the error for a number that is not clearly a time.
-fn explain_number(text: &str) -> Option<String> {
-    let as_milliseconds = timestamp::rfc3339(digits(text)?);
-    Some(format!(
-        "{text} is ambiguous as a time: write 2026-12-20T10:00:00Z, 20261220, seconds (10 digits) or milliseconds \
-         (13 digits); for {as_milliseconds}, write {text}ms"
-    ))
-}
-
-/// A number without a sign.
-fn digits(text: &str) -> Option<i64> {
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
-}
-
 fn explain(text: &str) -> String {
     if let Some(explanation) = text.strip_prefix('@').and_then(explain_number) {
         return explanation;
     }
-    let forgot_at = !text.starts_with('@') && parse_time(text, 0).is_some();
+    let forgot_at = !text.starts_with('@') && time::parse_or_infer(text, 0).is_some();
     match forgot_at {
         true => format!("`{text}` is a time, which begins with @: write @{text}"),
         false => format!("`{text}` is not a position in a log; accepted are {ACCEPTED}"),
     }
-}
-
-pub fn now_ms() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
 #[cfg(test)]
@@ -227,6 +166,7 @@ mod tests {
             ("@1797785738", Time { timestamp_ms: NOW_MS }),
             ("@0", Time { timestamp_ms: 0 }),
             ("@-48h", Time { timestamp_ms: NOW_MS - 48 * HOUR_MS }),
+            ("@now-1w", Time { timestamp_ms: NOW_MS - 168 * HOUR_MS }),
             ("@-30m", Time { timestamp_ms: NOW_MS - HOUR_MS / 2 }),
         ] {
             assert_eq!(Position::parse(text, NOW_MS), Some(expected), "{text}");
@@ -277,6 +217,7 @@ mod tests {
             (":100", None, Some(Offset(100))),
             (":", None, None),
             ("5:100", Some(Offset(5)), Some(Offset(100))),
+            ("@2026-12-20T10:00:5", Some(TEN), Some(Offset(5))),
             ("start:end", Some(Start), Some(End)),
             ("-10:end", Some(FromEnd(10)), Some(End)),
             ("@2026-12-20T10:00:00Z", Some(TEN), None),

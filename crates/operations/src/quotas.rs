@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use chronik_client::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use chronik_client::messages::describe_client_quotas_request::ComponentData;
-use chronik_client::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+use chronik_client::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use chronik_client::{Cluster, To, Versions, message};
 
-use crate::broker_error::refusal;
-use crate::connection::Failure;
+use crate::{OperationError, check, if_served, refusal};
 
-const VERSIONS: Versions = Versions::new(0, 1);
+pub use chronik_tier::backup::Quota;
+
+/// The versions of the APIs for quotas.
+pub const VERSIONS: Versions = Versions::new(0, 1);
 /// The match types of a filter.
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
@@ -20,7 +22,11 @@ pub type Entity = BTreeMap<String, Option<String>>;
 pub type Limits = BTreeMap<String, f64>;
 
 /// Returns the quotas of the entities that have these parts; if `strict`, no others.
-pub async fn describe(cluster: &Cluster, filter: &Entity, strict: bool) -> Result<BTreeMap<Entity, Limits>, Failure> {
+pub async fn describe(
+    cluster: &Cluster,
+    filter: &Entity,
+    strict: bool,
+) -> Result<BTreeMap<Entity, Limits>, OperationError> {
     let components = filter.iter().map(|(kind, name)| {
         message!(ComponentData {
             entity_type: kind.as_str().into(),
@@ -37,14 +43,25 @@ pub async fn describe(cluster: &Cluster, filter: &Entity, strict: bool) -> Resul
             response.error_message.as_deref(),
         ));
     }
-    let found = response.entries.iter().flatten().map(|entry| {
+    Ok(entries(&response).collect())
+}
+
+/// Returns all quotas; none if the cluster does not serve the API.
+pub async fn read_quotas(cluster: &Cluster) -> Result<Vec<Quota>, OperationError> {
+    let response = cluster.ask(To::Any, &message!(DescribeClientQuotasRequest {}), VERSIONS, |_| 0).await;
+    let Some(response) = if_served(response)? else { return Ok(Vec::new()) };
+    check("read the quotas", response.error_code, response.error_message.as_deref())?;
+    Ok(entries(&response).map(|(entity, values)| Quota { entity, values }).collect())
+}
+
+fn entries(response: &DescribeClientQuotasResponse) -> impl Iterator<Item = (Entity, Limits)> {
+    response.entries.iter().flatten().map(|entry| {
         let parts = entry
             .entity
             .iter()
             .map(|part| (part.entity_type.to_string(), part.entity_name.as_deref().map(str::to_owned)));
         (parts.collect(), entry.values.iter().map(|limit| (limit.key.to_string(), limit.value)).collect())
-    });
-    Ok(found.collect())
+    })
 }
 
 /// Sets the limits of an entity, and removes those without a value.
@@ -53,7 +70,7 @@ pub async fn alter(
     entity: &Entity,
     limits: &[(&str, Option<f64>)],
     validate_only: bool,
-) -> Result<(), Failure> {
+) -> Result<(), OperationError> {
     let ops = limits.iter().map(|(name, value)| {
         message!(OpData { key: (*name).into(), value: value.unwrap_or_default(), remove: value.is_none() })
     });

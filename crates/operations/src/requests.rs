@@ -1,64 +1,21 @@
-//! Retries and error codes of the requests to a cluster.
+//! The limits and retries of the requests to a cluster.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
-use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, Topic, Topics, code_text};
+use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, Retry, Topic, Topics};
 use futures_util::future::LocalBoxFuture;
 
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+use crate::error::{OperationError, not_yet};
 
-/// The reason why a cluster has not answered, or has not made a change.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum TransferError {
-    #[error(transparent)]
-    Cluster(#[from] ClusterError),
-    /// A response has an error code. `action` completes "cannot …".
-    #[error("cannot {action}: {}", code_text(*code, message.as_deref()))]
-    Refused { action: String, code: i16, message: Option<String> },
-    /// The cluster is changing, and may answer in a moment.
-    #[error("{0}")]
-    NotYet(String),
-    /// The offsets of this group cannot be written.
-    #[error("group `{0}` has members")]
-    HasMembers(String),
-}
+/// The parts of a large question that one node is asked at a time. Its threads answer some while this one decodes another.
+pub(crate) const IN_FLIGHT_MAX: usize = 4;
 
-impl TransferError {
-    /// Returns the error code of the broker, if it gave one.
-    pub fn code(&self) -> Option<ErrorCode> {
-        match self {
-            TransferError::Cluster(error) => error.code(),
-            TransferError::Refused { code, .. } => ErrorCode::from_code(*code),
-            TransferError::NotYet(_) | TransferError::HasMembers(_) => None,
-        }
-    }
+/// An error code with the broker's words, by the name of a topic or group.
+pub type Answers = BTreeMap<String, (i16, Option<String>)>;
 
-    /// Returns whether the cluster lacks a leader, a coordinator or replicas at the moment.
-    pub fn is_unavailable(&self) -> bool {
-        use ErrorCode::*;
-        let codes = [
-            NotEnoughReplicas,
-            NotEnoughReplicasAfterAppend,
-            RequestTimedOut,
-            ThrottlingQuotaExceeded,
-            NotController,
-            NotCoordinator,
-            CoordinatorNotAvailable,
-            CoordinatorLoadInProgress,
-            UnstableOffsetCommit,
-        ];
-        matches!(self, TransferError::NotYet(_)) || self.code().is_some_and(|code| codes.contains(&code))
-    }
-
-    /// Returns whether the cluster refuses the login, or a right.
-    pub fn is_denied(&self) -> bool {
-        use ErrorCode::*;
-        let codes = [TopicAuthorizationFailed, GroupAuthorizationFailed, ClusterAuthorizationFailed];
-        matches!(self, TransferError::Cluster(error) if error.is_locked_out())
-            || self.code().is_some_and(|code| codes.contains(&code))
-    }
+/// How long a broker may take for a change: a little less than the command, so that its answer arrives.
+pub fn timeout_ms(cluster: &Cluster) -> i32 {
+    i32::try_from(cluster.time_left().as_millis() * 9 / 10).unwrap_or(i32::MAX)
 }
 
 /// An error that [`patiently`] can judge.
@@ -67,46 +24,33 @@ pub trait MayPass {
     fn may_pass(&self) -> bool;
 }
 
-impl MayPass for TransferError {
+impl MayPass for OperationError {
     fn may_pass(&self) -> bool {
         let is_unknown = matches!(self.code(), Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId));
-        let is_gone = matches!(self, TransferError::Cluster(ClusterError::UnknownBroker(_)));
+        let is_gone = matches!(self, OperationError::Cluster(ClusterError::UnknownBroker(_)));
         self.is_unavailable() || is_unknown || is_gone
     }
 }
 
 /// Repeats `attempt` until the total timeout of the client, while its error may pass.
 pub async fn patiently<T, E: MayPass>(cluster: &Cluster, attempt: impl AsyncFn() -> Result<T, E>) -> Result<T, E> {
-    let (began, mut pause) = (Instant::now(), PAUSE_MIN);
+    let mut retry = Retry::within(cluster.settings().total_timeout);
     loop {
         let attempt: LocalBoxFuture<'_, _> = Box::pin(attempt());
         let result = attempt.await;
-        if !result.as_ref().is_err_and(E::may_pass) || began.elapsed() >= cluster.settings().total_timeout {
+        if !result.as_ref().is_err_and(E::may_pass) || retry.is_over() {
             return result;
         }
-        tokio::time::sleep(pause).await;
-        pause = (2 * pause).min(PAUSE_MAX);
-    }
-}
-
-/// Turns the error code of a response into an error. `action` completes "cannot …".
-pub fn check(action: &str, code: i16, message: Option<&str>) -> Result<(), TransferError> {
-    match code {
-        0 => Ok(()),
-        _ => Err(TransferError::Refused { action: action.to_owned(), code, message: message.map(str::to_owned) }),
+        retry.pause().await;
     }
 }
 
 /// A cluster that does not serve an API, as before an upgrade is finalized, has none of its data.
-pub fn if_served<T>(response: Result<T, ClusterError>) -> Result<Option<T>, TransferError> {
+pub fn if_served<T>(response: Result<T, ClusterError>) -> Result<Option<T>, OperationError> {
     match response {
         Err(ClusterError::Version { served: None, .. }) => Ok(None),
         response => Ok(Some(response?)),
     }
-}
-
-pub(crate) fn not_yet(what: &str) -> TransferError {
-    TransferError::NotYet(what.to_owned())
 }
 
 /// Returns an offset for each partition of the topics.
@@ -114,7 +58,7 @@ pub async fn offsets(
     cluster: &Cluster,
     topics: &[Topic],
     query: OffsetQuery,
-) -> Result<BTreeMap<(String, i32), i64>, TransferError> {
+) -> Result<BTreeMap<(String, i32), i64>, OperationError> {
     let wanted = topics
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|partition| ((topic.name.clone(), partition.index), query)));
@@ -130,13 +74,13 @@ pub async fn offsets(
 pub async fn ask_coordinators<T>(
     cluster: &Cluster,
     internal_topic: &str,
-    ask: impl AsyncFn(i32) -> Result<Vec<T>, TransferError>,
-) -> Result<Vec<T>, TransferError> {
+    ask: impl AsyncFn(i32) -> Result<Vec<T>, OperationError>,
+) -> Result<Vec<T>, OperationError> {
     let view = async || {
         let mut metadata = cluster.metadata(Topics::Named(&[internal_topic])).await?;
         let partitions = metadata.topics.remove(internal_topic).into_iter().flat_map(|topic| topic.partitions);
         let leaders: Vec<_> = partitions.map(|partition| (partition.leader, partition.leader_epoch)).collect();
-        Ok::<_, TransferError>((metadata.brokers, leaders))
+        Ok::<_, OperationError>((metadata.brokers, leaders))
     };
     patiently(cluster, async || {
         let (before, mut listed) = (view().await?, Vec::new());

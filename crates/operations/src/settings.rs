@@ -2,23 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
+use chronik_client::messages::IncrementalAlterConfigsRequest;
 use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use chronik_client::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use chronik_client::{Cluster, To, Versions, message};
+use chronik_units::text::escaped;
 
-use crate::broker_error::refusal;
-use crate::connection::Failure;
-use crate::text::escaped;
+use crate::configs::{BROKER, CLIENT_METRICS, DESCRIBE, GROUP, TOPIC, request};
+use crate::{OperationError, refusal};
 
-const DESCRIBE: Versions = Versions::new(1, 4);
 const ALTER: Versions = Versions::new(0, 1);
 /// Kafka's `AlterConfigOp`.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
 #[derive(Clone, Debug)]
-pub(crate) enum Resource {
+pub enum Resource {
     Topic(String),
     Broker(i32),
     /// The defaults of all brokers.
@@ -27,30 +25,30 @@ pub(crate) enum Resource {
     ClientMetrics(String),
 }
 
-pub(crate) struct Config {
-    pub(crate) name: String,
+pub struct Config {
+    pub name: String,
     /// None for a secret, and for a config without a value.
-    pub(crate) value: Option<String>,
-    pub(crate) source: &'static str,
-    pub(crate) is_read_only: bool,
-    pub(crate) is_secret: bool,
+    pub value: Option<String>,
+    pub source: &'static str,
+    pub is_read_only: bool,
+    pub is_secret: bool,
 }
 
 /// A new value, or none for the removal of the present one.
-pub(crate) struct Change {
-    pub(crate) name: String,
-    pub(crate) value: Option<String>,
+pub struct Change {
+    pub name: String,
+    pub value: Option<String>,
 }
 
 impl Resource {
     /// Returns Kafka's `ConfigResource.Type` and the name.
     fn key(&self) -> (i8, String) {
         match self {
-            Resource::Topic(name) => (2, name.clone()),
-            Resource::Broker(id) => (4, id.to_string()),
-            Resource::Cluster => (4, String::new()),
-            Resource::ClientMetrics(name) => (16, name.clone()),
-            Resource::Group(name) => (32, name.clone()),
+            Resource::Topic(name) => (TOPIC, name.clone()),
+            Resource::Broker(id) => (BROKER, id.to_string()),
+            Resource::Cluster => (BROKER, String::new()),
+            Resource::ClientMetrics(name) => (CLIENT_METRICS, name.clone()),
+            Resource::Group(name) => (GROUP, name.clone()),
         }
     }
 
@@ -60,7 +58,7 @@ impl Resource {
     }
 
     /// Returns the source of the values that are set on this resource itself.
-    pub(super) fn source(&self) -> &'static str {
+    pub fn source(&self) -> &'static str {
         match self {
             Resource::Topic(_) => "topic",
             Resource::Broker(_) => "broker",
@@ -77,17 +75,14 @@ impl Resource {
 }
 
 /// Returns the configs, or only the one of this name, by resource name. The resources are one broker, or of one other kind.
-pub(crate) async fn describe(
+pub async fn describe(
     cluster: &Cluster,
     resources: &[Resource],
     only: Option<&str>,
-) -> Result<BTreeMap<String, Vec<Config>>, Failure> {
+) -> Result<BTreeMap<String, Vec<Config>>, OperationError> {
     let Some(first) = resources.first() else { return Ok(BTreeMap::new()) };
-    let resources = resources.iter().map(Resource::key).map(|(resource_type, name)| {
-        let configuration_keys = only.map(|name| vec![name.into()]);
-        message!(DescribeConfigsResource { resource_type, resource_name: name.into(), configuration_keys })
-    });
-    let request = message!(DescribeConfigsRequest { resources: resources.collect() });
+    let names = resources.iter().map(|resource| resource.key().1);
+    let request = request(first.key().0, names, only.as_ref().map(std::slice::from_ref));
     let response = cluster.ask(first.owner(), &request, DESCRIBE, |_| 0).await?;
     let described = response.results.iter().map(|result| {
         if result.error_code != 0 {
@@ -107,11 +102,11 @@ pub(crate) async fn describe(
 }
 
 /// Applies all changes of a resource or none. The resources are as for [`describe`]. Returns the first refusal.
-pub(crate) async fn alter(
+pub async fn alter(
     cluster: &Cluster,
     changes: &[(Resource, Vec<Change>)],
     validate_only: bool,
-) -> Result<(), Failure> {
+) -> Result<(), OperationError> {
     let Some((first, _)) = changes.first() else { return Ok(()) };
     let resources = changes.iter().map(|(resource, changes)| {
         let configs = changes.iter().map(|Change { name, value }| {

@@ -4,17 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
-use chronik_config::{Code, Problem};
-use chronik_lines::suggest::closest;
 use chronik_state::metadata::topic_name::TRANSACTION_STATE;
+use chronik_units::text::escaped;
 use futures_util::future::join_all;
 
-use crate::broker_error::refusal;
-use crate::connection::Failure;
-use crate::exit::Exit;
 use crate::partitions::PartitionId;
 use crate::patterns::Patterns;
-use crate::text::escaped;
+use crate::{OperationError, Subject, refusal};
 
 const VERSIONS: Versions = Versions::new(0, 0);
 /// An id for the question whether the user may describe ids in general.
@@ -37,12 +33,12 @@ pub struct Transaction {
 pub struct Catalogue {
     pub transactions: BTreeMap<String, Transaction>,
     /// The reason why transactional ids may be missing.
-    pub gap: Option<Failure>,
+    pub gap: Option<OperationError>,
 }
 
 impl Catalogue {
     /// Asks all brokers at the same time.
-    pub async fn load(cluster: &Cluster) -> Result<Catalogue, Failure> {
+    pub async fn load(cluster: &Cluster) -> Result<Catalogue, OperationError> {
         let (brokers, before) = coordinators(cluster).await?;
         // A broker that hangs leaves time for the transactions of the others.
         let hasty = cluster.with_total_timeout(cluster.time_left() * 3 / 4);
@@ -74,31 +70,23 @@ impl Catalogue {
         }
         let is_led = before.iter().all(|(leader, _)| leader.is_some_and(|id| brokers.contains(&id)));
         if catalogue.gap.is_none() && (!is_led || coordinators(cluster).await?.1 != before) {
-            let problem =
-                Problem::error(Code::NoLeader, format!("a partition of {TRANSACTION_STATE} has no stable leader"))
-                    .fix("look at chronik-server cluster status, and repeat the command");
-            catalogue.gap = Some(Failure::new(problem, Exit::Unhealthy));
+            catalogue.gap = Some(OperationError::NoCoordinator(TRANSACTION_STATE));
         }
         Ok(catalogue)
     }
 
     /// Returns the transactions that the arguments name. Fails for an argument that names none.
-    pub fn select(mut self, given: &[String]) -> Result<(Vec<Transaction>, Option<Failure>), Failure> {
+    pub fn select(mut self, given: &[String]) -> Result<(Vec<Transaction>, Option<OperationError>), OperationError> {
         let chosen = Patterns::new(given).choose(self.transactions.keys().cloned(), |_| false);
         let Some(name) = chosen.without_match.first() else {
             return Ok((chosen.names.iter().filter_map(|id| self.transactions.remove(id)).collect(), self.gap));
         };
-        let fix = match closest(name, self.transactions.keys().map(String::as_str)) {
-            Some(nearest) => format!("did you mean `{}`?", escaped(nearest)),
-            None => "list the ids that this user may describe: chronik-server transaction list".to_owned(),
-        };
-        let problem = Problem::error(Code::NoTopic, format!("no transactional id matches `{}`", escaped(name)));
-        Err(self.gap.unwrap_or_else(|| Failure::new(problem.fix(fix), Exit::NotFound)))
+        Err(self.gap.unwrap_or_else(|| Subject::TransactionalId.unknown(name, Some(self.transactions.keys()))))
     }
 }
 
 /// Returns the brokers, and the leader and its epoch for each partition of the coordinators' topic.
-async fn coordinators(cluster: &Cluster) -> Result<(Vec<i32>, Vec<(Option<i32>, i32)>), Failure> {
+async fn coordinators(cluster: &Cluster) -> Result<(Vec<i32>, Vec<(Option<i32>, i32)>), OperationError> {
     let metadata = cluster.metadata(Topics::Named(&[TRANSACTION_STATE])).await?;
     let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
     let leaders = partitions.map(|partition| (partition.leader, partition.leader_epoch)).collect();
@@ -106,7 +94,7 @@ async fn coordinators(cluster: &Cluster) -> Result<(Vec<i32>, Vec<(Option<i32>, 
 }
 
 /// Returns the present details of these transactions, with one request to each coordinator. Expired ids are left out.
-pub async fn describe(cluster: &Cluster, listed: &[Transaction]) -> Result<Vec<Transaction>, Failure> {
+pub async fn describe(cluster: &Cluster, listed: &[Transaction]) -> Result<Vec<Transaction>, OperationError> {
     let mut by_coordinator: BTreeMap<i32, Vec<_>> = BTreeMap::new();
     for transaction in listed {
         by_coordinator.entry(transaction.coordinator).or_default().push(transaction.id.as_str().into());
@@ -145,7 +133,7 @@ pub async fn describe(cluster: &Cluster, listed: &[Transaction]) -> Result<Vec<T
 }
 
 /// Fails if ACLs hide transactional ids or their coordinators. A running transaction would then seem to hang.
-pub async fn require_full_view(cluster: &Cluster) -> Result<(), Failure> {
+pub async fn require_full_view(cluster: &Cluster) -> Result<(), OperationError> {
     let request = message!(DescribeTransactionsRequest { transactional_ids: vec![ANY_ID.into()] });
     let of_id = cluster.ask(To::Any, &request, VERSIONS, |_| 0).await?.transaction_states.pop();
     let of_topic = cluster.metadata(Topics::Named(&[TRANSACTION_STATE])).await?.refused.into_values();

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use chronik_units::suggest::levenshtein;
+
 use crate::json::Scalar;
 use crate::limits::{FIELD_NAME_BYTES_MAX, FIELDS_MAX};
 use crate::number;
@@ -79,26 +81,12 @@ impl Fields {
         let (as_child, as_parent) = (format!(".{written}"), format!("{written}."));
         let distances = self.types.keys().map(|name| match name.to_lowercase() {
             folded if folded.ends_with(&as_child) || folded.starts_with(&as_parent) => (1, name),
-            folded => (edit_distance(written.as_bytes(), folded.as_bytes()), name),
+            folded if folded.len().abs_diff(written.len()) > 3 => (usize::MAX, name),
+            folded => (levenshtein(&written, &folded), name),
         });
         distances
             .filter(|(distance, _)| *distance <= (written.len() / 3).clamp(1, 3))
             .min()
             .map(|(_, name)| name.as_str())
     }
-}
-
-fn edit_distance(left: &[u8], right: &[u8]) -> usize {
-    if left.len().abs_diff(right.len()) > 3 {
-        return usize::MAX;
-    }
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (index, byte) in left.iter().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], index + 1);
-        for (column, other) in right.iter().enumerate() {
-            let best = (diagonal + usize::from(byte != other)).min(row[column] + 1).min(row[column + 1] + 1);
-            diagonal = std::mem::replace(&mut row[column + 1], best);
-        }
-    }
-    row[right.len()]
 }

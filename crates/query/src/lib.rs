@@ -68,7 +68,6 @@ pub use json::Scalar;
 pub use parse::QueryError;
 pub use partial::{Cost, Partial, PartialError};
 pub use query::Query;
-pub use query::clause::plain_time;
 pub use readings::{Reading, ReadingKind, Suggestion, readings};
 pub use record::{Batch, Decoder, Decoding, Part, Record};
 pub use request::{Request, RequestError};

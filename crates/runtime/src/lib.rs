@@ -4,7 +4,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `harness`, `socket`, `task`, `text`
+//! - `harness`, `socket`, `task`
 //! - `blocking`, `clock`, `config`, `ids`, `metrics`, `settings`, `turn`
 //! - `dynamic`, `live`, `maintenance`, `readers`
 //! - `shutdown`
@@ -29,6 +29,5 @@ pub mod settings;
 pub mod shutdown;
 pub mod socket;
 pub mod task;
-pub mod text;
 pub mod thread;
 pub mod turn;

@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use chrono::{Datelike, NaiveDate};
+
 use crate::json::write_display;
 
 pub(crate) const NANOS_PER_SECOND: i128 = 1_000_000_000;
@@ -32,7 +34,8 @@ impl Notation {
         }
         out.push('"');
         if self != Self::Time {
-            let (year, month, day) = date_of(days as i64);
+            let date = NaiveDate::from_epoch_days(days as i32).expect("the year has four digits");
+            let (year, month, day) = (date.year(), date.month(), date.day());
             write_display(format_args!("{year:04}-{month:02}-{day:02}"), out);
         }
         if matches!(self, Self::Local | Self::Utc) {
@@ -93,29 +96,15 @@ fn parse_time(text: &str) -> Option<i128> {
 fn parse_date(text: &str) -> Option<i128> {
     let (year, rest) = text.split_once('-')?;
     let (month, day) = rest.split_once('-')?;
-    let date @ (0..=9999, 1..=12, 1..=31) = (number(year)?, number(month)?, number(day)?) else { return None };
-    let days = days_of(date);
-    (date_of(days) == date).then_some(i128::from(days) * NANOS_PER_DAY)
+    let (year @ 0..=9999, month @ 1..=12, day @ 1..=31) = (number(year)?, number(month)?, number(day)?) else {
+        return None;
+    };
+    let date = NaiveDate::from_ymd_opt(year as i32, month as u32, day as u32)?;
+    Some(i128::from(date.to_epoch_days()) * NANOS_PER_DAY)
 }
 
 fn number(digits: &str) -> Option<i64> {
     digits.parse().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()))
-}
-
-// Both conversions count in eras of 400 years that begin on 1 March, so that the leap day ends a year.
-
-fn days_of((year, month, day): (i64, i64, i64)) -> i64 {
-    let year = year - i64::from(month <= 2);
-    let (era, year) = (year.div_euclid(400), year.rem_euclid(400));
-    era * 146_097 + year * 365 + year / 4 - year / 100 + (153 * ((month + 9) % 12) + 2) / 5 + day - 719_469
-}
-
-fn date_of(days: i64) -> (i64, i64, i64) {
-    let (era, day) = ((days + 719_468).div_euclid(146_097), (days + 719_468).rem_euclid(146_097));
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (year * 365 + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    (era * 400 + year + i64::from(month >= 10), (month + 2) % 12 + 1, day - (153 * month + 2) / 5 + 1)
 }
 
 #[cfg(test)]

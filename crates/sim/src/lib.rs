@@ -1,4 +1,4 @@
-//! A faked world: disks that lose, tear, rot and fill up, and the checks that live through it.
+//! Simulates disks, networks and clusters with faults, to test storage and replication.
 //!
 //! Everything is determined by a seed: `cargo run --release -p chronik-sim -- replay SEED` shows what happened.
 //!

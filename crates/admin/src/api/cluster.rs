@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 
 use chronik_client::{Partition, Topics};
-use chronik_command::connection::targets::Target;
-use chronik_command::position::now_ms;
-use chronik_lines::timestamp::rfc3339;
 use chronik_operations::moves;
+use chronik_operations::status::Target;
 use chronik_operations::status::{document, examine, gather};
 use chronik_operations::transactions::{self, Catalogue, Transaction};
 use chronik_state::access::acl::{Operation, Resource};
 use chronik_state::metadata::Image;
+use chronik_units::time::now_ms;
+use chronik_units::time::rfc3339;
 use serde_json::json;
 
 use super::lists::{Listing, choice};
@@ -121,7 +121,7 @@ async fn list_transactions(request: Request) -> Result<Answer, Problem> {
         _ => listing.sort(&mut open, age_ms),
     }
     let mut page = listing.page(open);
-    page.warnings.extend(gap.map(|gap| format!("transactions may be missing: {}", gap.problem.what)));
+    page.warnings.extend(gap.map(|gap| format!("transactions may be missing: {}", gap.summary())));
     Ok(response::json(&page.map(|transaction| {
         let partitions =
             transaction.partitions.iter().map(|(topic, index)| json!({ "topic": topic, "partition": index }));

@@ -7,8 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use chronik_client::producer::{Acks, Outgoing, ProduceError, Producer};
 use chronik_client::records::{BatchBuilder, Compression, Header, Record, partition_of_key};
 use chronik_client::{Cluster, Topic};
-use chronik_command::position::{self, now_ms};
 use chronik_state::access::acl::{Operation, Resource};
+use chronik_units::time::{self, now_ms};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -110,7 +110,7 @@ async fn add(
     for header in &given.headers {
         header_values.push(encoder.encode(header.value.as_deref()).await?);
     }
-    let timestamp_ms = given.time.as_deref().map_or(Ok(now_ms), position::time).map_err(Problem::bad_request)?;
+    let timestamp_ms = given.time.as_deref().map_or(Ok(now_ms), time::parse_argument).map_err(Problem::bad_request)?;
     let by_key = || Some(topic.partitions[partition_of_key(key.as_deref()?, topic.partitions.len())].index);
     let partition = given.partition.or_else(by_key).unwrap_or(any_partition);
     require_partition(topic, partition)?;

@@ -1,8 +1,6 @@
 //! Offsets and counts in documents, and the failures of Kafka requests as problems.
 
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
-use chronik_config::Code;
+use chronik_operations::{ErrorKind, OperationError};
 use hyper::StatusCode;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -39,23 +37,20 @@ pub(super) fn sum(numbers: impl IntoIterator<Item = Option<i64>>) -> Option<i64>
     numbers.into_iter().reduce(|sum, number| Some(sum?.saturating_add(number?)))?
 }
 
-impl From<Failure> for Problem {
-    fn from(Failure { problem, exit }: Failure) -> Problem {
-        let (status, code) = match exit {
-            Exit::Denied => return Problem::forbidden(problem.what),
-            Exit::NotFound => (StatusCode::NOT_FOUND, "NOT_FOUND"),
-            Exit::Refused => (StatusCode::CONFLICT, "CONFLICT"),
-            Exit::Usage => (StatusCode::BAD_REQUEST, "INVALID_REQUEST"),
-            Exit::Failed if problem.code == Code::Refused => (StatusCode::BAD_REQUEST, "INVALID_REQUEST"),
-            _ => (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE"),
+impl From<OperationError> for Problem {
+    fn from(error: OperationError) -> Problem {
+        let (status, code) = match error.kind() {
+            ErrorKind::Denied => return Problem::forbidden(error.summary()),
+            ErrorKind::NotFound => (StatusCode::NOT_FOUND, "NOT_FOUND"),
+            ErrorKind::Conflict => (StatusCode::CONFLICT, "CONFLICT"),
+            ErrorKind::Rejected => (StatusCode::BAD_REQUEST, "INVALID_REQUEST"),
+            ErrorKind::Unavailable | ErrorKind::Unreachable => (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE"),
         };
-        // The options of a command are of no use to a client of the API.
-        let fix = match problem.fix {
-            fix if !fix.is_empty() && !fix.contains("--") => fix,
-            _ if status.is_server_error() => "look at the state of the cluster, and repeat the request".to_owned(),
-            _ => "correct the request".to_owned(),
+        let general = match status.is_server_error() {
+            true => "look at the state of the cluster, and repeat the request",
+            false => "correct the request",
         };
-        Problem::new(status, code, problem.what).fix(fix)
+        Problem::new(status, code, error.summary()).fix(error.fix().unwrap_or_else(|| general.to_owned()))
     }
 }
 

@@ -1,15 +1,13 @@
 //! Copies the records of one partition that no earlier backup has.
 
 use bytes::Bytes;
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
 use chronik_state::backup::{end_of_backup, reusable_chunks};
 use chronik_tier::backup::{CHUNK_BYTES, Chunk, ChunkWriter, Inventory, LastBatch, Partition, Repository, Topic};
 
 use super::source::Source;
 use crate::budget::{Budget, Memory};
-use crate::failure;
-use crate::progress::Progress;
+use crate::error::Error;
+use crate::progress::{Observer, Progress};
 
 const FETCH_BYTES: i32 = 2 << 20;
 /// A smaller last chunk is written again with the new records, so that frequent backups do not pile up tiny objects.
@@ -22,6 +20,7 @@ pub(super) struct Destination<'a> {
     /// The fetches that estimate the size of a partition.
     pub(super) samples: i64,
     pub(super) progress: Progress,
+    pub(super) observer: &'a dyn Observer,
 }
 
 pub(super) struct PartitionCopy<'a> {
@@ -44,7 +43,7 @@ impl<'a> PartitionCopy<'a> {
         source: Source<'a>,
         earlier: Option<&Topic>,
         destination: &'a Destination<'a>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, Error> {
         let Partition { start_offset, end_offset, .. } = source.topic.partitions[source.index as usize];
         let saved = earlier.and_then(|topic| topic.partitions.get(source.index as usize)).into_iter();
         let stored: Vec<_> =
@@ -75,7 +74,7 @@ impl<'a> PartitionCopy<'a> {
     }
 
     /// Reads each chunk while the one before it is uploaded.
-    pub(super) async fn run(mut self) -> Result<Self, Failure> {
+    pub(super) async fn run(mut self) -> Result<Self, Error> {
         let (source, destination) = (self.source, self.destination);
         self.allowed_bytes = match self.estimated_bytes + self.estimated_bytes / 4 {
             bytes if bytes < CHUNK_BYTES as u64 => bytes,
@@ -94,21 +93,23 @@ impl<'a> PartitionCopy<'a> {
         Ok(self)
     }
 
-    async fn read_chunk(&mut self) -> Result<Option<(Chunk, Bytes)>, Failure> {
+    async fn read_chunk(&mut self) -> Result<Option<(Chunk, Bytes)>, Error> {
         while !self.writer.is_full() && self.writer.next_offset() < self.partition.end_offset {
             if self.fetched.is_empty() {
                 self.fetch().await?;
             }
             self.last_batch = self.writer.append(&mut self.fetched, self.partition.end_offset).map_err(|error| {
-                let what =
-                    format!("cannot read {} at offset {}: {error}", self.source.name(), self.writer.next_offset());
-                failure(Exit::Failed, &what, "look at the log of its leader, and repeat the command")
+                Error::UnreadableBatch {
+                    partition: self.source.name(),
+                    offset: self.writer.next_offset(),
+                    reason: error.to_string(),
+                }
             })?;
         }
         Ok(self.writer.take())
     }
 
-    async fn fetch(&mut self) -> Result<(), Failure> {
+    async fn fetch(&mut self) -> Result<(), Error> {
         if self.allowed_bytes == 0 {
             // The estimate was too low. Waiting with the old share could block all copies.
             (self.memory, self.allowed_bytes) = (None, u64::MAX);
@@ -131,13 +132,13 @@ impl<'a> PartitionCopy<'a> {
     }
 
     /// Retention has overtaken the copy. The partition begins anew at the start of the log, so that it has no hole.
-    async fn skip_deleted_records(&mut self) -> Result<(), Failure> {
+    async fn skip_deleted_records(&mut self) -> Result<(), Error> {
         let start_offset = self.source.start_offset().await?;
         if start_offset <= self.writer.next_offset() {
             return Err(self.truncated());
         }
         let name = self.source.name();
-        chronik_command::print::remark(&format!(
+        self.destination.observer.remark(&format!(
             "note: the records of {name} before offset {start_offset} were deleted during the backup"
         ));
         self.partition =
@@ -146,8 +147,8 @@ impl<'a> PartitionCopy<'a> {
         Ok(())
     }
 
-    fn truncated(&self) -> Failure {
-        failure(Exit::Failed, &format!("{} was truncated during the backup", self.source.name()), "repeat the command")
+    fn truncated(&self) -> Error {
+        Error::Truncated { partition: self.source.name() }
     }
 }
 
@@ -156,7 +157,7 @@ impl Destination<'_> {
         self.inventory.get(&chunk.key(&source.topic.id, source.index)) == Some(&chunk.size_bytes)
     }
 
-    async fn write(&self, source: Source<'_>, chunk: &Chunk, bytes: Bytes) -> Result<(), Failure> {
+    async fn write(&self, source: Source<'_>, chunk: &Chunk, bytes: Bytes) -> Result<(), Error> {
         if !self.has(source, chunk) {
             self.repository.write_chunk(&chunk.key(&source.topic.id, source.index), bytes).await?;
         }

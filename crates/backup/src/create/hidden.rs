@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, ErrorCode, Topics};
-use chronik_command::connection::Failure;
-use chronik_command::patterns::{Patterns, is_pattern};
+use chronik_operations::acls::read_enforced_acls;
+use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_tier::backup::Acl;
-use chronik_transfer::access::read_enforced_acls;
 
-use crate::arguments::{Part, TransferArguments};
+use crate::error::Error;
+use crate::options::{Part, TransferOptions};
 
 const TOPIC: i8 = 2;
 const PREFIXED: i8 = 4;
@@ -16,9 +16,9 @@ const PREFIXED: i8 = 4;
 const ANY_SUFFIX: &str = "chronik-backup-probe";
 
 /// Returns a line for each part of the selection that the user cannot be shown to see.
-pub(super) async fn find(arguments: &TransferArguments, cluster: &Cluster) -> Result<Vec<String>, Failure> {
-    let lists_topics = !Patterns::new(&arguments.topics).are_names();
-    let listed = [(lists_topics, "topics"), (!arguments.skip.contains(&Part::Groups), "groups")];
+pub(super) async fn find(options: &TransferOptions, cluster: &Cluster) -> Result<Vec<String>, Error> {
+    let lists_topics = !Patterns::new(&options.topics).are_names();
+    let listed = [(lists_topics, "topics"), (!options.skip.contains(&Part::Groups), "groups")];
     let listed: Vec<_> = listed.into_iter().filter(|(is_listed, _)| *is_listed).map(|(_, kind)| kind).collect();
     if listed.is_empty() {
         return Ok(Vec::new());
@@ -32,7 +32,7 @@ pub(super) async fn find(arguments: &TransferArguments, cluster: &Cluster) -> Re
         acls => acls?,
     };
     let Some(acls) = acls.filter(|_| lists_topics) else { return Ok(Vec::new()) };
-    let probes = probes(&arguments.topics, &acls);
+    let probes = probes(&options.topics, &acls);
     let names: Vec<&str> = probes.iter().map(String::as_str).collect();
     let refused = cluster.metadata(Topics::Named(&names)).await?.refused;
     let denied = refused.iter().filter(|(_, code)| **code == ErrorCode::TopicAuthorizationFailed.code());

@@ -1,4 +1,4 @@
-//! `backup create`: fixes the point of the backup, copies the new records of each partition, and writes the manifest.
+//! Creates a backup: fixes its point, copies the new records of each partition, and writes the manifest.
 
 mod copy;
 mod hidden;
@@ -8,46 +8,55 @@ mod source;
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::Cluster;
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
-use chronik_command::print;
-use chronik_lines::timestamp::rfc3339;
-use chronik_tier::Operation;
 use chronik_tier::backup::{BackupError, CHUNK_BYTES, Inventory, Manifest, Purpose, Repository, Topic};
+use chronik_units::text::harmless;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::arguments::CreateArguments;
 use super::budget::Budget;
 use super::catalogue::Catalogue;
 use super::lease::with_lease;
-use super::progress::Progress;
-use super::report::Report;
+use super::options::CreateOptions;
+use super::progress::{Observer, Progress};
 use super::schemas::is_registry;
+use crate::error::Error;
 use copy::{Destination, PartitionCopy};
 use source::Source;
 
-pub(super) async fn run(
-    arguments: &CreateArguments,
-    cluster: &Cluster,
-    repository: &Repository,
-) -> Result<Exit, Failure> {
-    let work = Box::pin(create(arguments, cluster, repository));
-    let report =
-        if arguments.transfer.dry_run { work.await? } else { with_lease(repository, Purpose::Create, work).await? };
-    Ok(report.conclude(arguments.transfer.common.output.output))
+/// The result of [`run`].
+pub enum Outcome {
+    /// `reused_bytes` were in the store already, and were not read.
+    Created { manifest: Manifest, reused_bytes: u64 },
+    /// The estimate of a dry run, without the requests for the lease. The manifest has no chunks.
+    Planned { manifest: Manifest, puts: u64, upload_bytes: u64, lists: u64 },
 }
 
-async fn create(arguments: &CreateArguments, cluster: &Cluster, repository: &Repository) -> Result<Report, Failure> {
-    let mut manifest = point::take(&arguments.transfer, cluster).await?;
-    let (earlier, inventory) = match arguments.full {
+/// Backs up the cluster under a lease on the store.
+pub async fn run(
+    options: &CreateOptions,
+    cluster: &Cluster,
+    repository: &Repository,
+    observer: &dyn Observer,
+) -> Result<Outcome, Error> {
+    let work = Box::pin(create(options, cluster, repository, observer));
+    if options.transfer.dry_run { work.await } else { with_lease(repository, Purpose::Create, work, observer).await }
+}
+
+async fn create(
+    options: &CreateOptions,
+    cluster: &Cluster,
+    repository: &Repository,
+    observer: &dyn Observer,
+) -> Result<Outcome, Error> {
+    let mut manifest = point::take(&options.transfer, cluster).await?;
+    let (earlier, inventory) = match options.full {
         true => (BTreeMap::new(), Inventory::new()),
-        false => (earlier_topics(repository, &manifest).await?, repository.inventory().await?),
+        false => (earlier_topics(repository, &manifest, observer).await?, repository.inventory().await?),
     };
-    let budget = Budget::new(repository, arguments.transfer.parallel);
+    let budget = Budget::new(repository, options.transfer.parallel);
     let (topics, parallel) = (manifest.contents.topics.clone(), budget.parallel);
     // Each sample of a tiered partition costs a request to the store, and only a dry run has to be exact.
-    let samples = if arguments.transfer.dry_run { 4 } else { 1 };
-    let destination = Destination { repository, inventory, budget, samples, progress: Progress::default() };
+    let samples = if options.transfer.dry_run { 4 } else { 1 };
+    let destination = Destination { repository, inventory, budget, samples, progress: Progress::default(), observer };
     let sources = topics
         .iter()
         .flat_map(|topic| (0..topic.partitions.len() as i32).map(move |index| Source { cluster, topic, index }));
@@ -55,15 +64,12 @@ async fn create(arguments: &CreateArguments, cluster: &Cluster, repository: &Rep
         source.unless_deleted(Box::pin(PartitionCopy::plan(source, earlier.get(&source.topic.id), &destination)))
     });
     let copies: Vec<Option<PartitionCopy>> = plans.buffer_unordered(parallel).try_collect().await?;
-    if arguments.transfer.dry_run {
+    if options.transfer.dry_run {
         let sizes = || copies.iter().flatten().map(|copy| copy.estimated_bytes);
         let puts = 1 + sizes().map(|bytes| bytes.div_ceil(CHUNK_BYTES as u64)).sum::<u64>();
-        let report = Report::new("would be created")
-            .with_scope(&manifest.summary)
-            .with_contents(&manifest.contents)
-            .planning_lease();
-        let report = report.planning(Operation::Put, puts, sizes().sum::<u64>() + manifest.encode().len() as u64);
-        return Ok(report.planning(Operation::List, (destination.inventory.len() as u64 + puts).div_ceil(1000), 0));
+        let upload_bytes = sizes().sum::<u64>() + manifest.encode().len() as u64;
+        let lists = (destination.inventory.len() as u64 + puts).div_ceil(1000);
+        return Ok(Outcome::Planned { manifest, puts, upload_bytes, lists });
     }
 
     // A compacted topic is read to its present end. So the schemas come last, and have the id of every record in the backup.
@@ -75,18 +81,12 @@ async fn create(arguments: &CreateArguments, cluster: &Cluster, repository: &Rep
             let runs = stream::iter(copies).map(|copy| copy.source.unless_deleted(Box::pin(copy.run())));
             copied.extend(runs.buffer_unordered(parallel).try_collect::<Vec<_>>().await?);
         }
-        Ok::<_, Failure>(copied)
+        Ok::<_, Error>(copied)
     };
-    let copied = destination.progress.during(Box::pin(work)).await?;
-    complete(&mut manifest, copied.into_iter().flatten().collect());
+    let copied = destination.progress.during(observer, Box::pin(work)).await?;
+    complete(&mut manifest, copied.into_iter().flatten().collect(), observer);
     repository.commit(&manifest).await?;
-    let summary = &manifest.summary;
-    let report = Report::new("created")
-        .with("backup", &*summary.id)
-        .with("point", rfc3339(summary.point_ms))
-        .with_scope(summary);
-    let report = report.with_contents(&manifest.contents).with("size_bytes", summary.size_bytes);
-    Ok(report.with("unchecked_bytes", reused_bytes(&manifest, &destination.inventory)))
+    Ok(Outcome::Created { reused_bytes: reused_bytes(&manifest, &destination.inventory), manifest })
 }
 
 /// Returns the size of the chunks that were in the store already. Only `verify` reads them.
@@ -100,7 +100,11 @@ fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
 }
 
 /// Returns the newest saved state of each topic by its ID. A topic that was deleted and created again has another ID.
-async fn earlier_topics(repository: &Repository, new: &Manifest) -> Result<BTreeMap<String, Topic>, Failure> {
+async fn earlier_topics(
+    repository: &Repository,
+    new: &Manifest,
+    observer: &dyn Observer,
+) -> Result<BTreeMap<String, Topic>, Error> {
     let summaries = Catalogue::load(repository).await?.summaries;
     let (mut topics, mut seen) = (BTreeMap::new(), BTreeSet::new());
     let own = summaries.iter().rev().filter(|summary| summary.cluster_id == new.summary.cluster_id);
@@ -112,20 +116,20 @@ async fn earlier_topics(repository: &Repository, new: &Manifest) -> Result<BTree
                 .into_iter()
                 .for_each(|topic| _ = topics.entry(topic.id.clone()).or_insert(topic)),
             Err(BackupError::Store(error)) => return Err(error.into()),
-            Err(error) => print::remark(&print::harmless(&format!("warning: {error}"))),
+            Err(error) => observer.remark(&harmless(&format!("warning: {error}"))),
         }
     }
     Ok(topics)
 }
 
 /// Enters the copied partitions, and drops the topics that were deleted meanwhile.
-fn complete(Manifest { summary, contents }: &mut Manifest, copies: Vec<PartitionCopy<'_>>) {
+fn complete(Manifest { summary, contents }: &mut Manifest, copies: Vec<PartitionCopy<'_>>, observer: &dyn Observer) {
     let mut copied: BTreeMap<_, _> =
         copies.into_iter().map(|copy| ((copy.source.topic.id.clone(), copy.source.index), copy.partition)).collect();
     contents.topics.retain_mut(|topic| {
         let partitions = (0..topic.partitions.len() as i32).map(|index| copied.remove(&(topic.id.clone(), index)));
         let Some(partitions) = partitions.collect() else {
-            print::remark(&format!("note: topic `{}` was deleted during the backup, and is left out", topic.name));
+            observer.remark(&format!("note: topic `{}` was deleted during the backup, and is left out", topic.name));
             return false;
         };
         topic.partitions = partitions;

@@ -6,43 +6,41 @@ use std::collections::BTreeSet;
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::{DescribeQuorumRequest, ListTransactionsRequest};
 use chronik_client::{Cluster, OffsetQuery, To, Topics, Versions, leader_silence, message};
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
-use chronik_command::named_topics::select;
-use chronik_command::position::now_ms;
-use chronik_lines::timestamp::rfc3339;
+use chronik_operations::acls::read_acls;
+use chronik_operations::groups::{self, Wanted};
+use chronik_operations::quotas::read_quotas;
+use chronik_operations::topics::named::select;
+use chronik_operations::{ask_coordinators, check, if_served, offsets};
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
 use chronik_tier::backup::{Contents, Manifest, Partition, Summary, Topic};
-use chronik_transfer::access::{read_acls, read_quotas};
-use chronik_transfer::groups::{self, Wanted};
-use chronik_transfer::{ask_coordinators, check, if_served, offsets};
-use clap::ValueEnum;
+use chronik_units::time::now_ms;
+use chronik_units::time::rfc3339;
 
-use crate::arguments::{Part, TransferArguments, skippable};
+use crate::error::Error;
+use crate::options::{Part, TransferOptions};
 use crate::requests::{not_yet, patiently};
-use crate::{access, configs, failure, schemas};
+use crate::{access, configs, schemas};
 
-pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Result<Manifest, Failure> {
+pub(super) async fn take(options: &TransferOptions, cluster: &Cluster) -> Result<Manifest, Error> {
     if is_read_only_follower(cluster).await? {
-        let what = "the node is a read-only follower, and may lack acknowledged records";
-        return Err(failure(Exit::Refused, what, "connect to its leader"));
+        return Err(Error::ReadOnlyFollower);
     }
-    if let Some((_, failure)) = select(cluster, &arguments.topics).await?.missing.pop() {
-        return Err(failure);
+    if let Some((_, error)) = select(cluster, &options.topics).await?.missing.pop() {
+        return Err(error.into());
     }
     let point_ms = now_ms();
     // A topic that is deleted meanwhile makes this start again.
-    let (contents, lacks) = patiently(cluster, async || contents(arguments, cluster).await).await?;
+    let (contents, lacks) = patiently(cluster, async || contents(options, cluster).await).await?;
     let sorted = |names: BTreeSet<String>| Vec::from_iter(names);
     let summary = Summary {
         version: Summary::VERSION,
         id: rfc3339(point_ms).replace(['-', ':'], ""),
         point_ms,
         cluster_id: cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
-        selection: sorted(arguments.topics.iter().cloned().collect()),
-        skipped: sorted(arguments.skip.iter().map(|part| part.name()).collect()),
+        selection: sorted(options.topics.iter().cloned().collect()),
+        skipped: sorted(options.skip.iter().map(|part| part.name().to_owned()).collect()),
         lacks,
         topics: 0,
         size_bytes: 0,
@@ -51,7 +49,7 @@ pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Re
 }
 
 /// Such a node advertises itself as the only broker and the leader of all partitions, however far it is behind.
-async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Failure> {
+async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Error> {
     if cluster.metadata(Topics::None).await?.brokers.len() > 1 {
         return Ok(false);
     }
@@ -65,23 +63,23 @@ async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Failure> {
 
 /// Reads the offsets of groups before the ends of the logs, so that the backup has the output of every consumed record.
 /// Also returns [`Summary::lacks`].
-async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<(Contents, Vec<String>), Failure> {
-    let mut chosen = select(cluster, &arguments.topics).await?.topics;
+async fn contents(options: &TransferOptions, cluster: &Cluster) -> Result<(Contents, Vec<String>), Error> {
+    let mut chosen = select(cluster, &options.topics).await?.topics;
     chosen.retain(|topic| !(topic.is_internal && topic.name == SCHEMAS_TOPIC));
     let mut contents = Contents::default();
     wait_for_commits(cluster).await?;
-    for part in Part::value_variants().iter().filter(|part| !arguments.skip.contains(part)) {
+    for part in Part::ALL.iter().filter(|part| !options.skip.contains(part)) {
         let result = match part {
             Part::Groups => {
-                groups::read(cluster, Wanted::ALL).await.map(|groups| contents.groups = groups).map_err(Failure::from)
+                groups::read(cluster, Wanted::ALL).await.map(|groups| contents.groups = groups).map_err(Error::from)
             }
             Part::Settings => configs::read_settings(cluster).await.map(|settings| contents.settings = settings),
             Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-            Part::Acls => read_acls(cluster).await.map(|acls| contents.acls = acls).map_err(Failure::from),
-            Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Failure::from),
+            Part::Acls => read_acls(cluster).await.map(|acls| contents.acls = acls).map_err(Error::from),
+            Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
             Part::Schemas => schemas::find(cluster).await.map(|topic| chosen.extend(topic)),
         };
-        result.map_err(|failure| skippable(*part, failure))?;
+        result.map_err(|error| Error::InPart(*part, Box::new(error)))?;
     }
     wait_for_commits(cluster).await?;
     contents.topics = topics(cluster, &chosen).await?;
@@ -91,11 +89,11 @@ async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<(C
     let unfinished = chosen.iter().filter(|topic| !names.contains(&topic.name));
     let mut lacks: Vec<_> =
         unfinished.map(|topic| format!("topic `{}`, whose restore is not complete", topic.name)).collect();
-    lacks.extend(super::hidden::find(arguments, cluster).await?);
+    lacks.extend(super::hidden::find(options, cluster).await?);
     Ok((contents, lacks))
 }
 
-async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<Vec<Topic>, Failure> {
+async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<Vec<Topic>, Error> {
     let names: Vec<&str> = chosen.iter().map(|topic| topic.name.as_str()).collect();
     let starts = offsets(cluster, chosen, OffsetQuery::EARLIEST).await?;
     let ends = offsets(cluster, chosen, OffsetQuery::LATEST).await?;
@@ -103,8 +101,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
     for (topic, configs) in chosen.iter().zip(configs::describe(cluster, configs::TOPIC, &names).await?) {
         let name = topic.name.clone();
         if topic.is_internal && name != SCHEMAS_TOPIC {
-            let fix = "leave it out: a backup has the offsets of groups without it";
-            return Err(failure(Exit::Usage, &format!("topic `{name}` is internal"), fix));
+            return Err(Error::InternalTopic(name));
         }
         if configs.own.contains_key(RESTORE_CONFIG) {
             continue;
@@ -132,7 +129,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
 }
 
 /// Waits for the markers of the transactions that are committed now. A producer gets its response before they are written.
-async fn wait_for_commits(cluster: &Cluster) -> Result<(), Failure> {
+async fn wait_for_commits(cluster: &Cluster) -> Result<(), Error> {
     let request = message!(ListTransactionsRequest { state_filters: vec!["PrepareCommit".into()] });
     let waiting: RefCell<Option<BTreeSet<String>>> = RefCell::default();
     patiently(cluster, async || {

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_client::messages::{FetchRequest, FetchResponse};
 use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, To, Uuid, Versions, message};
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
 use chronik_log::batch::batches;
+use chronik_operations::ErrorKind;
 use chronik_tier::backup::{LastBatch, Topic};
 use futures_util::future::LocalBoxFuture;
 
+use crate::error::Error;
 use crate::requests::{check, not_yet, patiently};
 
 /// These versions name a topic by its ID, so they never read a later topic of the same name.
@@ -39,7 +39,7 @@ impl Source<'_> {
     }
 
     /// Fetches at an offset that was below the high watermark. Returns `None` if the log no longer has it.
-    pub(super) async fn fetch(self, fetch_offset: i64, max_bytes: i32) -> Result<Option<Fetched>, Failure> {
+    pub(super) async fn fetch(self, fetch_offset: i64, max_bytes: i32) -> Result<Option<Fetched>, Error> {
         let partitions =
             vec![message!(FetchPartition { partition: self.index, fetch_offset, partition_max_bytes: max_bytes })];
         let topics = vec![message!(FetchTopic { topic_id: self.topic_id(), partitions })];
@@ -64,32 +64,34 @@ impl Source<'_> {
             let empty =
                 || not_yet(&format!("the leader of {} returns no records at offset {fetch_offset}", self.name()));
             let records = found.records.filter(|records| !records.is_empty()).ok_or_else(empty)?;
-            Ok::<_, Failure>(Some(Fetched { records, high_watermark: found.high_watermark }))
+            Ok::<_, Error>(Some(Fetched { records, high_watermark: found.high_watermark }))
         };
         patiently(self.cluster, async || match attempt().await {
             // This ends the retries.
-            Err(failure) if failure.exit == Exit::NotFound && self.is_deleted().await => Ok(Err(failure)),
+            Err(Error::Cluster(error)) if error.kind() == ErrorKind::NotFound && self.is_deleted().await => {
+                Ok(Err(error.into()))
+            }
             result => result.map(Ok),
         })
         .await?
     }
 
     /// Returns whether the log has another batch in the place of this one, as after an unclean election.
-    pub(super) async fn has_replaced(self, batch: LastBatch) -> Result<bool, Failure> {
+    pub(super) async fn has_replaced(self, batch: LastBatch) -> Result<bool, Error> {
         match self.fetch(batch.last_offset, 1).await? {
             Some(fetched) => Ok(LastBatch::of(&fetched.records) != Some(batch)),
             None => Ok(self.start_offset().await? <= batch.last_offset),
         }
     }
 
-    pub(super) async fn start_offset(self) -> Result<i64, Failure> {
+    pub(super) async fn start_offset(self) -> Result<i64, Error> {
         let wanted = [((self.topic.name.clone(), self.index), OffsetQuery::EARLIEST)];
         let listed = self.cluster.offsets(wanted.into()).await.into_values().next().transpose()?;
         Ok(listed.and_then(|listed| listed.offset).unwrap_or_default())
     }
 
     /// Estimates the size of a range from samples. No API tells it, and the size of the log omits tiered segments.
-    pub(super) async fn estimate_bytes(self, mut offsets: Range<i64>, samples: i64) -> Result<u64, Failure> {
+    pub(super) async fn estimate_bytes(self, mut offsets: Range<i64>, samples: i64) -> Result<u64, Error> {
         let mut total_bytes = 0.0;
         for samples_left in (1..=samples).rev() {
             if offsets.is_empty() {
@@ -112,12 +114,11 @@ impl Source<'_> {
     /// Returns `None` if `work` fails because the topic was deleted.
     pub(super) async fn unless_deleted<T>(
         self,
-        work: LocalBoxFuture<'_, Result<T, Failure>>,
-    ) -> Result<Option<T>, Failure> {
+        work: LocalBoxFuture<'_, Result<T, Error>>,
+    ) -> Result<Option<T>, Error> {
         match work.await {
-            Err(failure) if failure.exit == Exit::NotFound => {
-                let confirm =
-                    async || if self.is_deleted().await { Ok(None) } else { Err(not_yet(&failure.problem.what)) };
+            Err(Error::Cluster(error)) if error.kind() == ErrorKind::NotFound => {
+                let confirm = async || if self.is_deleted().await { Ok(None) } else { Err(not_yet(&error.summary())) };
                 patiently(self.cluster, confirm).await
             }
             result => result.map(Some),

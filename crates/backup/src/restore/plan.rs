@@ -3,75 +3,76 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
-use chronik_command::patterns::{Patterns, is_pattern};
-use chronik_command::position::now_ms;
-use chronik_command::print;
-use chronik_command::text::listed;
-use chronik_lines::timestamp::rfc3339;
+use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::{BackupError, Contents, Manifest, Partition, Repository, Summary, Topic, first_after};
+use chronik_units::text::{harmless, listed};
+use chronik_units::time::now_ms;
+use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::arguments::{Part, RestoreArguments};
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
-use crate::{failure, schemas};
+use crate::error::Error;
+use crate::options::{Part, RestoreOptions};
+use crate::progress::Observer;
+use crate::schemas;
 
 pub(super) async fn make(
-    arguments: &RestoreArguments,
+    options: &RestoreOptions,
     cluster: &Cluster,
     repository: &Repository,
-) -> Result<Manifest, Failure> {
-    let Manifest { mut summary, mut contents } = choose(arguments, repository).await?;
-    let (saved, wanted) = (Patterns::new(&summary.selection), &arguments.transfer.topics);
+    observer: &dyn Observer,
+) -> Result<Manifest, Error> {
+    let Manifest { mut summary, mut contents } = choose(options, repository, observer).await?;
+    let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
     let wider = wanted.iter().filter(|name| is_pattern(name) && !saved.covers(name));
     summary.lacks.extend(wider.map(|pattern| format!("any topic `{pattern}` outside of the backup's scope")));
-    let skipped = arguments.include.iter().map(|part| part.name()).filter(|part| summary.skipped.contains(part));
+    let skipped =
+        options.include.iter().map(|part| part.name().to_owned()).filter(|part| summary.skipped.contains(part));
     summary.lacks.extend(skipped.map(|part| format!("the {part}, which the backup has skipped")));
     let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
-    if let Some(until_ms) = arguments.until {
-        let budget = &Budget::new(repository, arguments.transfer.parallel);
+    if let Some(until_ms) = options.until_ms {
+        let budget = &Budget::new(repository, options.transfer.parallel);
         let cuts = contents.topics.iter_mut().flat_map(|Topic { id, partitions, .. }| {
             let id = &*id;
             (0..).zip(partitions).map(move |(index, partition)| cut(repository, budget, id, index, partition, until_ms))
         });
         stream::iter(cuts).buffer_unordered(budget.parallel).try_collect::<()>().await?;
     }
-    let until = arguments.until.map(|time_ms| format!(" --until {}", rfc3339(time_ms))).unwrap_or_default();
+    let until = options.until_ms.map(|time_ms| format!(" --until {}", rfc3339(time_ms))).unwrap_or_default();
     for topic in &mut contents.topics {
-        topic.configs.extend(arguments.set.iter().cloned());
+        topic.configs.extend(options.set.iter().cloned());
         topic.retention.iter_mut().for_each(|(name, value)| *value = topic.configs.get(name).unwrap_or(value).clone());
         topic.configs.insert(RESTORE_CONFIG.to_owned(), format!("{} --backup {}{until}", topic.name, summary.id));
     }
     let metadata = cluster.metadata(Topics::All).await?;
     let nodes = metadata.brokers.len() as i16;
-    warn(arguments, &summary, &contents.topics, nodes);
-    rename(arguments, &mut contents)?;
-    let is_named = arguments.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
-    if let Some(saved) = registry.filter(|_| is_named || arguments.restores(Part::Schemas)) {
-        contents.topics.extend(schemas::plan(cluster, &summary, saved, is_named).await?);
+    warn(options, &summary, &contents.topics, nodes, observer);
+    rename(options, &mut contents)?;
+    let is_named = options.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
+    if let Some(saved) = registry.filter(|_| is_named || options.restores(Part::Schemas)) {
+        contents.topics.extend(schemas::plan(cluster, &summary, saved, is_named, observer).await?);
     }
     for topic in &mut contents.topics {
-        topic.replication_factor = arguments.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
+        topic.replication_factor = options.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
     }
-    contents.groups.retain(|group| arguments.restores(Part::Groups) && !group.offsets.is_empty());
-    contents.settings.retain(|_| arguments.restores(Part::Settings));
+    contents.groups.retain(|group| options.restores(Part::Groups) && !group.offsets.is_empty());
+    contents.settings.retain(|_| options.restores(Part::Settings));
     let restored: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
     if metadata.topics.values().any(|topic| !topic.is_internal && !restored.contains(&topic.name)) {
-        crate::configs::leave_out_retention(&mut contents.settings);
+        crate::configs::leave_out_retention(&mut contents.settings, observer);
     }
-    contents.users.retain(|_| arguments.restores(Part::Users));
-    contents.acls.retain(|_| arguments.restores(Part::Acls));
-    contents.quotas.retain(|_| arguments.restores(Part::Quotas));
+    contents.users.retain(|_| options.restores(Part::Users));
+    contents.acls.retain(|_| options.restores(Part::Acls));
+    contents.quotas.retain(|_| options.restores(Part::Quotas));
     Ok(Manifest { summary, contents })
 }
 
 /// Returns the best backup that has all wanted topics, without its other topics.
-async fn choose(arguments: &RestoreArguments, repository: &Repository) -> Result<Manifest, Failure> {
-    let wanted = &arguments.transfer.topics;
+async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dyn Observer) -> Result<Manifest, Error> {
+    let wanted = &options.transfer.topics;
     let select = |mut manifest: Manifest| {
         let chosen =
             Patterns::new(wanted).choose(manifest.contents.topics.iter().map(|topic| topic.name.clone()), |_| false);
@@ -80,17 +81,16 @@ async fn choose(arguments: &RestoreArguments, repository: &Repository) -> Result
         chosen.without_match.is_empty().then_some(manifest)
     };
     let with_topics = if wanted.is_empty() { String::new() } else { format!("with `{}`", wanted.join("` and `")) };
-    if let Some(id) = &arguments.backup {
+    if let Some(id) = &options.backup {
         let manifest = catalogue::manifest(repository, Some(id)).await?;
         return select(manifest).ok_or_else(|| no_backup(repository, &format!("{id} {with_topics}")));
     }
     let mut summaries = Catalogue::load(repository).await?.complete()?;
     if summaries.windows(2).any(|pair| pair[0].cluster_id != pair[1].cluster_id) {
         // The newest may be the scheduled backup of the new, empty cluster.
-        let fix = "choose one with --backup ID; chronik-server backup list shows them";
-        return Err(failure(Exit::Usage, "the store has backups of several clusters", fix));
+        return Err(Error::SeveralClusters);
     }
-    let until_ms = arguments.until.unwrap_or(i64::MAX);
+    let until_ms = options.until_ms.unwrap_or(i64::MAX);
     summaries.sort_by_key(|summary| {
         let saved = Patterns::new(&summary.selection);
         let is_partial = (wanted.is_empty() && !saved.covers("*"))
@@ -104,7 +104,7 @@ async fn choose(arguments: &RestoreArguments, repository: &Repository) -> Result
             if let Some(before) = before.filter(|_| summary.point_ms >= until_ms)
                 && let Ok(before) = repository.manifest(&before.id).await
             {
-                warn_of_deleted(wanted, &before, &manifest);
+                warn_of_deleted(wanted, &before, &manifest, observer);
             }
             return Ok(manifest);
         }
@@ -113,13 +113,13 @@ async fn choose(arguments: &RestoreArguments, repository: &Repository) -> Result
 }
 
 /// Names the wanted topics that were deleted between the backups `before` and `after` the time of `--until`.
-fn warn_of_deleted(wanted: &[String], before: &Manifest, after: &Manifest) {
+fn warn_of_deleted(wanted: &[String], before: &Manifest, after: &Manifest, observer: &dyn Observer) {
     let ids: BTreeSet<_> = after.contents.topics.iter().map(|topic| &topic.id).collect();
     let deleted = before.contents.topics.iter().filter(|topic| !ids.contains(&topic.id));
     let chosen = Patterns::new(wanted).choose(deleted.map(|topic| topic.name.clone()), |_| false);
     let names: Vec<&str> = chosen.names.iter().map(String::as_str).collect();
     if !names.is_empty() {
-        print::remark(&print::harmless(&format!(
+        observer.remark(&harmless(&format!(
             "warning: {}: deleted before backup {}, which lacks the old records; to restore them, add --backup {}",
             listed("topic", &names),
             after.summary.id,
@@ -136,7 +136,7 @@ async fn cut(
     index: i32,
     partition: &mut Partition,
     until_ms: i64,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     for chunk in partition.chunks.iter().filter(|chunk| chunk.max_timestamp_ms > until_ms) {
         let key = chunk.key(topic_id, index);
         let _memory = budget.for_chunk(chunk.size_bytes).await;
@@ -151,22 +151,22 @@ async fn cut(
 }
 
 /// Renames topics and groups, and fits the offsets of the groups to the restored partitions.
-fn rename(arguments: &RestoreArguments, contents: &mut Contents) -> Result<(), Failure> {
-    let (prefix, fix) = (arguments.prefix.as_deref().unwrap_or_default(), "correct --rename");
+fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error> {
+    let prefix = options.prefix.as_deref().unwrap_or_default();
     let (mut by_old_name, mut new_names) = (BTreeMap::new(), BTreeSet::new());
     for topic in &mut contents.topics {
-        let renamed = arguments.rename.iter().rfind(|(old, _)| *old == topic.name);
+        let renamed = options.rename.iter().rfind(|(old, _)| *old == topic.name);
         let name = renamed.map_or_else(|| format!("{prefix}{}", topic.name), |(_, new)| new.clone());
         if !new_names.insert(name.clone()) {
-            return Err(failure(Exit::Usage, &format!("two topics would be restored as `{name}`"), fix));
+            return Err(Error::SameName(name));
         }
         by_old_name.insert(std::mem::replace(&mut topic.name, name), &*topic);
     }
-    if let Some((old, _)) = arguments.rename.iter().find(|(old, _)| !by_old_name.contains_key(old)) {
-        return Err(failure(Exit::NotFound, &format!("topic `{old}` is not among the restored topics"), fix));
+    if let Some((old, _)) = options.rename.iter().find(|(old, _)| !by_old_name.contains_key(old)) {
+        return Err(Error::NotRestored(old.clone()));
     }
     for group in &mut contents.groups {
-        group.name.insert_str(0, arguments.group_prefix.as_deref().unwrap_or(prefix));
+        group.name.insert_str(0, options.group_prefix.as_deref().unwrap_or(prefix));
         group.offsets.retain_mut(|saved| {
             let Some(topic) = by_old_name.get(&saved.topic) else { return false };
             let Some(partition) = topic.partitions.get(saved.partition as usize) else { return false };
@@ -178,19 +178,19 @@ fn rename(arguments: &RestoreArguments, contents: &mut Contents) -> Result<(), F
     Ok(())
 }
 
-fn warn(arguments: &RestoreArguments, summary: &Summary, topics: &[Topic], nodes: i16) {
+fn warn(options: &RestoreOptions, summary: &Summary, topics: &[Topic], nodes: i16, observer: &dyn Observer) {
     let warn = |text: &str, applies: &dyn Fn(&Topic) -> bool| {
         let names: Vec<&str> = topics.iter().filter(|topic| applies(topic)).map(|topic| topic.name.as_str()).collect();
         if !names.is_empty() {
-            print::remark(&format!("warning: {}: {text}", listed("topic", &names)));
+            observer.remark(&format!("warning: {}: {text}", listed("topic", &names)));
         }
     };
     warn("the cluster has fewer nodes than the backup has replicas", &|topic| {
-        arguments.replication_factor.is_none() && topic.replication_factor > nodes
+        options.replication_factor.is_none() && topic.replication_factor > nodes
     });
-    warn("the backup is older than --until", &|_| arguments.until.is_some_and(|time_ms| time_ms > summary.point_ms));
+    warn("the backup is older than --until", &|_| options.until_ms.is_some_and(|time_ms| time_ms > summary.point_ms));
     warn("compaction may have removed values that were current at --until", &|topic| {
-        topic.is_compacted() && arguments.until.is_some_and(|time_ms| time_ms < summary.point_ms)
+        topic.is_compacted() && options.until_ms.is_some_and(|time_ms| time_ms < summary.point_ms)
     });
     warn("retention will delete restored records; to keep them, add --set retention.ms=-1", &|topic| {
         let deletes = topic.retention.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));

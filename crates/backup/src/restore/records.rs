@@ -5,13 +5,13 @@ use chronik_client::messages::delete_records_request::{DeleteRecordsPartition, D
 use chronik_client::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use chronik_client::messages::{DeleteRecordsRequest, DeleteRecordsResponse, ProduceRequest, ProduceResponse};
 use chronik_client::{Cluster, OffsetQuery, To, Uuid, Versions, message};
-use chronik_command::connection::Failure;
+use chronik_operations::offsets;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
-use chronik_transfer::offsets;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::budget::Budget;
-use crate::progress::Progress;
+use crate::error::Error;
+use crate::progress::{Observer, Progress};
 use crate::requests::{check, not_yet, patiently};
 
 /// This version names a topic by its ID.
@@ -37,7 +37,8 @@ pub(super) async fn restore(
     topics: &[Topic],
     created: &[chronik_client::Topic],
     budget: &Budget,
-) -> Result<(), Failure> {
+    observer: &dyn Observer,
+) -> Result<(), Error> {
     let ends = patiently(cluster, async || Ok(offsets(cluster, created, OffsetQuery::LATEST).await?)).await?;
     let mut targets = Vec::new();
     for (topic, created) in topics.iter().zip(created) {
@@ -49,7 +50,7 @@ pub(super) async fn restore(
     let progress = Progress::default();
     progress.revise(0, targets.iter().flat_map(Target::chunks).map(|chunk| chunk.size_bytes).sum());
     let fills = stream::iter(&targets).map(|target| target.fill(repository, budget, &progress));
-    progress.during(Box::pin(fills.buffer_unordered(budget.parallel).try_collect::<()>())).await?;
+    progress.during(observer, Box::pin(fills.buffer_unordered(budget.parallel).try_collect::<()>())).await?;
     patiently(cluster, async || {
         let ends = offsets(cluster, created, OffsetQuery::LATEST).await?;
         match targets.iter().find(|target| ends[&(target.topic.name.clone(), target.index)] != target.saved.end_offset)
@@ -79,7 +80,7 @@ impl Target<'_> {
     }
 
     /// Downloads each chunk while the one before it is written.
-    async fn fill(&self, repository: &Repository, budget: &Budget, progress: &Progress) -> Result<(), Failure> {
+    async fn fill(&self, repository: &Repository, budget: &Budget, progress: &Progress) -> Result<(), Error> {
         let _memory = budget.for_copy(self.chunks().map(|chunk| chunk.size_bytes).sum()).await;
         let mut replay = Replay::new(self.saved, self.saved.end_offset, self.first_offset);
         let mut requests = Vec::new();
@@ -94,7 +95,7 @@ impl Target<'_> {
         self.produce(requests).await
     }
 
-    async fn produce(&self, requests: Vec<Bytes>) -> Result<(), Failure> {
+    async fn produce(&self, requests: Vec<Bytes>) -> Result<(), Error> {
         let result = |response: &ProduceResponse| {
             let found = response.responses.first().and_then(|topic| topic.partition_responses.first());
             found.map_or((-1, None), |found| (found.error_code, found.error_message.clone()))
@@ -114,7 +115,7 @@ impl Target<'_> {
     }
 
     /// Deletes the fillers before the start offset.
-    async fn raise_start(&self) -> Result<(), Failure> {
+    async fn raise_start(&self) -> Result<(), Error> {
         let partitions =
             vec![message!(DeleteRecordsPartition { partition_index: self.index, offset: self.saved.start_offset })];
         let topics = vec![message!(DeleteRecordsTopic { name: self.topic.name.as_str().into(), partitions })];

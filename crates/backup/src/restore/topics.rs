@@ -3,21 +3,18 @@
 use chronik_client::messages::CreateTopicsRequest;
 use chronik_client::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
-use chronik_command::connection::Failure;
-use chronik_command::exit::Exit;
-use chronik_command::text::escaped;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_tier::backup::Topic;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::configs::{self, Described, TOPIC};
-use crate::failure;
+use crate::error::Error;
 use crate::requests::{check, not_yet, patiently};
 
 const PARALLEL_TOPICS: usize = 8;
 
 /// Returns the topics that have to be created.
-pub(super) async fn missing<'a>(cluster: &Cluster, topics: &'a [Topic]) -> Result<Vec<&'a Topic>, Failure> {
+pub(super) async fn missing<'a>(cluster: &Cluster, topics: &'a [Topic]) -> Result<Vec<&'a Topic>, Error> {
     patiently(cluster, async || {
         let known = cluster.metadata(Topics::All).await?.topics;
         let (existing, missing): (Vec<_>, _) = topics.iter().partition(|topic| known.contains_key(&topic.name));
@@ -26,14 +23,14 @@ pub(super) async fn missing<'a>(cluster: &Cluster, topics: &'a [Topic]) -> Resul
     .await
 }
 
-pub(super) async fn create(cluster: &Cluster, topics: &[&Topic], validate_only: bool) -> Result<(), Failure> {
+pub(super) async fn create(cluster: &Cluster, topics: &[&Topic], validate_only: bool) -> Result<(), Error> {
     let results = stream::iter(topics)
         .map(|topic| patiently(cluster, async move || create_one(cluster, topic, validate_only).await));
     results.buffer_unordered(PARALLEL_TOPICS).try_collect().await
 }
 
 /// Returns the created topics in the order of `topics`. Sets the retention where the defaults of this cluster differ.
-pub(super) async fn prepare(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<chronik_client::Topic>, Failure> {
+pub(super) async fn prepare(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<chronik_client::Topic>, Error> {
     patiently(cluster, async || {
         // The IDs are read before the check, so that no other topic can take a name in between.
         let mut known = cluster.metadata(Topics::All).await?.topics;
@@ -55,7 +52,7 @@ pub(super) async fn prepare(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<c
     .await
 }
 
-async fn create_one(cluster: &Cluster, topic: &Topic, validate_only: bool) -> Result<(), Failure> {
+async fn create_one(cluster: &Cluster, topic: &Topic, validate_only: bool) -> Result<(), Error> {
     let configs = topic.configs.iter().map(|(name, value)| {
         message!(CreatableTopicConfig { name: name.as_str().into(), value: Some(value.as_str().into()) })
     });
@@ -72,10 +69,7 @@ async fn create_one(cluster: &Cluster, topic: &Topic, validate_only: bool) -> Re
         match (ErrorCode::from_code(result.error_code), checked) {
             // The response to an earlier attempt may have been lost. `prepare` checks whose topic it is.
             (Some(ErrorCode::TopicAlreadyExists), _) => {}
-            (Some(ErrorCode::InvalidConfig), Err(mut failure)) if failure.problem.fix.is_empty() => {
-                failure.problem.fix = "--set NAME=VALUE overrides a config of the backup".to_owned();
-                return Err(failure);
-            }
+            (Some(ErrorCode::InvalidConfig), Err(Error::Cluster(error))) => return Err(Error::ConfigRefused(error)),
             (_, checked) => checked?,
         }
     }
@@ -83,22 +77,15 @@ async fn create_one(cluster: &Cluster, topic: &Topic, validate_only: bool) -> Re
 }
 
 /// Describes existing topics, and fails unless this restore has created all of them.
-async fn describe_own(cluster: &Cluster, topics: &[&Topic]) -> Result<Vec<Described>, Failure> {
+async fn describe_own(cluster: &Cluster, topics: &[&Topic]) -> Result<Vec<Described>, Error> {
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
     let described = configs::describe(cluster, TOPIC, &names).await?;
     for (topic, found) in topics.iter().zip(&described) {
-        let (what, fix) = match found.own.get(RESTORE_CONFIG) {
-            same if same == topic.configs.get(RESTORE_CONFIG) => continue,
-            Some(other) => {
-                ("belongs to another unfinished restore", format!("continue that restore ({})", escaped(other)))
-            }
-            None => ("exists", "restore it under another name with --prefix or --rename".to_owned()),
-        };
-        return Err(failure(
-            Exit::Refused,
-            &format!("topic `{}` {what}", topic.name),
-            &format!("{fix}, or delete the topic"),
-        ));
+        match found.own.get(RESTORE_CONFIG) {
+            same if same == topic.configs.get(RESTORE_CONFIG) => {}
+            Some(other) => return Err(Error::OtherRestore { topic: topic.name.clone(), restore: other.clone() }),
+            None => return Err(Error::TopicExists(topic.name.clone())),
+        }
     }
     Ok(described)
 }

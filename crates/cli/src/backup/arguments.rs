@@ -3,14 +3,17 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use chronik_command::arguments::{NodeArguments, OutputArgument};
-use chronik_command::connection::{ConnectionArguments, Failure};
-use chronik_command::position;
+use chronik_backup::{Part, RestoreOptions, TransferOptions};
 use chronik_tier::Location;
-use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use chronik_units::time;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgGroup, Args, Subcommand};
+
+use crate::arguments::{NodeArguments, OutputArgument};
+use crate::connection::ConnectionArguments;
 
 #[derive(Debug, Subcommand)]
-pub enum BackupCommand {
+pub(crate) enum BackupCommand {
     /// Back up topics, group offsets, schemas, settings, users, ACLs and quotas of a running cluster. Only new records are uploaded
     #[command(after_help = "Examples:
   chronik-server backup create -c chronik.toml
@@ -48,7 +51,7 @@ pub(crate) struct OfflineArguments {
     #[arg(short, long, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
     /// Time for which a request is repeated while the store is unavailable [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = chronik_command::connection::settings::time)]
+    #[arg(long, value_name = "TIME", value_parser = crate::connection::settings::time)]
     pub(super) timeout: Option<Duration>,
     #[command(flatten)]
     pub(super) common: CommonArguments,
@@ -61,7 +64,7 @@ pub(crate) struct TransferArguments {
     #[arg(value_name = "TOPIC")]
     pub(super) topics: Vec<String>,
     /// Parts to leave out
-    #[arg(long, value_name = "PART,…", value_delimiter = ',')]
+    #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part())]
     pub(super) skip: Vec<Part>,
     /// Estimate the requests and bytes, and change nothing
     #[arg(long)]
@@ -76,19 +79,8 @@ pub(crate) struct TransferArguments {
     pub(super) connection: ConnectionArguments,
 }
 
-/// The contents of a backup besides topics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Part {
-    Groups,
-    Settings,
-    Users,
-    Acls,
-    Quotas,
-    Schemas,
-}
-
 #[derive(Debug, Args)]
-pub struct CreateArguments {
+pub(crate) struct CreateArguments {
     /// Read and upload all records again, which replaces damaged objects
     #[arg(long)]
     pub(super) full: bool,
@@ -97,7 +89,7 @@ pub struct CreateArguments {
 }
 
 #[derive(Debug, Args)]
-pub struct ListArguments {
+pub(crate) struct ListArguments {
     /// List the topics of this backup
     pub(super) backup: Option<String>,
     #[command(flatten)]
@@ -105,7 +97,7 @@ pub struct ListArguments {
 }
 
 #[derive(Debug, Args)]
-pub struct VerifyArguments {
+pub(crate) struct VerifyArguments {
     /// ID of the backup [default: the newest]
     pub(super) backup: Option<String>,
     /// Count the requests and bytes, and read no records
@@ -116,12 +108,12 @@ pub struct VerifyArguments {
 }
 
 #[derive(Debug, Args)]
-pub struct RestoreArguments {
+pub(crate) struct RestoreArguments {
     /// ID of the backup [default: the newest that has the topics; with --until the first after that time]
     #[arg(long, value_name = "ID")]
     pub(super) backup: Option<String>,
     /// End each partition before its first record that is later than this: 2026-12-20T10:00:00Z, milliseconds, or -2h
-    #[arg(long, value_name = "TIME", value_parser = position::time, allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_argument, allow_hyphen_values = true)]
     pub(super) until: Option<i64>,
     /// Put this before the names of restored topics and groups
     #[arg(long, value_name = "TEXT")]
@@ -139,7 +131,7 @@ pub struct RestoreArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub(super) replication_factor: Option<i16>,
     /// Parts to restore although topics are named or renamed [default: groups]
-    #[arg(long, value_name = "PART,…", value_delimiter = ',')]
+    #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part())]
     pub(super) include: Vec<Part>,
     #[command(flatten)]
     pub(super) transfer: TransferArguments,
@@ -147,7 +139,7 @@ pub struct RestoreArguments {
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("which").required(true).multiple(true).args(["backups", "keep", "before"])))]
-pub struct DeleteArguments {
+pub(crate) struct DeleteArguments {
     /// IDs of backups
     #[arg(value_name = "BACKUP", conflicts_with_all = ["keep", "before"])]
     pub(super) backups: Vec<String>,
@@ -155,7 +147,7 @@ pub struct DeleteArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(super) keep: Option<u16>,
     /// Delete only backups from before this time: 2026-12-20, or -30d
-    #[arg(long, value_name = "TIME", value_parser = position::time, allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_argument, allow_hyphen_values = true)]
     pub(super) before: Option<i64>,
     /// Show what would be deleted
     #[arg(long)]
@@ -169,7 +161,7 @@ pub struct DeleteArguments {
 
 impl BackupCommand {
     /// Takes the configuration file that was given before the command.
-    pub fn complete(&mut self, before: &mut NodeArguments) {
+    pub(crate) fn complete(&mut self, before: &mut NodeArguments) {
         match self {
             Self::Create(CreateArguments { transfer, .. }) | Self::Restore(RestoreArguments { transfer, .. }) => {
                 transfer.connection.complete(before);
@@ -183,18 +175,36 @@ impl BackupCommand {
     }
 }
 
-impl Part {
-    pub(super) fn name(self) -> String {
-        format!("{self:?}").to_ascii_lowercase()
+impl TransferArguments {
+    pub(super) fn options(&self) -> TransferOptions {
+        TransferOptions {
+            topics: self.topics.clone(),
+            skip: self.skip.clone(),
+            dry_run: self.dry_run,
+            parallel: self.parallel,
+        }
     }
 }
 
 impl RestoreArguments {
-    /// The restore of a single topic must not bring back a deleted user or permission unasked.
-    pub(super) fn restores(&self, part: Part) -> bool {
-        let is_whole = self.transfer.topics.is_empty() && self.prefix.is_none() && self.rename.is_empty();
-        !self.transfer.skip.contains(&part) && (is_whole || part == Part::Groups || self.include.contains(&part))
+    pub(super) fn options(&self) -> RestoreOptions {
+        RestoreOptions {
+            until_ms: self.until,
+            replication_factor: self.replication_factor,
+            backup: self.backup.clone(),
+            prefix: self.prefix.clone(),
+            group_prefix: self.group_prefix.clone(),
+            rename: self.rename.clone(),
+            set: self.set.clone(),
+            include: self.include.clone(),
+            transfer: self.transfer.options(),
+        }
     }
+}
+
+fn part() -> impl TypedValueParser<Value = Part> {
+    let named = |name: String| Part::ALL.into_iter().find(|part| part.name() == name).ok_or("not a part of a backup");
+    PossibleValuesParser::new(Part::ALL.map(Part::name)).try_map(named)
 }
 
 fn location(text: &str) -> Result<Location, String> {
@@ -206,11 +216,4 @@ fn location(text: &str) -> Result<Location, String> {
 
 fn pair(text: &str) -> Result<(String, String), &'static str> {
     text.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())).ok_or("`=` is missing")
-}
-
-/// Adds the advice that a part which fails can be left out.
-pub(crate) fn skippable(part: Part, mut failure: Failure) -> Failure {
-    let fix = format!("{}\nto continue without the {1}, add --skip {1}", failure.problem.fix, part.name());
-    failure.problem.fix = fix.trim_start().to_owned();
-    failure
 }

@@ -1,12 +1,13 @@
 //! The result of a command, with its requests and bytes at the store.
 
-use chronik_command::arguments::Output;
-use chronik_command::exit::Exit;
-use chronik_command::print;
-use chronik_command::text::escaped;
 use chronik_tier::Operation;
 use chronik_tier::backup::{Contents, Summary};
 use serde_json::{Map, Value as Json, json};
+
+use crate::arguments::Output;
+use crate::exit::Exit;
+use crate::print;
+use crate::text::escaped;
 
 pub(super) struct Report {
     facts: Vec<(&'static str, Json)>,

@@ -1,7 +1,7 @@
 //! The results as a table, or as one JSON document.
 
-use chronik_config::{bytes_text, duration_text};
 use chronik_load::{Latencies, Rhythm, Until};
+use chronik_units::quantity::{bytes_text, duration_text};
 use serde_json::{Map, Value as Json, json};
 
 use super::Load;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use chronik_lines::timestamp::rfc3339;
 use chronik_security::authority::{Description, Role, Subject, hex, now};
+use chronik_units::time::rfc3339;
 use serde_json::json;
 
 use super::directory::{CERTIFICATE, History, KEY, REVOKED, SECRET, TRUST_PROPERTIES, files_of};

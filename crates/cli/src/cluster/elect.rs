@@ -119,7 +119,7 @@ async fn request(
     let request = message!(ElectLeadersRequest {
         election_type: i8::from(arguments.unclean),
         topic_partitions: Some(topics.collect()),
-        timeout_ms: chronik_operations::request::timeout_ms(cluster),
+        timeout_ms: chronik_operations::timeout_ms(cluster),
     });
     let asked = cluster.ask(To::Controller, &request, ELECT, |response| {
         let first = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result).next();

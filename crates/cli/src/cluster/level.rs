@@ -124,7 +124,7 @@ async fn update(
         upgrade_type: direction as i8,
     });
     let request = message!(UpdateFeaturesRequest {
-        timeout_ms: chronik_operations::request::timeout_ms(cluster),
+        timeout_ms: chronik_operations::timeout_ms(cluster),
         feature_updates: vec![update],
         validate_only: arguments.dry_run,
     });

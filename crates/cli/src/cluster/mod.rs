@@ -14,12 +14,12 @@ mod time_limit;
 
 use chronik_client::Settings;
 use chronik_config::{Code, Place, Problem};
+use chronik_operations::status::Target;
 use chronik_operations::status::{document, examine, gather, speaker, versions};
 use chronik_state::health::{NodeState, Verdict};
 
 use crate::arguments::OldFlags;
 use crate::connection::Failure;
-use crate::connection::targets::Target;
 use crate::exit::Exit;
 use crate::print;
 use advice::Advice;

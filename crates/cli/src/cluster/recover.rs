@@ -38,7 +38,7 @@ pub(crate) struct RecoverArguments {
 
 /// Shows the surviving copies, asks, and rewrites the directories.
 pub(crate) fn run(arguments: &RecoverArguments) -> Exit {
-    crate::private::restrict_new_files();
+    crate::file_modes::restrict_new_files();
     recover(arguments).map_or_else(|failure| failure.print(), |()| Exit::Done)
 }
 

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use chronik_client::Settings;
 use chronik_config::{Code, Problem};
+use chronik_operations::status::Target;
 
 use super::gather::Found;
 use super::speaker::Silence;
 use crate::connection::Failure;
-use crate::connection::targets::Target;
 use crate::exit::Exit;
 
 /// A node that hangs and a missing metadata leader each use up the wait for one answer. The status still has to be printed.

@@ -2,26 +2,27 @@
 
 use std::io;
 
-use chronik_client::{ClientError, ClusterError, ErrorCode};
+use chronik_client::{ClusterError, ErrorCode};
 use chronik_config::{Code, Problem};
+use chronik_operations::ErrorKind;
 
 use crate::exit::Exit;
 use crate::print;
 
 /// An error that ends a command.
 #[derive(Debug)]
-pub struct Failure {
-    pub problem: Box<Problem>,
-    pub exit: Exit,
+pub(crate) struct Failure {
+    pub(crate) problem: Box<Problem>,
+    pub(crate) exit: Exit,
 }
 
 impl Failure {
-    pub fn new(problem: Problem, exit: Exit) -> Failure {
+    pub(crate) fn new(problem: Problem, exit: Exit) -> Failure {
         Failure { problem: Box::new(problem), exit }
     }
 
     /// A broker answered with this error code. A missing ACL replaces the reason and the fix of `problem`.
-    pub fn refused(problem: Problem, code: Option<ErrorCode>) -> Failure {
+    pub(crate) fn refused(problem: Problem, code: Option<ErrorCode>) -> Failure {
         let resource = match code {
             Some(ErrorCode::TopicAuthorizationFailed) => "topic",
             Some(ErrorCode::GroupAuthorizationFailed) => "group",
@@ -44,7 +45,7 @@ impl Failure {
     }
 
     /// This machine refused what any command needs.
-    pub fn machine(error: &io::Error) -> Failure {
+    pub(crate) fn machine(error: &io::Error) -> Failure {
         let what = format!("the operating system could not create an event queue: {error}");
         Failure::new(
             Problem::error(Code::SystemLimit, what).fix("check the limits of this machine (ulimit -n)"),
@@ -53,24 +54,17 @@ impl Failure {
     }
 
     /// Prints the problem, and returns the exit code.
-    pub fn print(self) -> Exit {
+    pub(crate) fn print(self) -> Exit {
         print::problems(&[*self.problem]);
         self.exit
     }
 }
 
-impl From<ClusterError> for Failure {
-    fn from(error: ClusterError) -> Failure {
-        explain(&error)
-    }
-}
-
-fn explain(error: &ClusterError) -> Failure {
+/// `problem` has the text of the error, and the remedy if that needs no option of a command.
+pub(crate) fn explain(error: &ClusterError, problem: impl Fn(Code) -> Problem) -> Failure {
     if let Some((address, error)) = error.access() {
         return super::access::explain(address, error);
     }
-    let what = print::harmless(&error.to_string());
-    let problem = |code| Problem::error(code, what.clone());
     match error.cause() {
         ClusterError::NoBroker { .. } => Failure::new(
             problem(Code::Unreachable).fix("start a broker there, or name one that runs: --bootstrap-server HOST:PORT"),
@@ -82,7 +76,7 @@ fn explain(error: &ClusterError) -> Failure {
                 .fix("set an address that this machine reaches: --advertise, in Apache Kafka advertised.listeners"),
             Exit::Unreachable,
         ),
-        ClusterError::Request { source, .. } if is_foreign(source) => Failure::new(
+        ClusterError::Request { source, .. } if source.is_foreign() => Failure::new(
             problem(Code::Broken)
                 .why("the answer is not one of Kafka's protocol: another service listens there")
                 .fix("name a listener for clients: --bootstrap-server HOST:PORT"),
@@ -94,44 +88,28 @@ fn explain(error: &ClusterError) -> Failure {
                 .fix("look at the cluster: chronik-server cluster status; to wait longer: --timeout 2m"),
             Exit::Unreachable,
         ),
-        ClusterError::Request { .. } => {
-            Failure::new(problem(Code::Unreachable).fix("look at the broker's log"), Exit::Unreachable)
-        }
-        ClusterError::Version { .. } => Failure::new(
-            problem(Code::Refused).fix("ask a broker of another version, or use a build for this one"),
-            Exit::Failed,
-        ),
+        ClusterError::Request { .. } => Failure::new(problem(Code::Unreachable), Exit::Unreachable),
+        ClusterError::Version { .. } => Failure::new(problem(Code::Refused), Exit::Failed),
         ClusterError::UnknownTopic(_) | ClusterError::UnknownPartition { .. } => {
-            Failure::new(problem(Code::NoTopic).fix("list the topics: chronik-server topic list"), Exit::NotFound)
+            Failure::new(problem(Code::NoTopic), Exit::NotFound)
         }
-        ClusterError::NoLeader { .. } | ClusterError::NoController | ClusterError::UnknownBroker(_) => Failure::new(
-            problem(Code::NoLeader).fix("look at the state of the cluster: chronik-server cluster status"),
-            Exit::Unhealthy,
-        ),
+        ClusterError::NoLeader { .. } | ClusterError::NoController | ClusterError::UnknownBroker(_) => {
+            Failure::new(problem(Code::NoLeader), Exit::Unhealthy)
+        }
         ClusterError::Refused { .. } | ClusterError::TimedOut { .. } => {
             Failure::refused(problem(Code::Refused), error.code())
         }
     }
 }
 
-/// An answer that no broker gives.
-fn is_foreign(error: &ClientError) -> bool {
-    !matches!(error, ClientError::Io(_) | ClientError::UnknownHost { .. } | ClientError::Timeout(_))
-}
-
 /// The exit code for an error code of a broker.
-pub fn exit_of(code: Option<ErrorCode>) -> Exit {
-    match code {
-        Some(
-            ErrorCode::TopicAuthorizationFailed
-            | ErrorCode::GroupAuthorizationFailed
-            | ErrorCode::ClusterAuthorizationFailed
-            | ErrorCode::SaslAuthenticationFailed,
-        ) => Exit::Denied,
-        Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId | ErrorCode::GroupIdNotFound) => {
-            Exit::NotFound
-        }
-        Some(ErrorCode::NonEmptyGroup | ErrorCode::GroupSubscribedToTopic) => Exit::Refused,
-        _ => Exit::Failed,
+pub(crate) fn exit_of(code: Option<ErrorCode>) -> Exit {
+    match ErrorKind::of(code) {
+        ErrorKind::Denied => Exit::Denied,
+        ErrorKind::NotFound => Exit::NotFound,
+        ErrorKind::Conflict => Exit::Refused,
+        ErrorKind::Rejected => Exit::Failed,
+        ErrorKind::Unavailable => Exit::Unhealthy,
+        ErrorKind::Unreachable => Exit::Unreachable,
     }
 }

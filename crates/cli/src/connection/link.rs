@@ -13,7 +13,7 @@ const CLIENT_ID: &str = "chronik-link";
 ///
 /// # Errors
 /// The problems of those files, each with the name of the link.
-pub fn source_settings(link: &LinkConfig) -> Result<Settings, Vec<Problem>> {
+pub(crate) fn source_settings(link: &LinkConfig) -> Result<Settings, Vec<Problem>> {
     let properties = Properties::read(link.client_config.as_deref(), &[]).map_err(|found| of_link(link, found))?;
     let mut settings = settings::of(&properties).map_err(|found| of_link(link, found))?;
     settings.bootstrap_servers.clone_from(&link.bootstrap);
@@ -22,7 +22,7 @@ pub fn source_settings(link: &LinkConfig) -> Result<Settings, Vec<Problem>> {
 }
 
 /// Returns the warnings about the `client_config` of `link`, such as misspelled properties and exposed secrets.
-pub fn source_warnings(link: &LinkConfig) -> Vec<Problem> {
+pub(crate) fn source_warnings(link: &LinkConfig) -> Vec<Problem> {
     let file = link.client_config.as_deref();
     // `source_settings` reports a file that cannot be read.
     let Ok(properties) = Properties::read(file, &[]) else { return Vec::new() };

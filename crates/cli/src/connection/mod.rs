@@ -7,15 +7,15 @@
 mod access;
 mod brokers;
 mod dev;
-pub mod failure;
-pub mod link;
-pub mod node_login;
+pub(crate) mod failure;
+pub(crate) mod link;
+pub(crate) mod node_login;
 mod properties;
-pub mod security;
-pub mod settings;
+pub(crate) mod security;
+pub(crate) mod settings;
 mod spelling;
-pub mod targets;
-pub mod tls;
+pub(crate) mod targets;
+pub(crate) mod tls;
 
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -23,65 +23,65 @@ use std::time::Duration;
 
 use chronik_client::{Cluster, Settings};
 use chronik_config::{CLIENT_CONFIG_VARIABLE, Problem};
+use chronik_operations::status::Target;
 use clap::Args;
 
 use crate::arguments::{NodeArguments, OldFlags};
 use crate::exit::Exit;
 use crate::print;
-use targets::Target;
 
-pub use failure::Failure;
-pub use properties::Properties;
+pub(crate) use failure::Failure;
+pub(crate) use properties::Properties;
 
 /// The connection options of a command, flattened into its arguments.
 #[derive(Clone, Debug, Default, Args)]
-pub struct ConnectionArguments {
+pub(crate) struct ConnectionArguments {
     #[command(flatten)]
-    pub brokers: BrokerArguments,
+    pub(crate) brokers: BrokerArguments,
     /// Configuration file of a node. The command connects to its cluster as its administrator, unless brokers are given [env: CHRONIK_CONFIG]
     #[arg(short, long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
 }
 
 /// The same without `--config`, for commands where that word means a setting of a topic.
 #[derive(Clone, Debug, Default, Args)]
-pub struct BrokerArguments {
+pub(crate) struct BrokerArguments {
     /// Brokers to connect to first. The first that answers names all others [default: the nodes in the configuration, else
     /// localhost:9092]
     #[arg(short, long, visible_alias = "brokers", value_name = "HOST:PORT,…", value_delimiter = ',')]
-    pub bootstrap_server: Vec<String>,
+    pub(crate) bootstrap_server: Vec<String>,
     /// File with Kafka's client properties, also for TLS and SASL [env: CHRONIK_CLIENT_CONFIG]
     #[arg(long, visible_alias = "command-config", value_name = "FILE")]
-    pub client_config: Option<PathBuf>,
+    pub(crate) client_config: Option<PathBuf>,
     /// One client property, for example client.id=tool (repeatable). It overrides the file
     #[arg(short = 'X', value_name = "NAME=VALUE")]
-    pub property: Vec<String>,
+    pub(crate) property: Vec<String>,
     /// Longest time for the command; for produce, consume, backup and bench, the longest time without progress
     /// [default: 30s for each request with its retries]
     #[arg(long, value_name = "TIME", value_parser = settings::time)]
-    pub timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
 }
 
 /// A cluster that answers, and the properties that the user gave.
-pub struct Session {
-    pub cluster: Cluster,
+pub(crate) struct Session {
+    pub(crate) cluster: Cluster,
     /// For settings beyond the connection, such as `acks` or `group.id`.
-    pub properties: Properties,
+    pub(crate) properties: Properties,
 }
 
 impl ConnectionArguments {
     /// Takes the configuration file that was given before the command.
-    pub fn complete(&mut self, before: &mut NodeArguments) {
+    pub(crate) fn complete(&mut self, before: &mut NodeArguments) {
         self.config = self.config.take().or(before.config.take());
     }
 
     /// Connects, and runs `work` to its end. Errors are printed here.
-    pub fn run(&self, old: &OldFlags, work: impl AsyncFnOnce(Session) -> Result<Exit, Failure>) -> Exit {
+    pub(crate) fn run(&self, old: &OldFlags, work: impl AsyncFnOnce(Session) -> Result<Exit, Failure>) -> Exit {
         self.brokers.run(self.config.as_ref(), old, work)
     }
 
     /// The same for work whose duration depends on the amount of data: `--timeout` applies to each of its requests.
-    pub fn transfer(&self, old: &OldFlags, work: impl AsyncFnOnce(Session) -> Result<Exit, Failure>) -> Exit {
+    pub(crate) fn transfer(&self, old: &OldFlags, work: impl AsyncFnOnce(Session) -> Result<Exit, Failure>) -> Exit {
         self.run(old, async |session| {
             session.cluster.lift_deadline();
             work(session).await
@@ -91,7 +91,7 @@ impl ConnectionArguments {
 
 impl BrokerArguments {
     /// The same, with the configuration file of a node from elsewhere.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         config: Option<&PathBuf>,
         old: &OldFlags,
@@ -121,13 +121,17 @@ impl BrokerArguments {
     }
 
     /// Where and how to connect. Warnings are printed.
-    pub fn settings(&self, config: Option<&PathBuf>, old: &OldFlags) -> Result<(Settings, Properties), Vec<Problem>> {
+    pub(crate) fn settings(
+        &self,
+        config: Option<&PathBuf>,
+        old: &OldFlags,
+    ) -> Result<(Settings, Properties), Vec<Problem>> {
         let (_, settings, properties) = self.targets(config, old)?;
         Ok((settings, properties))
     }
 
     /// The same, with the ids of the nodes that a configuration lists.
-    pub fn targets(
+    pub(crate) fn targets(
         &self,
         config: Option<&PathBuf>,
         old: &OldFlags,

@@ -53,7 +53,7 @@ pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(
 }
 
 /// Returns settings without addresses; none if the configuration allows no login.
-pub fn client_settings(node: &Settings) -> Option<chronik_client::Settings> {
+pub(crate) fn client_settings(node: &Settings) -> Option<chronik_client::Settings> {
     let mut properties = Properties::default();
     complete(&mut properties, node).ok()?;
     super::settings::of(&properties).ok()

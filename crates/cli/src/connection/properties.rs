@@ -12,7 +12,7 @@ use crate::exit::Exit;
 
 /// Properties by name. Each knows where it was given. No `Debug`, since values may be passwords.
 #[derive(Clone, Default)]
-pub struct Properties(BTreeMap<String, Given>);
+pub(crate) struct Properties(BTreeMap<String, Given>);
 
 #[derive(Clone)]
 struct Given {
@@ -26,7 +26,7 @@ struct Given {
 
 impl Properties {
     /// Reads the file, if there is one, and lays `-X` over it.
-    pub fn read(file: Option<&Path>, given: &[String]) -> Result<Properties, Vec<Problem>> {
+    pub(crate) fn read(file: Option<&Path>, given: &[String]) -> Result<Properties, Vec<Problem>> {
         let mut properties = match file {
             Some(file) => Properties::of_file(file).map_err(|problem| vec![problem])?,
             None => Properties::default(),
@@ -44,7 +44,7 @@ impl Properties {
     }
 
     /// The value of a property; none where it is missing or empty.
-    pub fn value(&self, name: &str) -> Option<&str> {
+    pub(crate) fn value(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|given| given.value.as_str()).filter(|value| !value.is_empty())
     }
 
@@ -85,13 +85,13 @@ impl Properties {
     }
 
     /// The items of a property with commas between them.
-    pub fn list(&self, name: &str) -> Vec<String> {
+    pub(crate) fn list(&self, name: &str) -> Vec<String> {
         let items = self.value(name).unwrap_or_default().split(',').map(str::trim);
         items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
     }
 
     /// The value of an option, else that of Kafka's property.
-    pub fn choice<T: ValueEnum + Clone>(&self, option: Option<T>, name: &str) -> Result<Option<T>, Failure> {
+    pub(crate) fn choice<T: ValueEnum + Clone>(&self, option: Option<T>, name: &str) -> Result<Option<T>, Failure> {
         let Some(value) = self.value(name).filter(|_| option.is_none()) else { return Ok(option) };
         T::from_str(value, true).map(Some).map_err(|_| {
             let names =
@@ -105,7 +105,7 @@ impl Properties {
     }
 
     /// Where a property was given, for an error about it.
-    pub fn place(&self, name: &str) -> Option<&Place> {
+    pub(crate) fn place(&self, name: &str) -> Option<&Place> {
         self.0.get(name).map(|given| &given.place)
     }
 

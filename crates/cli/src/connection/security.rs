@@ -7,15 +7,15 @@ use std::sync::Arc;
 
 use chronik_client::{Sasl, Security};
 use chronik_config::{Code, Problem, exposed_secret, jaas};
-use chronik_lines::suggest::closest;
 use chronik_security::oauth::{ClientCredentials, TokenSource};
 use chronik_security::sasl::Mechanism;
 use chronik_security::{Protocol, Secret};
+use chronik_units::suggest::closest;
 
 use super::{Properties, tls};
 
-pub const PROTOCOL: &str = "security.protocol";
-pub const MECHANISM: &str = "sasl.mechanism";
+pub(crate) const PROTOCOL: &str = "security.protocol";
+pub(crate) const MECHANISM: &str = "sasl.mechanism";
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const CLIENT_ID: &[&str] = &["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"];
 const CLIENT_SECRET: &[&str] = &["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"];

@@ -38,7 +38,7 @@ fn milliseconds(name: &str, value: &str, properties: &Properties) -> Result<Dura
 }
 
 /// A time with its unit, as an argument.
-pub fn time(text: &str) -> Result<Duration, String> {
+pub(crate) fn time(text: &str) -> Result<Duration, String> {
     match (Kind::Duration { min_ms: 1, max_ms: TIMEOUT_MAX_MS }).parse(text, false) {
         Ok(Value::Duration { ms }) => Ok(Duration::from_millis(ms)),
         Ok(_) => Err("not a time".to_owned()),

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use chronik_config::{Code, Problem};
-use chronik_lines::suggest::distance;
+use chronik_units::suggest::distance;
 
 use super::Properties;
 use super::brokers::BOOTSTRAP_SERVERS;

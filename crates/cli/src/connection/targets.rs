@@ -3,24 +3,16 @@
 use std::path::PathBuf;
 
 use chronik_config::{Address, ClientAddresses, Code, Place, Problem};
+use chronik_operations::status::Target;
 
 use super::dev;
 use crate::arguments::{NodeArguments, OldFlags};
-
-/// A node to ask.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
-    /// Its number, where the configuration says it.
-    pub id: Option<i32>,
-    /// `host:port` for clients.
-    pub address: String,
-}
 
 /// Brokers to begin with, and the configuration if they come from it; or its errors.
 ///
 /// The addresses that were given; else those of the configuration; else, where it names only one port of this machine and a
 /// cluster of `start --dev` has that port, all nodes of that cluster.
-pub fn of(
+pub(crate) fn of(
     given: &[String],
     config: Option<&PathBuf>,
     old: &OldFlags,

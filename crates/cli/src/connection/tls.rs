@@ -56,7 +56,7 @@ pub(crate) fn config(properties: &Properties) -> Result<Arc<ClientConfig>, Probl
 }
 
 /// Returns Java's properties for the same trust. They name no file and hold no key, so they can be handed on.
-pub fn portable_trust(properties: &Properties) -> Result<Vec<(&'static str, String)>, Problem> {
+pub(crate) fn portable_trust(properties: &Properties) -> Result<Vec<(&'static str, String)>, Problem> {
     let (given, mut trust) = (trust(properties, TRUST)?, Vec::new());
     if let Some(given) = given {
         let text = given.certificates().iter().map(chronik_security::tls::certificate_pem).collect();

@@ -1,13 +1,13 @@
 //! Arguments of `consume`.
 
-use chronik_command::http::HttpArguments;
-use chronik_lines::consume::decode::Decoder;
-use chronik_lines::consume::format::{Format, Style};
-use chronik_lines::consume::lines::Lines;
+use chronik_operations::position::PositionRange;
 use clap::{Args, ValueEnum};
 
 use crate::connection::ConnectionArguments;
-use crate::position::PositionRange;
+use crate::http_client::HttpArguments;
+use crate::record_text::consume::decode::Decoder;
+use crate::record_text::consume::format::{Format, Style};
+use crate::record_text::consume::lines::Lines;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

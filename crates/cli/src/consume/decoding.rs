@@ -4,16 +4,16 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use chronik_command::http::Method;
-use chronik_lines::consume::decode::{Decoder, FetchError, Schemas, Undecoded};
 use chronik_schema::{Schema, SchemaId};
 use tokio::sync::{mpsc, oneshot};
 
 use super::arguments::ConsumeArguments;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::http_client::Method;
 use crate::print::{self, harmless};
-use crate::registry::{Registry, path_of};
+use crate::record_text::consume::decode::{Decoder, FetchError, Schemas, Undecoded};
+use crate::schema_client::{Registry, path_of};
 
 /// Records that get a warning of their own.
 const WARNINGS_MAX: u64 = 10;

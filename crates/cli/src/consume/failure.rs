@@ -4,11 +4,11 @@ use std::io;
 
 use chronik_client::records::BatchError;
 use chronik_config::{Code, Problem};
-use chronik_lines::consume::printer::Ended;
 
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::harmless;
+use crate::record_text::consume::printer::Ended;
 
 /// The exit code for the end of printing. `is_short` if a log ended before the requested end.
 pub(super) fn of_end(ended: Ended, is_short: bool) -> Result<Exit, Failure> {

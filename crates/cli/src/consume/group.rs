@@ -7,8 +7,6 @@ use std::time::Duration;
 use chronik_client::consumer::{Consumer, Cursor, Isolation};
 use chronik_client::group::{HEARTBEAT, Member, Membership};
 use chronik_client::{Cluster, Topic};
-use chronik_lines::consume::decode::Decoder;
-use chronik_lines::consume::printer::Ended;
 use tokio::time::{interval, timeout};
 
 use super::arguments::ConsumeArguments;
@@ -18,6 +16,8 @@ use super::{failure, wanted, warn};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
+use crate::record_text::consume::decode::Decoder;
+use crate::record_text::consume::printer::Ended;
 
 /// How often offsets are committed while records come.
 const COMMIT: Duration = Duration::from_secs(1);

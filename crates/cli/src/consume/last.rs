@@ -8,12 +8,12 @@ use std::panic::resume_unwind;
 
 use chronik_client::Cluster;
 use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
-use chronik_lines::consume::lines::{Kept, Lines, keep_last, merge};
+use chronik_operations::position::Position;
 use tokio::task::spawn_blocking;
 
 use super::range::{self, Partition, Wanted};
 use crate::connection::Failure;
-use crate::position::Position;
+use crate::record_text::consume::lines::{Kept, Lines, keep_last, merge};
 
 /// State of a partition: all chosen records since `from`, the last N at most.
 #[derive(Debug)]

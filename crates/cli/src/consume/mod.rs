@@ -18,16 +18,17 @@ use std::io::IsTerminal;
 
 use chronik_client::Cluster;
 use chronik_client::consumer::{Consumer, Cursor, Isolation};
-use chronik_lines::consume::decode::Decoder;
-use chronik_lines::consume::printer::Ended;
+use chronik_operations::position::Position;
+use chronik_units::time::is_like_time;
 
 use crate::arguments::OldFlags;
 use crate::connection::{Failure, Session};
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
-use crate::position::{Position, is_like_time};
 use crate::print;
-use crate::registry::Registry;
+use crate::record_text::consume::decode::Decoder;
+use crate::record_text::consume::printer::Ended;
+use crate::schema_client::Registry;
 use crate::text::escaped;
 use arguments::{ConsumeArguments, IsolationLevel};
 use output::{Copied, Output};

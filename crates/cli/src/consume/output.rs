@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use chronik_client::ClusterError;
 use chronik_client::consumer::{Consumer, Event, Fetched};
-use chronik_lines::consume::decode::Decoder;
-use chronik_lines::consume::printer::{self, Ended, Job, Positions, Printer};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -15,6 +13,8 @@ use super::arguments::ConsumeArguments;
 use super::failure;
 use crate::connection::Failure;
 use crate::print;
+use crate::record_text::consume::decode::Decoder;
+use crate::record_text::consume::printer::{self, Ended, Job, Positions, Printer};
 use crate::text::escaped;
 
 /// Answers of brokers that wait for the printer.

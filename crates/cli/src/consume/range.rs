@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, ClusterError, OffsetQuery};
-
-use crate::position::Position;
+use chronik_operations::position::Position;
 
 /// A partition, by topic and index.
 pub(super) type Partition = (String, i32);
@@ -108,7 +107,7 @@ async fn offsets(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::position::PositionRange;
+    use chronik_operations::position::PositionRange;
 
     /// A log from 10 to 20, in which the times that are asked for are at 13 and 17.
     fn range(text: &str, stops_at_end: bool) -> (i64, Option<i64>, Option<i64>) {

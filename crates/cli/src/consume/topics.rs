@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, Topic, Topics};
 use chronik_config::{Code, Problem};
+use chronik_operations::patterns::Patterns;
 
 use super::range::Partition;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::nearest;
-use crate::patterns::Patterns;
 use crate::text::{counted, escaped};
 
 /// Finds all topics that the arguments name.

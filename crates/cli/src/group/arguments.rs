@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use chronik_operations::position::{self, Position};
 use clap::{ArgGroup, Args, Subcommand};
 
 use crate::arguments::{NodeArguments, OutputArgument, WideOutputArgument};
 use crate::connection::ConnectionArguments;
-use crate::position::{self, Position};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {

@@ -1,6 +1,7 @@
 //! `group delete`: finds all groups first, so that a wrong name deletes nothing.
 
 use chronik_client::{Cluster, ErrorCode};
+use chronik_operations::ErrorKind;
 
 use super::arguments::DeleteArguments;
 use super::catalogue::{Catalogue, Listed};
@@ -14,15 +15,17 @@ use crate::text::{escaped, listed};
 pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let catalogue = Catalogue::load(cluster).await?;
     let selected = catalogue.find(cluster, &arguments.groups).await?;
-    let (absent, refused): (Vec<_>, Vec<_>) =
-        selected.missing.into_iter().partition(|(_, failure)| arguments.if_exists && failure.exit == Exit::NotFound);
+    let (absent, refused): (Vec<_>, Vec<_>) = selected
+        .missing
+        .into_iter()
+        .partition(|(_, failure)| arguments.if_exists && failure.kind() == ErrorKind::NotFound);
     if !refused.is_empty() {
         super::completeness(&catalogue);
-        let outcomes = refused.into_iter().map(|(name, failure)| Outcome::new(name, Err(failure)));
+        let outcomes = refused.into_iter().map(|(name, failure)| Outcome::new(name, Err(Failure::from(failure))));
         return Ok(outcome::finish("GROUP", outcomes.collect(), arguments.output.output));
     }
     // A pattern may also match groups that were not listed.
-    let has_pattern = arguments.groups.iter().any(|name| crate::patterns::is_pattern(name));
+    let has_pattern = arguments.groups.iter().any(|name| chronik_operations::patterns::is_pattern(name));
     let completeness = if has_pattern { super::completeness(&catalogue) } else { Exit::Done };
     let finish = |exit| if exit == Exit::Done { completeness } else { exit };
     if !arguments.topic.is_empty() {

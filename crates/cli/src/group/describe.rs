@@ -32,7 +32,7 @@ pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Res
     let completeness = super::completeness(&catalogue);
     let unknown = groups.iter().flat_map(without_lag).map(|partition| (partition.topic.clone(), partition.index));
     let of_lags = crate::evidence::unanswered("the lag is", unknown);
-    let exits: Vec<Exit> = selected.missing.into_iter().map(|(_, failure)| failure.print()).collect();
+    let exits: Vec<Exit> = selected.missing.into_iter().map(|(_, failure)| Failure::from(failure).print()).collect();
     Ok(match exits.first() {
         None if completeness == Exit::Done => of_lags,
         None => completeness,

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, Topic};
 use chronik_config::{Code, Place, Problem};
+use chronik_operations::topics::named::{Selected, select};
 
 use super::committed::Offsets;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::named_topics::{Selected, select};
 use crate::partitions::Partitions;
 use crate::print;
 use crate::text::escaped;
@@ -20,7 +20,7 @@ pub(super) async fn named(cluster: &Cluster, given: &[String]) -> Result<Partiti
         let (name, indexes) = parse(text)?;
         let Selected { topics, mut missing } = select(cluster, &[name.to_owned()]).await?;
         if let Some((_, failure)) = missing.pop() {
-            return Err(failure);
+            return Err(Failure::from(failure));
         }
         for topic in &topics {
             partitions.extend(of_topic(topic, indexes.as_deref())?);

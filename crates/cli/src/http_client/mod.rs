@@ -9,16 +9,16 @@ use std::time::{Duration, Instant, SystemTime};
 
 use chronik_client::{Sasl, Settings};
 use chronik_config::{Code, Problem};
-use chronik_security::rustls::{ClientConfig, RootCertStore};
+use chronik_security::rustls::{self, AlertDescription as Alert, ClientConfig, RootCertStore};
 use chronik_security::tls::{self, ClientTls};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-pub use reqwest::Method;
+pub(crate) use reqwest::Method;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use serde_json::Value as Json;
 
-pub use self::node::HttpArguments;
+pub(crate) use self::node::HttpArguments;
 use self::patience::{Patience, parse_retry_after};
 use crate::connection::Failure;
 use crate::exit::Exit;
@@ -31,7 +31,7 @@ const NOT_IN_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').re
 
 /// A server with the credentials for it. It follows no redirect, so that they reach no other server.
 #[derive(Clone)]
-pub struct HttpClient {
+pub(crate) struct HttpClient {
     client: Client,
     /// Without credentials, and without a slash at the end.
     url: String,
@@ -41,14 +41,14 @@ pub struct HttpClient {
 }
 
 /// A whole response, of any status.
-pub struct Response {
-    pub status: u16,
-    pub body: Vec<u8>,
+pub(crate) struct Response {
+    pub(crate) status: u16,
+    pub(crate) body: Vec<u8>,
     url: String,
 }
 
 /// A response whose body is read as it arrives.
-pub struct Stream {
+pub(crate) struct Stream {
     response: reqwest::Response,
     url: String,
 }
@@ -56,7 +56,7 @@ pub struct Stream {
 impl HttpClient {
     /// Returns a client for any server: `https://user:password@host/prefix`. It sends only the login of the URL, and trusts
     /// the authorities of the system. `timeout` is the longest silence of the server.
-    pub fn of_url(text: &str, timeout: Duration) -> Result<HttpClient, Failure> {
+    pub(crate) fn of_url(text: &str, timeout: Duration) -> Result<HttpClient, Failure> {
         let (url, login) = parse_url(text)?;
         let tls = url.starts_with("https").then(|| ClientTls::default().build()).transpose().map_err(|error| {
             let problem = Problem::error(Code::Missing, "TLS cannot be set up").why(error.to_string());
@@ -79,24 +79,24 @@ impl HttpClient {
             .user_agent(concat!("chronik-server/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(settings.connect_timeout.min(settings.total_timeout))
             .build();
-        let client = client.map_err(|error| unreachable(&url, &root_cause(&error)))?;
+        let client = client.map_err(|error| failed(&url, &error))?;
         Ok(HttpClient { client, url, login, timeout: settings.total_timeout, patience: None })
     }
 
     /// Returns the URL of the server, without credentials.
-    pub fn url(&self) -> &str {
+    pub(crate) fn url(&self) -> &str {
         &self.url
     }
 
     /// Returns the same client with another longest silence of the server.
     #[must_use]
-    pub fn with_timeout(&self, timeout: Duration) -> HttpClient {
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> HttpClient {
         HttpClient { timeout, ..self.clone() }
     }
 
     /// Returns a client that repeats a GET after the statuses 429 and 502 to 504, until the server has served no request for `limit`.
     #[must_use]
-    pub fn with_patience(self, limit: Duration) -> HttpClient {
+    pub(crate) fn with_patience(self, limit: Duration) -> HttpClient {
         HttpClient { patience: Some(Arc::new(Patience::new(limit, Instant::now()))), ..self }
     }
 
@@ -104,7 +104,12 @@ impl HttpClient {
     ///
     /// # Errors
     /// No whole response has arrived. A response with an error status is `Ok`.
-    pub async fn send(&self, method: Method, path: &str, body: Option<(&str, Vec<u8>)>) -> Result<Response, Failure> {
+    pub(crate) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<(&str, Vec<u8>)>,
+    ) -> Result<Response, Failure> {
         let Some(patience) = self.patience.as_ref().filter(|_| method == Method::GET) else {
             return self.open(method, path, body).await?.whole(self.timeout).await;
         };
@@ -121,12 +126,12 @@ impl HttpClient {
     }
 
     /// Sends JSON to Chronik's API, and returns the JSON of a successful response.
-    pub async fn call(&self, method: Method, path: &str, body: Option<&Json>) -> Result<Json, Failure> {
+    pub(crate) async fn call(&self, method: Method, path: &str, body: Option<&Json>) -> Result<Json, Failure> {
         self.send(method, path, body.map(json_body)).await?.into_json()
     }
 
     /// Posts JSON to Chronik's API, and returns as soon as a successful response begins.
-    pub async fn stream(&self, path: &str, body: &Json) -> Result<Stream, Failure> {
+    pub(crate) async fn stream(&self, path: &str, body: &Json) -> Result<Stream, Failure> {
         let stream = self.open(Method::POST, path, Some(json_body(body))).await?;
         match stream.response.status().is_success() {
             true => Ok(stream),
@@ -155,7 +160,7 @@ impl HttpClient {
 
 impl Stream {
     /// Returns the next bytes of the body; `None` at its end.
-    pub async fn next(&mut self, timeout: Duration) -> Result<Option<Vec<u8>>, Failure> {
+    pub(crate) async fn next(&mut self, timeout: Duration) -> Result<Option<Vec<u8>>, Failure> {
         Ok(within(timeout, &self.url, self.response.chunk()).await?.map(Vec::from))
     }
 
@@ -172,12 +177,12 @@ impl Stream {
 }
 
 impl Response {
-    pub fn is_success(&self) -> bool {
+    pub(crate) fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
     }
 
     /// Returns the JSON of a successful response, and otherwise its [`failure`](Self::failure).
-    pub fn into_json(self) -> Result<Json, Failure> {
+    pub(crate) fn into_json(self) -> Result<Json, Failure> {
         if !self.is_success() {
             return Err(self.failure());
         }
@@ -185,7 +190,7 @@ impl Response {
     }
 
     /// Explains an error status with the words of the body: a problem document, or the `message` of a schema registry.
-    pub fn failure(&self) -> Failure {
+    pub(crate) fn failure(&self) -> Failure {
         let document: Json = serde_json::from_slice(&self.body).unwrap_or_default();
         let text = |key: &str| document[key].as_str().map(print::harmless);
         let what = text("detail").or_else(|| text("message")).unwrap_or_else(|| {
@@ -211,7 +216,7 @@ impl Response {
 }
 
 /// Encodes a name for its place between two slashes of a path, or in a query.
-pub fn segment(name: &str) -> String {
+pub(crate) fn segment(name: &str) -> String {
     utf8_percent_encode(name, NOT_IN_SEGMENT).to_string()
 }
 
@@ -240,19 +245,39 @@ fn parse_url(text: &str) -> Result<(String, Option<Arc<Sasl>>), Failure> {
 
 async fn within<T>(timeout: Duration, url: &str, work: impl Future<Output = reqwest::Result<T>>) -> Result<T, Failure> {
     match tokio::time::timeout(timeout, work).await {
-        Ok(result) => result.map_err(|error| unreachable(url, &root_cause(&error))),
+        Ok(result) => result.map_err(|error| failed(url, &error)),
         Err(_) => Err(unreachable(url, &format!("it has sent nothing for {timeout:?}"))),
     }
 }
 
 fn unreachable(url: &str, cause: &str) -> Failure {
     let problem = Problem::error(Code::Unreachable, format!("no response from {url}")).why(print::harmless(cause));
-    match cause.contains("ertificate") {
-        true => Failure::new(
-            problem.fix("use a host of the server's certificate, and set ssl.truststore.location to its authority"),
-            Exit::Denied,
+    Failure::new(problem.fix("check the address, and whether it needs http or https"), Exit::Unreachable)
+}
+
+fn failed(url: &str, error: &(dyn Error + 'static)) -> Failure {
+    let failure = unreachable(url, &root_cause(error));
+    let fix = "use a host of the server's certificate, and set ssl.truststore.location to its authority";
+    if is_about_certificate(error) { Failure::new(failure.problem.fix(fix), Exit::Denied) } else { failure }
+}
+
+fn is_about_certificate(error: &(dyn Error + 'static)) -> bool {
+    // The `source` of an I/O error skips the error that it wraps.
+    if let Some(wrapped) = error.downcast_ref().and_then(std::io::Error::get_ref) {
+        return is_about_certificate(wrapped);
+    }
+    match error.downcast_ref() {
+        Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented) => true,
+        Some(rustls::Error::AlertReceived(alert)) => matches!(
+            alert,
+            Alert::BadCertificate
+                | Alert::CertificateExpired
+                | Alert::CertificateRequired
+                | Alert::CertificateRevoked
+                | Alert::CertificateUnknown
+                | Alert::UnsupportedCertificate
         ),
-        false => Failure::new(problem.fix("check the address, and whether it needs http or https"), Exit::Unreachable),
+        _ => error.source().is_some_and(is_about_certificate),
     }
 }
 
@@ -274,4 +299,18 @@ fn root_cause(mut error: &dyn Error) -> String {
         error = cause;
     }
     error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    #[test]
+    fn the_type_of_an_error_decides_the_exit_code() {
+        let expired = rustls::Error::InvalidCertificate(rustls::CertificateError::Expired);
+        assert_eq!(failed("https://node", &io::Error::other(io::Error::other(expired))).exit, Exit::Denied);
+        assert_eq!(failed("https://node", &io::Error::other("no route to certificates-1")).exit, Exit::Unreachable);
+    }
 }

@@ -20,16 +20,16 @@ const NAME_IT: &str = "name the HTTP address of a node: --http URL";
 
 /// The option of a command that calls the HTTP API of a node.
 #[derive(Clone, Debug, Default, Args)]
-pub struct HttpArguments {
+pub(crate) struct HttpArguments {
     /// HTTP address of a node, such as https://host:6092 [default: `node.addresses.http` of the configuration, else port
     /// 6092 of the brokers]
     #[arg(long, value_name = "URL")]
-    pub http: Option<String>,
+    pub(crate) http: Option<String>,
 }
 
 impl HttpArguments {
     /// Finds the node, and runs `work` to its end. Errors are printed here. With `--http`, no broker is contacted.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         connection: &ConnectionArguments,
         old: &OldFlags,
@@ -60,7 +60,7 @@ impl HttpArguments {
     }
 
     /// Returns the client for a node of the cluster of `session`, which was opened with the other arguments.
-    pub async fn client(
+    pub(crate) async fn client(
         &self,
         session: &Session,
         brokers: &BrokerArguments,

@@ -57,7 +57,7 @@ pub(super) async fn send(
         // The results of earlier parts are still reported, and no later part waits for the same error.
         let reply = match &broken {
             Some(error) => Err(Clone::clone(error)),
-            None => chronik_transfer::links::command(cluster, &command).await.and_then(|reply| {
+            None => chronik_operations::links::command(cluster, &command).await.and_then(|reply| {
                 reply
                     .filter(|reply| reply.results.len() == part.len())
                     .ok_or_else(|| without_links("change the mirrors"))

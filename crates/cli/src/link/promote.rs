@@ -7,22 +7,20 @@ use chronik_client::Cluster;
 use chronik_client::links::{Action, Phase};
 use chronik_config::{Code, Problem};
 use chronik_operations::links::{LinksStatus, MirrorStatus, gather, is_mirror, way_out};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::arguments::PromoteArguments;
 use super::change::{self, Words};
 use super::remarks;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::interrupt::interrupted;
+use crate::follow::until_done;
 use crate::listing::Changed;
 use crate::print;
 use crate::text::{counted, escaped, listed};
 
 const WORDS: Words =
     Words { verb: "promote", changed: "promoting", dry_run: "would be promoted", unchanged: "promoting" };
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The least time between two reports of obstacles.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// The topics of one report.
@@ -61,12 +59,7 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
     }
     cluster.lift_deadline();
     let timeout = change.connection.brokers.timeout.map(|timeout| timeout.saturating_sub(began.elapsed()));
-    let ended = tokio::select! {
-        biased;
-        Ok(()) = interrupted() => Ok(Exit::Interrupted),
-        () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => Ok(Exit::StillRunning),
-        polled = poll(cluster, &mut pending, &mut status) => polled.map(|()| Exit::Done),
-    };
+    let ended = follow(cluster, &mut pending, &mut status, timeout).await;
     if !pending.is_empty() {
         report(&pending).iter().for_each(|line| print::remark(line));
         print::remark(&format!(
@@ -126,18 +119,24 @@ fn judge(before: &[MirrorStatus], now: &LinksStatus, keeps_group_offsets: bool) 
     Failure::new(problem, Exit::Incomplete).print()
 }
 
-/// Returns when `pending` is empty. Each promotion leaves it with its result in its row. `status` is the last reading.
-async fn poll(cluster: &Cluster, pending: &mut Vec<Pending<'_>>, status: &mut LinksStatus) -> Result<(), Failure> {
-    let (mut pause, mut failures, mut reported, mut reported_at) = (PAUSE_MIN, 0, Vec::new(), Instant::now());
-    while !pending.is_empty() {
-        sleep(pause).await;
-        pause = PAUSE_MAX.min(pause + pause / 8);
+/// Waits until `pending` is empty. Each promotion leaves it with its result in its row. `status` is the last reading.
+async fn follow(
+    cluster: &Cluster,
+    pending: &mut Vec<Pending<'_>>,
+    status: &mut LinksStatus,
+    timeout: Option<Duration>,
+) -> Result<Exit, Failure> {
+    if pending.is_empty() {
+        return Ok(Exit::Done);
+    }
+    let (mut failures, mut reported, mut reported_at) = (0, Vec::new(), Instant::now());
+    let is_done = async || {
         *status = match gather(cluster).await {
             Ok(status) => status,
             Err(error) if error.is_denied() || failures + 1 == FAILURES_MAX => return Err(error.into()),
             Err(_) => {
                 failures += 1;
-                continue;
+                return Ok(false);
             }
         };
         failures = 0;
@@ -152,8 +151,9 @@ async fn poll(cluster: &Cluster, pending: &mut Vec<Pending<'_>>, status: &mut Li
             lines.iter().for_each(|line| print::remark(line));
             (reported, reported_at) = (lines, Instant::now());
         }
-    }
-    Ok(())
+        Ok(pending.is_empty())
+    };
+    until_done(timeout, is_done).await
 }
 
 /// Returns the result of a promotion, if it has ended.

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_client::links::{Phase, Remarks};
 use chronik_config::{Code, Problem};
 use chronik_operations::links::{LinksStatus, MirrorStatus, is_mirror};
+use chronik_operations::patterns::Patterns;
 
 use super::arguments::ChangeArguments;
 use super::change;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::listing::Changed;
-use crate::patterns::Patterns;
 use crate::print;
 use crate::text::{escaped, listed};
 

@@ -10,14 +10,14 @@ use std::collections::BTreeSet;
 use chronik_client::links::{Action, LinkCommand, TopicCommand};
 use chronik_client::{Cluster, To};
 use chronik_config::{Code, Problem};
-use chronik_lines::timestamp::rfc3339;
+use chronik_operations::configs::{TOPIC, describe_at};
+use chronik_operations::groups::{self, Wanted};
 use chronik_operations::topics::changes::alter_configs;
+use chronik_operations::{OperationError, patiently};
 use chronik_state::link::{READ_ONLY_CONFIG, copied_group_offset};
 use chronik_state::metadata::configs::is_true;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
-use chronik_transfer::configs::{TOPIC, describe_at};
-use chronik_transfer::groups::{self, Wanted};
-use chronik_transfer::{TransferError, patiently};
+use chronik_units::time::rfc3339;
 use clap::Args;
 use futures_util::{StreamExt, stream};
 use serde_json::{Value as Json, json};
@@ -179,7 +179,7 @@ async fn lower_group_offsets(cluster: &Cluster, topic: &TopicCommand) -> Result<
         });
     }
     groups::restore(cluster, &ahead).await.map_err(|error| match error {
-        TransferError::HasMembers(group) => {
+        OperationError::HasMembers(group) => {
             let what =
                 format!("topic `{}` was not reversed: group `{}` has members", escaped(&topic.name), escaped(&group));
             let problem = Problem::error(Code::SafetyCheck, what)
@@ -196,7 +196,7 @@ async fn fence(cluster: &Cluster, name: &str) -> Result<(), Failure> {
     set_read_only(cluster, name, Some("true")).await?;
     let is_known = async || {
         let not_yet =
-            || TransferError::NotYet(format!("a leader of topic `{name}` does not show {READ_ONLY_CONFIG} yet"));
+            || OperationError::NotYet(format!("a leader of topic `{name}` does not show {READ_ONLY_CONFIG} yet"));
         let leaders: BTreeSet<_> =
             cluster.topic(name).await?.partitions.iter().map(|partition| partition.leader).collect();
         for leader in leaders {
@@ -229,7 +229,7 @@ async fn send(cluster: &Cluster, pair: &Pair, plan: &Plan, dry_run: bool) -> Res
         dry_run,
         ..LinkCommand::default()
     };
-    let result = chronik_transfer::links::command(cluster, &command).await?.and_then(|mut reply| reply.results.pop());
+    let result = chronik_operations::links::command(cluster, &command).await?.and_then(|mut reply| reply.results.pop());
     let what = format!("topic `{}` was not reversed", escaped(&pair.name));
     match result {
         Some(result) if result.error_code == 0 => Ok(()),

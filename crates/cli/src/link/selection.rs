@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use chronik_client::links::Phase;
 use chronik_config::{Code, Problem};
-use chronik_lines::suggest::closest;
 use chronik_operations::links::{LinksStatus, is_opened};
+use chronik_operations::patterns::{Patterns, is_pattern};
+use chronik_units::suggest::closest;
 
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::patterns::{Patterns, is_pattern};
 use crate::text::escaped;
 
 /// Keeps the chosen topics whose phase `fits`. Fails if an argument chooses none, so that a wrong name changes nothing.

@@ -11,9 +11,9 @@ use chronik_client::{Cluster, ClusterError, OffsetQuery, To, Topic, Topics, Vers
 use chronik_config::{Code, Problem, process_variables};
 use chronik_node::config::links::LinkConfig;
 use chronik_operations::links::LinkStatus;
+use chronik_operations::{OperationError, check};
 use chronik_state::link::Selection;
 use chronik_state::metadata::configs::{ConfigMap, is_true};
-use chronik_transfer::{TransferError, check};
 use clap::Args;
 
 use crate::arguments::{NodeArguments, OldFlags};
@@ -199,8 +199,8 @@ pub(super) fn is_tiered(configs: &ConfigMap) -> bool {
 }
 
 /// Returns the last stable offset of each partition of a topic, by index.
-pub(super) async fn stable_ends(cluster: &Cluster, topic: &Topic) -> Result<BTreeMap<i32, i64>, TransferError> {
-    let not_yet = || TransferError::NotYet(format!("a partition of topic `{}` has no stable leader", topic.name));
+pub(super) async fn stable_ends(cluster: &Cluster, topic: &Topic) -> Result<BTreeMap<i32, i64>, OperationError> {
+    let not_yet = || OperationError::NotYet(format!("a partition of topic `{}` has no stable leader", topic.name));
     let (mut by_leader, mut ends) = (BTreeMap::<i32, Vec<_>>::new(), BTreeMap::new());
     for partition in &topic.partitions {
         by_leader.entry(partition.leader.ok_or_else(not_yet)?).or_default().push(message!(ListOffsetsPartition {
@@ -222,9 +222,9 @@ pub(super) async fn stable_ends(cluster: &Cluster, topic: &Topic) -> Result<BTre
     if topic.partitions.iter().all(|partition| ends.contains_key(&partition.index)) { Ok(ends) } else { Err(not_yet()) }
 }
 
-/// Lets [`chronik_transfer::patiently`] repeat a question that has met a change of leaders.
-pub(super) fn while_leaders_change(error: TransferError) -> TransferError {
-    if error.code().is_some_and(|code| code.is_retriable()) { TransferError::NotYet(error.to_string()) } else { error }
+/// Lets [`chronik_operations::patiently`] repeat a question that has met a change of leaders.
+pub(super) fn while_leaders_change(error: OperationError) -> OperationError {
+    if error.code().is_some_and(|code| code.is_retriable()) { OperationError::NotYet(error.to_string()) } else { error }
 }
 
 #[cfg(test)]

@@ -11,12 +11,13 @@ use std::time::Duration;
 use chronik_client::links::{Phase, TopicState};
 use chronik_client::{Cluster, ClusterError, OffsetQuery, Topic};
 use chronik_config::{Code, Problem};
+use chronik_operations::configs::{TOPIC, describe};
+use chronik_operations::epochs::{self, Question};
 use chronik_operations::links::is_opened;
+use chronik_operations::patterns::Patterns;
+use chronik_operations::{OperationError, offsets, patiently};
 use chronik_state::link::{MIRROR_CONFIG, missing_head};
 use chronik_state::metadata::configs::ConfigMap;
-use chronik_transfer::configs::{TOPIC, describe};
-use chronik_transfer::epochs::{self, Question};
-use chronik_transfer::{TransferError, offsets, patiently};
 use clap::Args;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
@@ -27,7 +28,6 @@ use super::source::{Source, SourceArguments, at_source, is_compacted, stable_end
 use crate::arguments::{OldFlags, Output, OutputArgument};
 use crate::connection::{ConnectionArguments, Failure};
 use crate::exit::Exit;
-use crate::patterns::Patterns;
 use crate::text::{counted, escaped};
 use crate::{listing, print};
 use comparison::{Findings, NAMED_MAX};
@@ -190,7 +190,7 @@ async fn prepare<'a>(
         ));
     }
     let before = match Side::read(&source.cluster, &state.source.name).await {
-        Err(TransferError::Cluster(ClusterError::UnknownTopic(_))) => {
+        Err(OperationError::Cluster(ClusterError::UnknownTopic(_))) => {
             return without_source("the source has no such topic");
         }
         before => before.map_err(at_source)?,
@@ -256,7 +256,7 @@ async fn prepare<'a>(
 }
 
 /// Reads this cluster's topic. A running copy first gets time to reach the ends of `source`.
-async fn catch_up(cluster: &Cluster, state: &TopicState, source: &Side) -> Result<Side, TransferError> {
+async fn catch_up(cluster: &Cluster, state: &TopicState, source: &Side) -> Result<Side, OperationError> {
     let (began, is_running) = (Instant::now(), matches!(state.phase(), Phase::Copying | Phase::Promoting));
     loop {
         let ours = Side::read(cluster, &state.name).await?;
@@ -279,7 +279,7 @@ struct Side {
 }
 
 impl Side {
-    async fn read(cluster: &Cluster, name: &str) -> Result<Side, TransferError> {
+    async fn read(cluster: &Cluster, name: &str) -> Result<Side, OperationError> {
         let topic = cluster.topic(name).await?;
         let configs = describe(cluster, TOPIC, &[name]).await?.pop().transpose()?.unwrap_or_default().effective;
         let starts = offsets(cluster, std::slice::from_ref(&topic), OffsetQuery::EARLIEST).await?;
@@ -295,7 +295,7 @@ async fn opening_offsets(
     cluster: &Cluster,
     topic: &Topic,
     state: &TopicState,
-) -> Result<BTreeMap<i32, i64>, TransferError> {
+) -> Result<BTreeMap<i32, i64>, OperationError> {
     let opened: BTreeMap<i32, i32> =
         state.partitions.iter().filter_map(|opened| Some((opened.index, opened.opened_epoch?))).collect();
     let questions = opened.iter().filter_map(|(index, epoch)| {

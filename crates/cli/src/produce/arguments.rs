@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use chronik_client::producer::Acks;
 use chronik_client::records::Compression;
-use chronik_lines::unescape::unescape;
+use chronik_units::time;
 use clap::{Args, ValueEnum};
 
 use super::encoding::EncodingArguments;
 use crate::arguments::OutputArgument;
 use crate::connection::ConnectionArguments;
-use crate::position;
+use crate::record_text::unescape::unescape;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -37,7 +37,7 @@ pub(crate) struct ProduceArguments {
     #[arg(short, long, value_name = "N", value_parser = partition)]
     pub(crate) partition: Option<Partition>,
     /// Time of every record, e.g. 2026-12-20T10:00:00Z, milliseconds, or -48h [default: now]
-    #[arg(short, long, value_name = "TIME", value_parser = position::time, allow_hyphen_values = true)]
+    #[arg(short, long, value_name = "TIME", value_parser = time::parse_argument, allow_hyphen_values = true)]
     #[arg(conflicts_with = "json")]
     pub(crate) timestamp: Option<i64>,
     /// Delete a key from a compacted topic: send one record with --key and a null value

@@ -1,15 +1,15 @@
 //! The options that encode JSON by a schema, and the schemas that they name.
 
-use chronik_command::http::HttpArguments;
 use chronik_config::{Code, Problem};
-use chronik_lines::encode::{Encoder, Encoders};
 use chronik_schema::SchemaId;
 use clap::{Args, value_parser};
 
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::http_client::HttpArguments;
 use crate::print::harmless;
-use crate::registry::Registry;
+use crate::record_text::encode::{Encoder, Encoders};
+use crate::schema_client::Registry;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Schemas")]

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use chronik_client::ErrorCode;
 use chronik_client::producer::ProduceError;
 use chronik_config::{Code, Problem};
-use chronik_lines::produce::input::InputError;
-use chronik_lines::produce::place::Place;
-use chronik_lines::produce::reader::ReadError;
 
 use super::summary::{Stopped, Summary};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::harmless;
+use crate::record_text::produce::input::InputError;
+use crate::record_text::produce::place::Place;
+use crate::record_text::produce::reader::ReadError;
 use crate::text::counted;
 
 pub(super) fn of_input(error: &ReadError, files: &[PathBuf]) -> Failure {

@@ -14,9 +14,6 @@ mod topic;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use chronik_client::producer::Producer;
-use chronik_lines::encode::Encoders;
-use chronik_lines::produce::batches::Batches;
-use chronik_lines::produce::reader::{Reader, Sink};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::arguments::OldFlags;
@@ -24,7 +21,10 @@ use crate::connection::{Failure, Session};
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
 use crate::print;
-use crate::registry::Registry;
+use crate::record_text::encode::Encoders;
+use crate::record_text::produce::batches::Batches;
+use crate::record_text::produce::reader::{Reader, Sink};
+use crate::schema_client::Registry;
 use arguments::ProduceArguments;
 use plan::Plan;
 use summary::Summary;

@@ -6,13 +6,13 @@ use chronik_client::Topic;
 use chronik_client::producer::Acks;
 use chronik_client::records::Compression;
 use chronik_config::{Code, Problem};
-use chronik_lines::produce::input::{self, Split};
-use chronik_lines::produce::reader::{Format, Source};
-use chronik_lines::produce::text::Shape;
 
 use super::arguments::{AcksArgument, Codec, Partition, ProduceArguments};
 use crate::connection::{Failure, Properties};
 use crate::exit::Exit;
+use crate::record_text::produce::input::{self, Split};
+use crate::record_text::produce::reader::{Format, Source};
+use crate::record_text::produce::text::Shape;
 use crate::text::{counted, escaped};
 
 pub(super) struct Plan {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
-use chronik_client::messages::{DescribeConfigsRequest, MetadataRequest, metadata_request};
+use chronik_client::messages::{MetadataRequest, metadata_request};
 use chronik_client::{Cluster, ClusterError, ErrorCode, To, Topic, Versions, message};
+use chronik_operations::topics::configs;
 use tokio::time::{Instant, sleep};
 
 use crate::broker_error::refusal;
@@ -16,11 +16,9 @@ use crate::{nearest, print};
 const CREATION: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
 const METADATA: Versions = Versions::new(4, 12);
-const DESCRIBE_CONFIGS: Versions = Versions::new(1, 4);
 const METADATA_WITH_OPERATIONS: Versions = Versions::new(8, 12);
 /// Bit of DescribeConfigs among the authorized operations (KIP-430).
 const DESCRIBE_CONFIGS_BIT: i32 = 1 << 10;
-const TOPIC_RESOURCE: i8 = 2;
 const MESSAGE_BYTES_MAX: &str = "max.message.bytes";
 
 /// Returns the topic with its partitions.
@@ -62,15 +60,8 @@ pub(super) async fn batch_bytes_max(cluster: &Cluster, name: &str) -> Option<usi
     if !may_describe_configs(cluster, name).await {
         return None;
     }
-    let resource = message!(DescribeConfigsResource {
-        resource_type: TOPIC_RESOURCE,
-        resource_name: name.into(),
-        configuration_keys: Some(vec![MESSAGE_BYTES_MAX.into()]),
-    });
-    let request = message!(DescribeConfigsRequest { resources: vec![resource] });
-    let response = cluster.ask(To::Any, &request, DESCRIBE_CONFIGS, |_| 0).await.ok()?;
-    let setting = response.results.first()?.configs.iter().find(|config| config.name.as_str() == MESSAGE_BYTES_MAX)?;
-    setting.value.as_ref()?.as_str().parse().ok()
+    let described = configs::describe(cluster, [name].into_iter(), Some(&[MESSAGE_BYTES_MAX.to_owned()])).await.ok()?;
+    described.get(name)?.iter().find(|config| config.name == MESSAGE_BYTES_MAX)?.value.as_ref()?.parse().ok()
 }
 
 /// A producer needs no such right, and a denied request would be logged and counted. True if the cluster does not tell.

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use chronik_lines::suggest::closest;
 use chronik_state::access::quota::QuotaKind;
+use chronik_units::suggest::closest;
 use clap::{Args, Subcommand};
 
 use super::Entity;

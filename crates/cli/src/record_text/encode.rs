@@ -4,20 +4,20 @@ use chronik_schema::{Schema, SchemaId};
 
 /// The schemas of a run. A key or value without one is sent as it is.
 #[derive(Debug, Default)]
-pub struct Encoders {
-    pub key: Option<Encoder>,
-    pub value: Option<Encoder>,
+pub(crate) struct Encoders {
+    pub(crate) key: Option<Encoder>,
+    pub(crate) value: Option<Encoder>,
 }
 
 /// Encodes all keys, or all values.
 #[derive(Debug)]
-pub struct Encoder {
-    pub id: SchemaId,
-    pub schema: Schema,
+pub(crate) struct Encoder {
+    pub(crate) id: SchemaId,
+    pub(crate) schema: Schema,
     /// The Protobuf message, if it is not the first.
-    pub message: Option<String>,
+    pub(crate) message: Option<String>,
     /// For errors, such as "version 2 of subject `orders-value`".
-    pub name: String,
+    pub(crate) name: String,
 }
 
 impl Encoders {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 /// Reads a text that stands for at least one byte.
-pub fn unescape(text: &str) -> Result<Arc<[u8]>, String> {
+pub(crate) fn unescape(text: &str) -> Result<Arc<[u8]>, String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('\\') {

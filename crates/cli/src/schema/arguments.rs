@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
-use chronik_command::http::HttpArguments;
 use chronik_schema::{Format, Guid, SchemaId};
 use clap::{Args, Subcommand, value_parser};
 use serde_json::{Value as Json, json};
 
 use crate::arguments::{NodeArguments, OutputArgument};
 use crate::connection::ConnectionArguments;
+use crate::http_client::HttpArguments;
 
 const EXAMPLES: &str = "Examples:
   chronik-server schema register orders-value order.avsc

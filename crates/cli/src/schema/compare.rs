@@ -6,7 +6,7 @@ use chronik_schema::{Dependency, MessageIndexes, Schema};
 use serde_json::{Value as Json, json};
 
 use super::source::Scope;
-use crate::registry::{self, format_name, message_indexes, references};
+use crate::schema_client::{self, format_name, message_indexes, references};
 
 /// Parses `version` of `subject` with the references that the source has. An error says why a node cannot use it.
 pub(super) fn parse(scopes: &BTreeMap<String, Scope>, subject: &str, version: &Json) -> Result<Schema, String> {
@@ -28,7 +28,7 @@ pub(super) fn parse(scopes: &BTreeMap<String, Scope>, subject: &str, version: &J
         }
     }
     let dependencies: Vec<_> = reached.iter().map(|(name, text)| Dependency { name, text }).collect();
-    registry::parse_with(version, &dependencies)
+    schema_client::parse_with(version, &dependencies)
 }
 
 /// Returns how a version of the target differs from the source's `wanted`; `None` if clients can use either.

@@ -1,14 +1,14 @@
 //! `schema delete`.
 
-use chronik_command::http::{Method, segment};
 use serde_json::{Value as Json, json};
 
 use super::arguments::DeleteArguments;
 use crate::confirm::confirm_in;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::http_client::{Method, segment};
 use crate::listing;
-use crate::registry::Registry;
+use crate::schema_client::Registry;
 use crate::text::escaped;
 
 /// The subject, or the version, is soft-deleted already.

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use chronik_command::http::{HttpClient, Method, segment};
 use chronik_config::{Code, Problem};
 use serde_json::{Map, Value as Json, json};
 
@@ -15,10 +14,11 @@ use super::file::read_text;
 use super::source::{self, Scope, setting_path};
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::http_client::{HttpClient, Method, segment};
 use crate::interrupt::interrupted;
 use crate::listing;
 use crate::print::{self, harmless};
-use crate::registry::{Registry, context_of, references};
+use crate::schema_client::{Registry, context_of, references};
 
 const IMPORT: &str = "IMPORT";
 const TIMEOUT: Duration = Duration::from_secs(30);

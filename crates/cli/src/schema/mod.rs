@@ -12,7 +12,7 @@ mod submit;
 use crate::arguments::OldFlags;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::registry::Registry;
+use crate::schema_client::Registry;
 use arguments::{CheckArguments, Common, RegisterArguments, SchemaCommand};
 use file::SchemaFile;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use chronik_command::http::Method;
 use chronik_config::{Code, Problem};
+use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_schema::SchemaId;
 use serde_json::{Value as Json, json};
 
@@ -11,8 +11,8 @@ use super::arguments::{GetArguments, ListArguments};
 use crate::arguments::Output;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::patterns::{Patterns, is_pattern};
-use crate::registry::{Registry, format_name, path_of};
+use crate::http_client::Method;
+use crate::schema_client::{Registry, format_name, path_of};
 use crate::text::escaped;
 use crate::{listing, print};
 

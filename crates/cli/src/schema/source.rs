@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_command::http::{Method, segment};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde_json::{Map, Value as Json};
 
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::registry::{Registry, context_of};
+use crate::http_client::{Method, segment};
+use crate::schema_client::{Registry, context_of};
 
 /// Subjects that are read at the same time.
 const CONCURRENCY: usize = 8;

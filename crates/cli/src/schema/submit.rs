@@ -1,6 +1,5 @@
 //! `schema register` and `schema check`.
 
-use chronik_command::http::{Method, segment};
 use chronik_config::{Code, Problem};
 use serde_json::{Value as Json, json};
 
@@ -9,8 +8,9 @@ use super::file::SchemaFile;
 use crate::arguments::Output;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::http_client::{Method, segment};
 use crate::print::{self, harmless};
-use crate::registry::{Answer, Registry, SUBJECT_NOT_FOUND};
+use crate::schema_client::{Answer, Registry, SUBJECT_NOT_FOUND};
 use crate::text::escaped;
 
 const INVALID_SCHEMA: &str = "Invalid schema";
@@ -123,16 +123,18 @@ impl Submission<'_> {
     /// Returns none for a compatible schema, and fails for an invalid one.
     async fn test(&self, version: Option<u32>) -> Result<Option<Objections>, Failure> {
         let version = version.map(|number| format!("/{number}")).unwrap_or_default();
-        let answer = self.post(&format!("/compatibility/subjects/{}/versions{version}", self.subject)).await?;
-        let verdict = answer.map_err(|refusal| self.naming_the_file(refusal.failure))?;
+        let path = format!("/compatibility/subjects/{}/versions{version}", self.subject);
+        let verdict = self.post(&path).await?.map_err(|refusal| self.naming_the_file(refusal.failure))?;
         let messages: Vec<&str> =
             verdict["messages"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
         match (verdict["is_compatible"].as_bool(), messages.as_slice()) {
             (None, _) => Err(self.registry.malformed("a verdict")),
             (Some(true), _) => Ok(None),
-            (_, [message]) if message.starts_with(INVALID_SCHEMA) => {
-                Err(self.naming_the_file(Failure::new(Problem::error(Code::Data, harmless(message)), Exit::Failed)))
-            }
+            // A verbose verdict has one message for an invalid schema. Only the brief one has an error code for it.
+            (_, [_]) => match self.send(&path, false).await? {
+                Err(refusal) => Err(self.naming_the_file(refusal.failure)),
+                Ok(_) => Ok(Some(Objections::of(&messages))),
+            },
             _ => Ok(Some(Objections::of(&messages))),
         }
     }
@@ -161,9 +163,13 @@ impl Submission<'_> {
     }
 
     async fn post(&self, path: &str) -> Result<Answer, Failure> {
+        self.send(path, true).await
+    }
+
+    async fn send(&self, path: &str, is_verbose: bool) -> Result<Answer, Failure> {
         let Submission { arguments, file, .. } = self;
         let body = json!({ "schema": file.text, "schemaType": file.format.name(), "references": arguments.reference });
-        let path = format!("{path}?normalize={}&verbose=true", arguments.normalize);
+        let path = format!("{path}?normalize={}&verbose={is_verbose}", arguments.normalize);
         self.registry.ask(Method::POST, &path, Some(&body)).await
     }
 
@@ -173,7 +179,7 @@ impl Submission<'_> {
             let problem = Problem::error(Code::Data, format!("{name} is not a valid {format} schema"))
                 .why(cause.trim_start_matches([':', ' ']))
                 .fix("correct the file; name each schema that it uses with --reference, and another type with --type");
-            failure = Failure::new(problem, Exit::Failed);
+            failure = Failure::new(problem, failure.exit);
         }
         failure
     }

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use chronik_command::http::HttpArguments;
 use chronik_config::{Kind, Value};
-use chronik_lines::consume::format::Format;
+use chronik_units::time;
 use clap::{ArgGroup, Args};
 use serde_json::{Value as Json, json};
 
 use crate::connection::ConnectionArguments;
 use crate::consume::arguments::RecordOutput;
-use crate::position;
+use crate::http_client::HttpArguments;
+use crate::record_text::consume::format::Format;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -23,10 +23,10 @@ pub(crate) struct SearchArguments {
     #[arg(value_name = "QUERY")]
     pub(crate) query: Vec<String>,
     /// Only records from this time on: 2026-12-20, 2026-12-20T10:00:00Z, milliseconds, or -48h (ago)
-    #[arg(long, visible_alias = "since", value_name = "TIME", allow_hyphen_values = true, value_parser = position::time)]
+    #[arg(long, visible_alias = "since", value_name = "TIME", allow_hyphen_values = true, value_parser = time::parse_argument)]
     pub(crate) from: Option<i64>,
     /// Only records before this time
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = position::time)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time::parse_argument)]
     pub(crate) to: Option<i64>,
     /// Print at most so many hits [default: 20; with --follow, all]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use chronik_command::http::Stream;
 use chronik_config::{Code, Problem};
 use serde_json::Value as Json;
 
@@ -12,6 +11,7 @@ use super::output::Output;
 use super::pages::{PATH, Pages, Range, list, positions, print_ranges};
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::http_client::Stream;
 use crate::interrupt::interrupted;
 use crate::print;
 use crate::text::counted;

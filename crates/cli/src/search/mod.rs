@@ -10,14 +10,13 @@ mod pages;
 mod summary;
 mod syntax;
 
-use chronik_command::http::HttpClient;
-
 use self::arguments::SearchArguments;
 use self::output::Output;
 use self::pages::Pages;
 use crate::arguments::OldFlags;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::http_client::HttpClient;
 
 pub(crate) fn run(arguments: &SearchArguments, old: &OldFlags) -> Exit {
     // A node searches a wrong query as text, and refuses it if no record has that. New records give no such evidence.

@@ -6,9 +6,6 @@ use std::io::{ErrorKind, IsTerminal, Write};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use chronik_client::records::{Header, Record};
 use chronik_config::{Code, Problem};
-use chronik_lines::consume::format::Style;
-use chronik_lines::consume::lines::Lines;
-use chronik_lines::consume::printer;
 use chronik_schema::SchemaId;
 use serde_json::Value as Json;
 
@@ -17,6 +14,9 @@ use super::pages::{integer, list};
 use crate::connection::Failure;
 use crate::consume::arguments::RecordOutput;
 use crate::exit::Exit;
+use crate::record_text::consume::format::Style;
+use crate::record_text::consume::lines::Lines;
+use crate::record_text::consume::printer;
 
 const DEFAULT_FORMAT: &str = r"%d  %t/%p@%o  %k  %v\n";
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use chronik_command::http::{HttpClient, Method};
 use serde_json::{Value as Json, json};
 
 use super::syntax;
@@ -11,6 +10,7 @@ use crate::arguments::Output;
 use crate::connection::Failure;
 use crate::consume::arguments::RecordOutput;
 use crate::exit::Exit;
+use crate::http_client::{HttpClient, Method};
 use crate::print;
 use crate::text::{counted, escaped};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use chronik_config::duration_text;
-use chronik_lines::timestamp::rfc3339;
+use chronik_units::quantity::duration_text;
+use chronik_units::time::rfc3339;
 use serde_json::{Value as Json, json};
 
 use super::arguments::SearchArguments;

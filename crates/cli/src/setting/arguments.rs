@@ -1,9 +1,9 @@
 //! Arguments of `setting`.
 
+use chronik_operations::settings::Resource;
 use clap::builder::NonEmptyStringValueParser as NonEmpty;
 use clap::{Args, Subcommand};
 
-use super::requests::Resource;
 use crate::arguments::{NodeArguments, OutputArgument};
 use crate::connection::ConnectionArguments;
 

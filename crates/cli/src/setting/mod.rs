@@ -1,23 +1,22 @@
 //! `setting`: lists and changes the configs of brokers, of the whole cluster, of groups and of client metrics.
 
 pub(crate) mod arguments;
-pub(crate) mod requests;
 
 use std::collections::BTreeMap;
 
 use chronik_client::Cluster;
 use chronik_config::{Code, Problem};
-use chronik_lines::suggest::closest;
+use chronik_operations::patterns::Patterns;
+use chronik_operations::settings::{self, Change, Config, Resource};
+use chronik_units::suggest::closest;
 use serde_json::json;
 
 use crate::arguments::OldFlags;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::listing;
-use crate::patterns::Patterns;
 use crate::text::escaped;
 use arguments::{Common, SettingCommand};
-use requests::{Change, Config, Resource};
 
 type Configs = BTreeMap<String, Config>;
 
@@ -79,13 +78,13 @@ async fn change(changes: Vec<Change>, dry_run: bool, common: &Common, cluster: &
         (json!({"name": name, "before": own.and_then(|config| config.value.as_ref()), "after": after}), Ok(result))
     });
     let rows = rows.collect();
-    requests::alter(cluster, &[(resource, changes)], dry_run).await?;
+    settings::alter(cluster, &[(resource, changes)], dry_run).await?;
     Ok(listing::finish(&[("NAME", "name"), ("BEFORE", "before"), ("AFTER", "after")], rows, common.output.output))
 }
 
 async fn describe(cluster: &Cluster, resource: &Resource) -> Result<Configs, Failure> {
-    let described = requests::describe(cluster, std::slice::from_ref(resource), None).await;
-    let described = described.map_err(|mut failure| {
+    let described = settings::describe(cluster, std::slice::from_ref(resource), None).await;
+    let described = described.map_err(Failure::from).map_err(|mut failure| {
         if matches!(resource, Resource::Broker(_)) && failure.exit == Exit::Unhealthy {
             failure.problem.why =
                 "the node does not exist or is down, and only the node itself has its settings".to_owned();

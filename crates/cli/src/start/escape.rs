@@ -70,7 +70,7 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || tracing::info!(text = NAME, shown = %NAME, "group {NAME}"));
         let mut line = String::new();
         file.rewind().and_then(|()| file.read_to_string(&mut line)).unwrap();
-        assert_eq!(line.matches(chronik_node::is_unprintable).collect::<String>(), "\n", "{line}");
+        assert_eq!(line.matches(chronik_units::text::is_unprintable).collect::<String>(), "\n", "{line}");
         line
     }
 

@@ -55,7 +55,7 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
         Err(exit) => return exit,
     };
     let mut config = loaded.node.clone();
-    crate::private::restrict_new_files();
+    crate::file_modes::restrict_new_files();
     let log_level = match logging::begin(&loaded.settings) {
         Ok(log_level) => log_level,
         Err(problem) => {

@@ -7,7 +7,7 @@ use chronik_node::Config;
 use chronik_tier::Location;
 use tracing::warn;
 
-use crate::private;
+use crate::file_modes;
 
 pub(super) fn check(config: &Config) {
     check_one(&config.data_dir);
@@ -19,8 +19,8 @@ pub(super) fn check(config: &Config) {
 }
 
 fn check_one(directory: &Path) {
-    private::close_if_empty(directory);
-    if let Some(problem) = private::exposed(directory) {
+    file_modes::close_if_empty(directory);
+    if let Some(problem) = file_modes::exposed(directory) {
         warn!("CHK{:04}: {}: {}. Fix: {}", problem.code as u16, problem.what, problem.why, problem.fix);
     }
 }

@@ -1,10 +1,10 @@
 //! Arguments of `topic`.
 
-use chronik_command::http::HttpArguments;
 use clap::{Args, Subcommand};
 
 use crate::arguments::{NodeArguments, OutputArgument, WideOutputArgument};
 use crate::connection::{BrokerArguments, ConnectionArguments};
+use crate::http_client::HttpArguments;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicCommand {

@@ -28,7 +28,7 @@ pub(super) async fn run(
     let exit = outcome::finish("TOPIC", outcomes, arguments.output.output);
     match ready {
         Ok(()) => Ok(exit),
-        Err(failure) => Ok(failure.print()),
+        Err(failure) => Ok(Failure::from(failure).print()),
     }
 }
 

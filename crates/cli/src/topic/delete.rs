@@ -1,22 +1,25 @@
 //! `topic delete`: finds all topics first, so that a wrong name deletes nothing.
 
 use chronik_client::{Cluster, Topic};
+use chronik_operations::ErrorKind;
+use chronik_operations::topics::named::select;
 
 use super::arguments::DeleteArguments;
 use crate::broker_error::refusal;
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::named_topics::select;
 use crate::outcome::{self, Outcome};
 use crate::text::{escaped, listed};
 
 pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let selected = select(cluster, &arguments.topics).await?;
-    let (absent, refused): (Vec<_>, Vec<_>) =
-        selected.missing.into_iter().partition(|(_, failure)| failure.exit == Exit::NotFound && arguments.if_exists);
+    let (absent, refused): (Vec<_>, Vec<_>) = selected
+        .missing
+        .into_iter()
+        .partition(|(_, failure)| failure.kind() == ErrorKind::NotFound && arguments.if_exists);
     if !refused.is_empty() {
-        let outcomes = refused.into_iter().map(|(name, failure)| Outcome::new(name, Err(failure)));
+        let outcomes = refused.into_iter().map(|(name, failure)| Outcome::new(name, Err(Failure::from(failure))));
         return Ok(outcome::finish("TOPIC", outcomes.collect(), arguments.output.output));
     }
     let mut outcomes: Vec<Outcome> =

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, ListedOffset, OffsetQuery, Partition, Topic};
+use chronik_operations::topics::named::select;
 use serde_json::{Value as Json, json};
 use tokio::time::Duration;
 
@@ -13,7 +14,6 @@ use crate::arguments::StatusOutput;
 use crate::connection::Failure;
 use crate::evidence;
 use crate::exit::Exit;
-use crate::named_topics::select;
 use crate::print::{self, Column};
 use crate::text::{counted, escaped};
 
@@ -44,7 +44,7 @@ pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Res
         partitions.map(|(partition, _)| (topic.name.clone(), partition.index))
     });
     let completeness = evidence::unanswered("the offsets are", unknown);
-    let exits: Vec<Exit> = selected.missing.into_iter().map(|(_, failure)| failure.print()).collect();
+    let exits: Vec<Exit> = selected.missing.into_iter().map(|(_, failure)| Failure::from(failure).print()).collect();
     Ok(match exits.first() {
         None => completeness,
         Some(exit) if topics.is_empty() => *exit,

@@ -3,16 +3,14 @@
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use chronik_command::http::{self, HttpClient, Method};
-
 use super::words::TopicConfig;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::interrupt::interrupted;
+use crate::follow::until_done;
+use crate::http_client::{HttpClient, Method, segment};
 use crate::print;
 use crate::text::listed;
 
-const POLL: Duration = Duration::from_millis(250);
 /// The pause between two lines without a terminal.
 const LINE_PAUSE: Duration = Duration::from_secs(5);
 const ERASE_LINE: &str = "\r\u{1b}[K";
@@ -38,36 +36,14 @@ pub(super) fn has_terminal() -> bool {
 /// Shows the progress until the index has as many records as the topics have now.
 pub(super) async fn watch(client: &HttpClient, topics: &[&str], timeout: Option<Duration>) -> Result<Exit, Failure> {
     let name = listed("topic", topics);
-    let ended = tokio::select! {
-        progress = poll(client, topics, &name) => Ok(progress),
-        Ok(()) = interrupted() => Err(Exit::Interrupted),
-        () = tokio::time::sleep(timeout.unwrap_or(Duration::MAX)) => Err(Exit::StillRunning),
-    };
-    if has_terminal() {
-        let _ = write!(std::io::stderr(), "{ERASE_LINE}");
-    }
-    match ended {
-        Ok(progress) => {
-            let Progress { indexed_records, size_bytes, .. } = progress?;
-            print::remark(&format!("indexed {name}: {indexed_records} records, in {}", print::bytes(size_bytes)));
-            Ok(Exit::Done)
-        }
-        Err(exit) => {
-            print::remark("the nodes go on indexing; until they have finished, a search scans the rest");
-            Ok(exit)
-        }
-    }
-}
-
-async fn poll(client: &HttpClient, topics: &[&str], name: &str) -> Result<Progress, Failure> {
-    let (mut goal, mut next_line_at) = (u64::MAX, Instant::now());
-    loop {
-        let progress = read(client, topics).await?;
+    let (mut progress, mut goal, mut next_line_at) = (Progress::default(), u64::MAX, Instant::now());
+    let is_done = async || {
+        progress = read(client, topics).await?;
         // Producers add records meanwhile, and retention removes some.
         if !progress.is_uncertain {
             goal = goal.min(progress.records);
             if progress.indexed_records >= goal {
-                return Ok(progress);
+                return Ok(true);
             }
         }
         let (done, all) = (progress.indexed_records, goal.min(progress.records));
@@ -81,14 +57,25 @@ async fn poll(client: &HttpClient, topics: &[&str], name: &str) -> Result<Progre
             print::remark(&format!("{line} of {name}"));
             next_line_at = Instant::now() + LINE_PAUSE;
         }
-        tokio::time::sleep(POLL).await;
+        Ok(false)
+    };
+    let ended = until_done(timeout, is_done).await;
+    if has_terminal() {
+        let _ = write!(std::io::stderr(), "{ERASE_LINE}");
     }
+    let Progress { indexed_records, size_bytes, .. } = progress;
+    ended.inspect(|exit| match exit {
+        Exit::Done => {
+            print::remark(&format!("indexed {name}: {indexed_records} records, in {}", print::bytes(size_bytes)))
+        }
+        _ => print::remark("the nodes go on indexing; until they have finished, a search scans the rest"),
+    })
 }
 
 async fn read(client: &HttpClient, topics: &[&str]) -> Result<Progress, Failure> {
     let mut sum = Progress::default();
     for topic in topics {
-        let index = client.call(Method::GET, &format!("/api/v1/topics/{}/index", http::segment(topic)), None).await?;
+        let index = client.call(Method::GET, &format!("/api/v1/topics/{}/index", segment(topic)), None).await?;
         let number = |key: &str| index[key].as_u64().unwrap_or_default();
         sum.records += number("records");
         sum.indexed_records += number("indexed_records");

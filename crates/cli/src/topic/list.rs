@@ -1,13 +1,13 @@
 //! `topic list`: the number of requests does not depend on the number of topics.
 
 use chronik_client::{Cluster, Metadata, Topic, Topics};
+use chronik_operations::patterns::Patterns;
 use serde_json::{Value as Json, json};
 
 use super::arguments::ListArguments;
 use crate::arguments::StatusOutput;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::patterns::Patterns;
 use crate::print::{self, Column};
 use crate::text::escaped;
 

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use chronik_config::{Code, Problem};
-use chronik_operations::request::Answers;
+use chronik_operations::Answers;
+use chronik_operations::topics::named::select;
 
 use super::arguments::SetArguments;
 use super::words::TopicConfig;
@@ -12,7 +13,6 @@ use crate::arguments::OldFlags;
 use crate::broker_error::refusal;
 use crate::connection::{Failure, Session};
 use crate::exit::Exit;
-use crate::named_topics::select;
 use crate::outcome::{self, Outcome};
 use crate::print;
 use crate::text::escaped;
@@ -33,7 +33,8 @@ pub(super) async fn run(
     check(arguments, &topics, &configs)?;
     let selected = select(cluster, &topics).await?;
     if !selected.missing.is_empty() {
-        let outcomes = selected.missing.into_iter().map(|(name, failure)| Outcome::new(name, Err(failure)));
+        let outcomes =
+            selected.missing.into_iter().map(|(name, failure)| Outcome::new(name, Err(Failure::from(failure))));
         return Ok(outcome::finish("TOPIC", outcomes.collect(), arguments.output.output));
     }
     let mut names: Vec<&str> = selected.topics.iter().map(|topic| topic.name.as_str()).collect();

@@ -9,14 +9,15 @@ use std::collections::BTreeMap;
 
 use chronik_client::Cluster;
 use chronik_config::{Code, Problem};
-use chronik_lines::timestamp::rfc3339;
+use chronik_operations::OperationError;
+use chronik_operations::patterns::Patterns;
 use chronik_operations::transactions as coordinators;
+use chronik_units::time::rfc3339;
 use serde_json::{Value as Json, json};
 
 use crate::arguments::OldFlags;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::patterns::Patterns;
 use crate::{listing, print};
 use arguments::{AbortArguments, Common, DescribeArguments, ListArguments, TransactionCommand};
 use coordinators::{Catalogue, Transaction};
@@ -116,9 +117,9 @@ async fn describe_producers(common: &Common, cluster: &Cluster) -> Result<Exit, 
 }
 
 /// Warns of coordinators that were not asked.
-fn completeness(gap: Option<Failure>) -> Exit {
+fn completeness(gap: Option<OperationError>) -> Exit {
     let Some(gap) = gap else { return Exit::Done };
-    print::remark(&format!("warning: transactional ids may be missing: {}", gap.problem.what));
+    print::remark(&format!("warning: transactional ids may be missing: {}", gap.summary()));
     Exit::Incomplete
 }
 

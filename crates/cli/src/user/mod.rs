@@ -104,7 +104,8 @@ async fn delete(arguments: &DeleteArguments, cluster: &Cluster) -> Result<Exit, 
     confirm(cluster, &format!("delete {}", listed("user", &present)), arguments.yes || present.is_empty()).await?;
     let mut outcomes: Vec<_> = absent.into_iter().map(|name| Outcome::new(name, Ok("does not exist"))).collect();
     for name in present {
-        let deleted = credentials::replace(cluster, name, &users[name], &[], &Secret::default()).await;
+        let deleted =
+            credentials::replace(cluster, name, &users[name], &[], &Secret::default()).await.map_err(Failure::from);
         outcomes.push(Outcome::new(name, deleted.map(|()| "deleted")));
     }
     Ok(outcome::finish("USER", outcomes, arguments.common.output.output))

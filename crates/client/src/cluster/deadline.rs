@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::Cluster;
 use super::attempts::Attempts;
+use crate::Retry;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadline {
@@ -39,6 +40,6 @@ impl Cluster {
 
     pub(super) fn attempts(&self) -> Attempts {
         let since = self.known().deadline.map_or_else(Instant::now, |deadline| deadline.since);
-        Attempts::new(since, Instant::now() + self.time_left())
+        Attempts::new(since, Retry::within(self.time_left()))
     }
 }

@@ -19,7 +19,6 @@ use std::time::Duration;
 use chronik_wire::messages::{MetadataRequest, RequestResponsePair, metadata_request};
 use chronik_wire::{ApiKey, ErrorCode, Versions, message};
 
-use attempts::{BACKOFF_MAX, BACKOFF_MIN};
 pub use metadata::{Broker, Metadata, Partition, Topic};
 pub use offsets::{ListedOffset, OffsetQuery};
 

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse, list_offsets_request};
 use chronik_wire::{ApiKey, ErrorCode, Versions, message};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
-use super::{BACKOFF_MAX, BACKOFF_MIN, Cluster, Metadata, To, Topics, refused_topic};
-use crate::ClusterError;
+use super::{Cluster, Metadata, To, Topics, refused_topic};
+use crate::{ClusterError, Retry};
 
 /// Version 7 brought [`OffsetQuery::MAX_TIMESTAMP`].
 const LIST_OFFSETS: Versions = Versions::new(1, 7);
@@ -45,12 +45,11 @@ impl Cluster {
     /// Looks up an offset in each of these partitions, named by topic and index. An error concerns its partition alone;
     /// partitions without a leader are asked for until the total timeout.
     pub async fn offsets(&self, wanted: BTreeMap<(String, i32), OffsetQuery>) -> Offsets {
-        let deadline = Instant::now() + self.time_left();
+        let mut retry = Retry::within(self.time_left());
         let (mut open, mut found) = (wanted, Offsets::new());
-        let mut pause = BACKOFF_MIN;
         loop {
-            let answers = self.offsets_once(&open, deadline).await;
-            let is_over = Instant::now() + pause >= deadline;
+            let answers = self.offsets_once(&open, retry.deadline).await;
+            let is_over = retry.is_over();
             for (partition, answer) in answers {
                 match &answer {
                     Err(error) if error.is_transient() && !is_over => {
@@ -65,8 +64,7 @@ impl Cluster {
             if open.is_empty() {
                 return found;
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(BACKOFF_MAX);
+            retry.pause().await;
         }
     }
 

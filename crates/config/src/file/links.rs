@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use chronik_lines::suggest::closest;
+use chronik_units::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 

@@ -1,7 +1,7 @@
 //! The older shape of a cluster's file: `[cluster]` with its nodes inside. Read as what it means, with a warning that shows the
 //! new form; where it says too little, the new form is shown with what is missing.
 
-use chronik_lines::suggest::closest;
+use chronik_units::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 

@@ -1,6 +1,6 @@
 //! The older tables `[raft.snapshots]` and `[raft.advanced]`. Their keys set the present keys, with a warning that names these.
 
-use chronik_lines::suggest::closest;
+use chronik_units::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use chronik_registry::{Claim, ClaimedFounder, Registry, RegistryConfig, RegistryError};
+use chronik_discovery::{Claim, ClaimedFounder, Registry, RegistryConfig, RegistryError};
 use chronik_runtime::config::discovery::Seeds;
 use chronik_runtime::config::{Dns, HostPort};
 use chronik_runtime::ids::{format_id, parse_id};

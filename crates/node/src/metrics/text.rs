@@ -151,7 +151,7 @@ fn push_escaped(out: &mut String, value: &str) {
             '\\' => out.push_str("\\\\"),
             '"' => out.push_str("\\\""),
             '\n' => out.push_str("\\n"),
-            other if chronik_runtime::text::is_unprintable(other) => {
+            other if chronik_units::text::is_unprintable(other) => {
                 out.push('\\');
                 out.extend(other.escape_unicode());
             }

@@ -4,14 +4,11 @@ use std::collections::BTreeMap;
 
 use chronik_client::messages::{DescribeGroupsRequest, ListGroupsRequest};
 use chronik_client::{Cluster, ClusterError, ErrorCode, Metadata, To, Topics, Versions, message};
-use chronik_config::{Code, Problem};
-use chronik_lines::suggest::closest;
+use chronik_units::text::escaped;
 use tokio::task::JoinSet;
 
-use crate::connection::Failure;
-use crate::exit::Exit;
 use crate::patterns::{Patterns, SUGGESTIONS_MAX, is_pattern};
-use crate::text::escaped;
+use crate::{OperationError, Subject};
 
 /// The leaders of its partitions are the coordinators.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -46,12 +43,12 @@ pub struct Catalogue {
 /// The groups that arguments name, and an error for each argument that names none.
 pub struct Selected {
     pub groups: Vec<Listed>,
-    pub missing: Vec<(String, Failure)>,
+    pub missing: Vec<(String, OperationError)>,
 }
 
 impl Catalogue {
     /// One request to each broker, all at the same time.
-    pub async fn load(cluster: &Cluster) -> Result<Catalogue, Failure> {
+    pub async fn load(cluster: &Cluster) -> Result<Catalogue, OperationError> {
         Catalogue::of_brokers(cluster, &cluster.metadata(Topics::Named(&[OFFSETS_TOPIC])).await?).await
     }
 
@@ -61,7 +58,7 @@ impl Catalogue {
     }
 
     /// As [`Catalogue::load`], with the brokers and coordinators of `metadata`.
-    pub async fn of_brokers(cluster: &Cluster, metadata: &Metadata) -> Result<Catalogue, Failure> {
+    pub async fn of_brokers(cluster: &Cluster, metadata: &Metadata) -> Result<Catalogue, OperationError> {
         let offsets = metadata.topics.get(OFFSETS_TOPIC);
         let lacks_coordinator =
             offsets.is_some_and(|topic| topic.partitions.iter().any(|found| found.leader.is_none()));
@@ -80,7 +77,7 @@ impl Catalogue {
                 Ok(response) if response.error_code == 0 => response,
                 Ok(response) => {
                     let what = format!("broker {coordinator} does not list its groups");
-                    return Err(crate::broker_error::refusal(what, response.error_code, None));
+                    return Err(crate::refusal(what, response.error_code, None));
                 }
                 Err(error) => {
                     catalogue.silent.push((coordinator, error));
@@ -114,7 +111,7 @@ impl Catalogue {
     }
 
     /// The same, and asks about each missing name: brokers do not list the groups that ACLs hide.
-    pub async fn find(&self, cluster: &Cluster, given: &[String]) -> Result<Selected, Failure> {
+    pub async fn find(&self, cluster: &Cluster, given: &[String]) -> Result<Selected, OperationError> {
         let mut selected = self.select(given);
         for (name, failure) in selected.missing.iter_mut().filter(|(name, _)| !is_pattern(name)) {
             if let Some(denial) = denial(cluster, name).await? {
@@ -124,31 +121,20 @@ impl Catalogue {
         Ok(selected)
     }
 
-    fn unknown(&self, name: &str, suggests: bool) -> Failure {
+    fn unknown(&self, name: &str, suggests: bool) -> OperationError {
         if !self.is_complete() {
-            let problem = Problem::error(Code::Unreachable, format!("group `{}` was not found", escaped(name)))
-                .why("not all coordinators have listed their groups, so it may exist")
-                .fix("look at the cluster: chronik-server cluster status");
-            return Failure::new(problem, Exit::Incomplete);
+            return OperationError::GroupNotListed(name.to_owned());
         }
-        let what = match is_pattern(name) {
-            true => format!("no group matches `{}`", escaped(name)),
-            false => format!("group `{}` does not exist", escaped(name)),
-        };
-        let fix = match suggests.then(|| closest(name, self.groups.keys().map(String::as_str))).flatten() {
-            Some(nearest) if !is_pattern(name) => format!("did you mean `{}`?", escaped(nearest)),
-            _ => "list the groups: chronik-server group list".to_owned(),
-        };
-        Failure::new(Problem::error(Code::NoTopic, what).fix(fix), Exit::NotFound)
+        Subject::Group.unknown(name, (suggests && !is_pattern(name)).then(|| self.groups.keys()))
     }
 }
 
 /// Returns the error for a group that the ACLs hide, whether or not it exists.
-pub async fn denial(cluster: &Cluster, name: &str) -> Result<Option<Failure>, Failure> {
+pub async fn denial(cluster: &Cluster, name: &str) -> Result<Option<OperationError>, OperationError> {
     let request = message!(DescribeGroupsRequest { groups: vec![name.into()] });
     let response = cluster.ask(To::Any, &request, Versions::new(0, 5), |_| 0).await?;
     let denied = ErrorCode::GroupAuthorizationFailed.code();
     let what = || format!("group `{}` cannot be described", escaped(name));
     let is_denied = response.groups.iter().any(|group| group.error_code == denied);
-    Ok(is_denied.then(|| crate::broker_error::refusal(what(), denied, None)))
+    Ok(is_denied.then(|| crate::refusal(what(), denied, None)))
 }

@@ -10,14 +10,15 @@ use chronik_client::messages::{
     OffsetCommitResponse, OffsetDeleteRequest,
 };
 use chronik_client::{Cluster, To, Versions, message};
+use chronik_tier::backup::GroupOffset;
 
 use super::catalogue::Listed;
 use super::committed::Offsets;
 use super::plan::Step;
 use super::share;
-use crate::connection::Failure;
+use crate::OperationError;
 use crate::partitions::{self, PartitionId};
-use crate::request::Answers;
+use crate::requests::Answers;
 
 const DELETE: Versions = Versions::new(0, 2);
 const DELETE_OFFSETS: Versions = Versions::new(0, 0);
@@ -31,14 +32,27 @@ const NO_RETENTION_OF_ITS_OWN: i64 = -1;
 pub type Codes = BTreeMap<PartitionId, i16>;
 
 /// Commits the new offsets. Returns the error codes of partitions that were refused.
-pub async fn commit(cluster: &Cluster, group: &str, steps: &[Step]) -> Result<BTreeMap<(String, i32), i16>, Failure> {
+pub async fn commit(
+    cluster: &Cluster,
+    group: &str,
+    steps: &[Step],
+) -> Result<BTreeMap<(String, i32), i16>, OperationError> {
+    commit_offsets(cluster, group, &Vec::from_iter(steps.iter().map(Step::offset))).await
+}
+
+pub(super) async fn commit_offsets(
+    cluster: &Cluster,
+    group: &str,
+    offsets: &[GroupOffset],
+) -> Result<Codes, OperationError> {
     let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for step in steps {
-        topics.entry(&step.topic).or_default().push(message!(OffsetCommitRequestPartition {
-            partition_index: step.index,
-            committed_offset: step.after,
+    for new in offsets {
+        topics.entry(&new.topic).or_default().push(message!(OffsetCommitRequestPartition {
+            partition_index: new.partition,
+            committed_offset: new.offset,
+            // The epoch of another cluster would make consumers suspect a truncation.
             committed_leader_epoch: -1,
-            committed_metadata: Some("".into()),
+            committed_metadata: Some(new.metadata.as_str().into()),
         }));
     }
     let topics = topics
@@ -51,7 +65,8 @@ pub async fn commit(cluster: &Cluster, group: &str, steps: &[Step]) -> Result<BT
         topics: topics.collect(),
     });
     let first = |response: &OffsetCommitResponse| {
-        response.topics.first().and_then(|topic| topic.partitions.first()).map_or(0, |partition| partition.error_code)
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.map(|partition| partition.error_code).find(|code| *code != 0).unwrap_or_default()
     };
     let response = cluster.ask(To::Coordinator(group), &request, COMMIT, first).await?;
     let partitions = response.topics.iter().flat_map(|topic| {
@@ -64,7 +79,7 @@ pub async fn commit(cluster: &Cluster, group: &str, steps: &[Step]) -> Result<BT
 }
 
 /// Deletes groups, with one request to each coordinator.
-pub async fn delete(cluster: &Cluster, groups: &[Listed]) -> Result<Answers, Failure> {
+pub async fn delete(cluster: &Cluster, groups: &[Listed]) -> Result<Answers, OperationError> {
     let mut by_coordinator: BTreeMap<i32, Vec<&Listed>> = BTreeMap::new();
     for group in groups {
         by_coordinator.entry(group.coordinator).or_default().push(group);
@@ -83,14 +98,14 @@ pub async fn delete(cluster: &Cluster, groups: &[Listed]) -> Result<Answers, Fai
 }
 
 /// Deletes the offsets of a group in these partitions. A share group loses those of the whole topics.
-pub async fn delete_offsets(cluster: &Cluster, group: &Listed, offsets: &Offsets) -> Result<Codes, Failure> {
+pub async fn delete_offsets(cluster: &Cluster, group: &Listed, offsets: &Offsets) -> Result<Codes, OperationError> {
     match group.kind == share::KIND {
         true => delete_start_offsets(cluster, &group.name, offsets).await,
         false => delete_committed(cluster, &group.name, offsets).await,
     }
 }
 
-async fn delete_committed(cluster: &Cluster, group: &str, offsets: &Offsets) -> Result<Codes, Failure> {
+async fn delete_committed(cluster: &Cluster, group: &str, offsets: &Offsets) -> Result<Codes, OperationError> {
     let partition = |partition_index: i32| message!(OffsetDeleteRequestPartition { partition_index });
     let topics = partitions::by_topic(offsets.keys()).into_iter().map(|(name, indexes)| {
         message!(OffsetDeleteRequestTopic {
@@ -110,7 +125,7 @@ async fn delete_committed(cluster: &Cluster, group: &str, offsets: &Offsets) -> 
     Ok(codes.collect())
 }
 
-async fn delete_start_offsets(cluster: &Cluster, group: &str, offsets: &Offsets) -> Result<Codes, Failure> {
+async fn delete_start_offsets(cluster: &Cluster, group: &str, offsets: &Offsets) -> Result<Codes, OperationError> {
     let topics = partitions::by_topic(offsets.keys()).into_iter();
     let topics = topics.map(|(name, _)| message!(DeleteShareGroupOffsetsRequestTopic { topic_name: name.into() }));
     let request = message!(DeleteShareGroupOffsetsRequest { group_id: group.into(), topics: topics.collect() });

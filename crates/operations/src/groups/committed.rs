@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use chronik_client::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use chronik_client::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use chronik_client::{Cluster, ClusterError, To, Versions, message};
+use chronik_units::text::escaped;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::catalogue::Listed;
-use crate::broker_error::refusal;
-use crate::connection::Failure;
-use crate::request::IN_FLIGHT_MAX;
-use crate::text::escaped;
+use crate::requests::IN_FLIGHT_MAX;
+use crate::{OperationError, refusal};
 
 /// From version 8 on a request names many groups (KIP-709); from 10 on topics go by their ids.
 const MANY: Versions = Versions::new(8, 9);
@@ -23,7 +22,7 @@ const GROUPS_MAX: usize = 1000;
 /// Offsets by topic and partition.
 pub type Offsets = BTreeMap<(String, i32), i64>;
 /// The offsets of each group, or the reason why they cannot be read.
-pub type ByGroup = BTreeMap<String, Result<Offsets, Failure>>;
+pub type ByGroup = BTreeMap<String, Result<Offsets, OperationError>>;
 
 /// All committed offsets of these groups of one coordinator: a few requests, or one for each group where the broker
 /// knows no other way.
@@ -31,7 +30,7 @@ pub async fn fetch(
     cluster: &Cluster,
     coordinator: i32,
     groups: &[&Listed],
-) -> Result<BTreeMap<String, Offsets>, Failure> {
+) -> Result<BTreeMap<String, Offsets>, OperationError> {
     let found = fetch_each(cluster, coordinator, groups).await?;
     found.into_iter().map(|(name, offsets)| Ok((name, offsets?))).collect()
 }
@@ -74,7 +73,7 @@ async fn fetch_many(cluster: &Cluster, coordinator: i32, groups: &[&Listed]) -> 
     Ok(offsets)
 }
 
-async fn fetch_one(cluster: &Cluster, coordinator: i32, group: &str) -> Result<Offsets, Failure> {
+async fn fetch_one(cluster: &Cluster, coordinator: i32, group: &str) -> Result<Offsets, OperationError> {
     let request = message!(OffsetFetchRequest { group_id: group.into(), topics: None });
     let response = cluster.ask(To::Broker(coordinator), &request, ONE, |response| response.error_code).await?;
     check(group, response.error_code)?;
@@ -91,7 +90,7 @@ fn committed(topic: &str, partitions: impl Iterator<Item = (i32, i64)>) -> impl 
     partitions.filter(|(_, offset)| *offset >= 0).map(move |(index, offset)| ((topic.to_owned(), index), offset))
 }
 
-pub fn check(group: &str, code: i16) -> Result<(), Failure> {
+pub fn check(group: &str, code: i16) -> Result<(), OperationError> {
     match code {
         0 => Ok(()),
         code => Err(refusal(format!("the offsets of group `{}` cannot be read", escaped(group)), code, None)),

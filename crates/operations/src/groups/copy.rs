@@ -1,20 +1,18 @@
-//! Reads and writes the committed offsets of groups, and the start offsets of share groups.
+//! Reads the offsets of all groups, and writes them to another cluster. Unlike a listing, a reading is complete or fails.
 
 use std::collections::BTreeMap;
 
-use chronik_client::messages::alter_share_group_offsets_request as alter;
 use chronik_client::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use chronik_client::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use chronik_client::messages::{
-    AlterShareGroupOffsetsRequest, DescribeClusterRequest, DescribeShareGroupOffsetsRequest, ListGroupsRequest,
-    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    DescribeClusterRequest, DescribeShareGroupOffsetsRequest, ListGroupsRequest, OffsetFetchRequest,
 };
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
 pub use chronik_tier::backup::{Group, GroupOffset};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::requests::{TransferError, ask_coordinators, check, if_served, patiently};
+use super::{changes, share};
+use crate::{OperationError, ask_coordinators, check, if_served, patiently};
 
 const PARALLEL_GROUPS: usize = 8;
 /// So many offsets with the longest metadata fit into one batch of the coordinator.
@@ -54,17 +52,17 @@ pub struct Survey {
     pub groups: Vec<Group>,
     pub members: BTreeMap<String, Members>,
     /// The other groups, with the refusal for each.
-    pub denied: BTreeMap<String, TransferError>,
+    pub denied: BTreeMap<String, OperationError>,
 }
 
 /// Returns all listed groups, also those without a wanted offset. Fails if the client may not describe one.
-pub async fn read(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Vec<Group>, TransferError> {
+pub async fn read(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Vec<Group>, OperationError> {
     let Survey { groups, denied, .. } = survey(cluster, wanted).await?;
     denied.into_values().next().map_or(Ok(groups), Err)
 }
 
 /// Reads all listed groups, as far as the client may describe them.
-pub async fn survey(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Survey, TransferError> {
+pub async fn survey(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Survey, OperationError> {
     let listed = ask_coordinators(cluster, CONSUMER_OFFSETS, async |id| {
         let response = cluster.ask(To::Broker(id), &message!(ListGroupsRequest {}), Versions::new(0, 5), |_| 0).await?;
         check("list the groups", response.error_code, None).map(|()| response.groups)
@@ -96,7 +94,7 @@ pub async fn survey(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Survey, Tra
 }
 
 /// Returns whether the cluster may have groups that it does not list: the client may describe neither the cluster nor all groups.
-pub async fn may_hide_groups(cluster: &Cluster) -> Result<bool, TransferError> {
+pub async fn may_hide_groups(cluster: &Cluster) -> Result<bool, OperationError> {
     let request = message!(DescribeClusterRequest { include_cluster_authorized_operations: true });
     let response = if_served(cluster.ask(To::Any, &request, Versions::new(0, 0), |_| 0).await)?;
     if response.is_some_and(|response| response.cluster_authorized_operations & DESCRIBE != 0) {
@@ -109,7 +107,7 @@ pub async fn may_hide_groups(cluster: &Cluster) -> Result<bool, TransferError> {
 }
 
 /// Commits the offsets, which are ordered by topic within a group. Fails for a group with members.
-pub async fn restore(cluster: &Cluster, groups: &[Group]) -> Result<(), TransferError> {
+pub async fn restore(cluster: &Cluster, groups: &[Group]) -> Result<(), OperationError> {
     let requests = groups.iter().flat_map(|group| {
         let topics = group.offsets.chunk_by(|a, b| a.topic == b.topic);
         topics.flat_map(|offsets| offsets.chunks(OFFSETS_PER_REQUEST)).map(move |offsets| (group, offsets))
@@ -119,7 +117,7 @@ pub async fn restore(cluster: &Cluster, groups: &[Group]) -> Result<(), Transfer
     results.buffer_unordered(PARALLEL_GROUPS).try_collect().await
 }
 
-async fn committed(cluster: &Cluster, group: &str, wanted: Wanted<'_>) -> Result<Vec<GroupOffset>, TransferError> {
+async fn committed(cluster: &Cluster, group: &str, wanted: Wanted<'_>) -> Result<Vec<GroupOffset>, OperationError> {
     let request =
         message!(OffsetFetchRequest { group_id: group.into(), topics: None, require_stable: wanted.is_stable });
     let response =
@@ -141,7 +139,7 @@ async fn committed(cluster: &Cluster, group: &str, wanted: Wanted<'_>) -> Result
     Ok(offsets)
 }
 
-async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, TransferError> {
+async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, OperationError> {
     let groups = vec![message!(DescribeShareGroupOffsetsRequestGroup { group_id: group.into(), topics: None })];
     let request = message!(DescribeShareGroupOffsetsRequest { groups });
     let asked = cluster.ask(To::Coordinator(group), &request, Versions::new(0, 0), |response| {
@@ -162,58 +160,19 @@ async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset
 }
 
 /// All `offsets` belong to one topic.
-async fn write(cluster: &Cluster, group: &Group, offsets: &[GroupOffset]) -> Result<(), TransferError> {
+async fn write(cluster: &Cluster, group: &Group, offsets: &[GroupOffset]) -> Result<(), OperationError> {
     let name = &group.name;
-    let code = if group.is_share_group {
-        set_start_offsets(cluster, name, offsets).await?
-    } else {
-        commit(cluster, name, offsets).await?
+    let refused = match group.is_share_group {
+        true => share::alter_offsets(cluster, name, offsets).await?,
+        false => changes::commit_offsets(cluster, name, offsets).await?,
     };
+    let code = refused.into_values().next().unwrap_or_default();
     if let Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) = ErrorCode::from_code(code) {
-        return Err(TransferError::HasMembers(name.clone()));
+        return Err(OperationError::HasMembers(name.clone()));
     }
     check(&format!("restore the offsets of group `{name}`"), code, None)
 }
 
-async fn commit(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Result<i16, TransferError> {
-    // Without a leader epoch: those of the old cluster would make consumers suspect a truncation.
-    let partitions = offsets.iter().map(|saved| {
-        let committed_metadata = Some(saved.metadata.as_str().into());
-        message!(OffsetCommitRequestPartition {
-            partition_index: saved.partition,
-            committed_offset: saved.offset,
-            committed_metadata
-        })
-    });
-    let topic =
-        message!(OffsetCommitRequestTopic { name: offsets[0].topic.as_str().into(), partitions: partitions.collect() });
-    let request = message!(OffsetCommitRequest { group_id: group.into(), topics: vec![topic] });
-    let code = |response: &OffsetCommitResponse| {
-        first_error(response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code))
-    };
-    Ok(code(&cluster.ask(To::Coordinator(group), &request, Versions::new(5, 9), code).await?))
-}
-
-async fn set_start_offsets(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Result<i16, TransferError> {
-    let mut topic =
-        message!(alter::AlterShareGroupOffsetsRequestTopic { topic_name: offsets[0].topic.as_str().into() });
-    topic.partitions.extend(offsets.iter().map(|saved| {
-        message!(alter::AlterShareGroupOffsetsRequestPartition {
-            partition_index: saved.partition,
-            start_offset: saved.offset
-        })
-    }));
-    let request = message!(AlterShareGroupOffsetsRequest { group_id: group.into(), topics: vec![topic] });
-    let response =
-        cluster.ask(To::Coordinator(group), &request, Versions::new(0, 0), |response| response.error_code).await?;
-    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-    Ok(first_error(partitions.map(|partition| partition.error_code).chain([response.error_code])))
-}
-
-fn is_denied(error: &TransferError) -> bool {
+fn is_denied(error: &OperationError) -> bool {
     error.code() == Some(ErrorCode::GroupAuthorizationFailed)
-}
-
-fn first_error(mut codes: impl Iterator<Item = i16>) -> i16 {
-    codes.find(|code| *code != 0).unwrap_or_default()
 }

@@ -10,7 +10,7 @@ use super::catalogue::Listed;
 use super::committed::{self, ByGroup, Offsets};
 use super::members::{self, Membership};
 use super::share;
-use crate::connection::Failure;
+use crate::OperationError;
 
 /// Ends of partitions without a leader are left out rather than waited for.
 const ENDS_WITHIN: Duration = Duration::from_secs(3);
@@ -21,7 +21,7 @@ pub struct Group {
     /// Partitions with a committed offset, and those that a member reads, in order.
     pub partitions: Vec<Partition>,
     /// The reason why its offsets cannot be read.
-    pub refusal: Option<Failure>,
+    pub refusal: Option<OperationError>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub fn total_lag<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Opt
 }
 
 /// Describes these groups, with the ends of their partitions.
-pub async fn gather(cluster: &Cluster, groups: Vec<Listed>) -> Result<Vec<Group>, Failure> {
+pub async fn gather(cluster: &Cluster, groups: Vec<Listed>) -> Result<Vec<Group>, OperationError> {
     let mut found = ask_coordinators(cluster, groups, Parts::WithMembers).await?;
     if let Some(refusal) = found.iter_mut().find_map(|group| group.refusal.take()) {
         return Err(refusal);
@@ -83,7 +83,11 @@ pub enum Parts {
 }
 
 /// Describes these groups, in their order, without the ends of their partitions.
-pub async fn ask_coordinators(cluster: &Cluster, groups: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, Failure> {
+pub async fn ask_coordinators(
+    cluster: &Cluster,
+    groups: Vec<Listed>,
+    parts: Parts,
+) -> Result<Vec<Group>, OperationError> {
     let mut by_coordinator: BTreeMap<i32, Vec<&Listed>> = BTreeMap::new();
     for group in &groups {
         by_coordinator.entry(group.coordinator).or_default().push(group);
@@ -128,7 +132,7 @@ async fn ask_coordinator(
     coordinator: i32,
     groups: &[&Listed],
     parts: Parts,
-) -> Result<Answers, Failure> {
+) -> Result<Answers, OperationError> {
     let (sharing, committing): (Vec<&Listed>, Vec<_>) =
         groups.iter().copied().partition(|group| group.kind == share::KIND);
     let shared = share::offsets_of_each(cluster, coordinator, &sharing).await?;

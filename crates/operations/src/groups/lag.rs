@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_client::{ActivityQuery, Cluster, Metadata, Topics};
 
 use super::gather::Group;
+use crate::OperationError;
 use crate::activity::{self, Probe};
-use crate::connection::Failure;
 
 /// From this number of topics on the metadata of all topics is asked for.
 const NAMED_MAX: usize = 1000;
 
 /// Sets the end of each partition of these groups, and its lag in records and in time, as far as its leader answers.
-pub async fn measure(cluster: &Cluster, groups: &mut [Group]) -> Result<(), Failure> {
+pub async fn measure(cluster: &Cluster, groups: &mut [Group]) -> Result<(), OperationError> {
     let topics = groups.iter().flat_map(|group| &group.partitions).map(|partition| partition.topic.as_str());
     let names = Vec::from_iter(topics.collect::<BTreeSet<&str>>());
     if names.is_empty() {

@@ -10,7 +10,7 @@ use chronik_client::{Cluster, To, Versions, consumer_assignment, message};
 
 use super::catalogue::Listed;
 use super::{share, streams};
-use crate::connection::Failure;
+use crate::OperationError;
 
 const DESCRIBE: Versions = Versions::new(0, 5);
 const DESCRIBE_CONSUMER: Versions = Versions::new(0, 1);
@@ -56,7 +56,7 @@ pub async fn describe(
     cluster: &Cluster,
     coordinator: i32,
     groups: &[&Listed],
-) -> Result<BTreeMap<String, Membership>, Failure> {
+) -> Result<BTreeMap<String, Membership>, OperationError> {
     let names = |groups: &[&Listed]| groups.iter().map(|group| group.name.as_str().into()).collect::<Vec<_>>();
     let (mut sharing, mut streaming, mut newer, mut classic) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for group in groups.iter().copied() {

@@ -3,9 +3,12 @@
 pub mod catalogue;
 pub mod changes;
 pub mod committed;
+mod copy;
 pub mod gather;
 pub mod lag;
 pub mod members;
 pub mod plan;
 pub mod share;
 mod streams;
+
+pub use copy::{Group, GroupOffset, Members, Survey, Wanted, may_hide_groups, read, restore, survey};

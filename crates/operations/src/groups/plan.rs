@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, ClusterError, ListedOffset, OffsetQuery};
-use chronik_config::{Code, Problem};
+use chronik_tier::backup::GroupOffset;
+use chronik_units::time::is_like_time;
 
 use super::committed::Offsets;
-use crate::connection::Failure;
-use crate::exit::Exit;
+use crate::OperationError;
 use crate::partitions::Partitions;
-use crate::position::{Position, is_like_time};
-use crate::text::escaped;
+use crate::position::Position;
 
 /// Where a group is to go on.
 #[derive(Clone, Debug)]
@@ -31,6 +30,13 @@ pub struct Step {
     pub end: i64,
     /// The requested offset, if the log does not hold it.
     pub missed: Option<i64>,
+}
+
+impl Step {
+    /// Returns the offset to commit.
+    pub(super) fn offset(&self) -> GroupOffset {
+        GroupOffset { topic: self.topic.clone(), partition: self.index, offset: self.after, metadata: String::new() }
+    }
 }
 
 type Answers = BTreeMap<(String, i32), Result<ListedOffset, ClusterError>>;
@@ -56,7 +62,7 @@ pub async fn plan(
     partitions: &Partitions,
     committed: &Offsets,
     target: &Target,
-) -> Result<Vec<Step>, Failure> {
+) -> Result<Vec<Step>, OperationError> {
     let wanted =
         |query: OffsetQuery| partitions.iter().map(|partition| (partition.clone(), query)).collect::<BTreeMap<_, _>>();
     let at_time = async {
@@ -82,7 +88,8 @@ pub async fn plan(
         let before = committed.get(partition).copied();
         let wanted = decide(target, partition, before, log).ok_or_else(|| without_offset(target, partition))?;
         if wanted > log.end && is_like_time(wanted) && matches!(target, Target::To(Position::Offset(_))) {
-            return Err(time_without_at(wanted, partition, log));
+            let (topic, partition) = partition.clone();
+            return Err(OperationError::OffsetLikeTime { offset: wanted, topic, partition, end: log.end });
         }
         let after = log.nearest(wanted);
         let missed = (after != wanted).then_some(wanted);
@@ -105,26 +112,12 @@ fn decide(target: &Target, partition: &(String, i32), before: Option<i64>, log: 
     })
 }
 
-fn time_without_at(offset: i64, (topic, partition): &(String, i32), log: Log) -> Failure {
-    let problem = Problem::error(Code::Argument, format!("{offset} looks like a time; nothing was changed"))
-        .why(format!(
-            "as an offset it is far behind the end of partition {partition} of topic `{}`, {}",
-            escaped(topic),
-            log.end
-        ))
-        .fix(format!("for a time, write --to @{offset}; for the end of the partitions, --to end"));
-    Failure::new(problem, Exit::Usage)
-}
-
-fn without_offset(target: &Target, (topic, partition): &(String, i32)) -> Failure {
-    if let Target::Offsets(_) = target {
-        let what = format!("the file has no offset for partition {partition} of topic `{}`", escaped(topic));
-        let problem = Problem::error(Code::NoTopic, what).fix("name only partitions of the file: --topic TOPIC:0,2");
-        return Failure::new(problem, Exit::NotFound);
+fn without_offset(target: &Target, (topic, partition): &(String, i32)) -> OperationError {
+    let (topic, partition) = (topic.clone(), *partition);
+    match target {
+        Target::Offsets(_) => OperationError::NoGivenOffset { topic, partition },
+        _ => OperationError::NoCommittedOffset { topic, partition },
     }
-    let what = format!("partition {partition} of topic `{}` has no committed offset to start from", escaped(topic));
-    let problem = Problem::error(Code::NoTopic, what).fix("name a position: --to start, --to end, --to @-2h");
-    Failure::new(problem, Exit::NotFound)
 }
 
 #[cfg(test)]

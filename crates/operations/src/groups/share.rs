@@ -9,12 +9,13 @@ use chronik_client::messages::describe_share_group_offsets_request::DescribeShar
 use chronik_client::messages::share_group_describe_response::DescribedGroup;
 use chronik_client::messages::{AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest};
 use chronik_client::{Cluster, To, Versions, message};
+use chronik_tier::backup::GroupOffset;
 
 use super::catalogue::Listed;
 use super::committed::{Offsets, check};
 use super::members::{Member, Membership};
 use super::plan::Step;
-use crate::connection::Failure;
+use crate::OperationError;
 
 /// The type of these groups in ListGroups.
 pub const KIND: &str = "share";
@@ -24,7 +25,7 @@ const DESCRIBE_OFFSETS: Versions = Versions::new(0, 1);
 const ALTER_OFFSETS: Versions = Versions::new(0, 0);
 
 /// Returns the start offsets, and the lags, which leave out acknowledged records behind the start offset (KIP-1226).
-pub async fn offsets(cluster: &Cluster, group: &Listed) -> Result<(Offsets, Offsets), Failure> {
+pub async fn offsets(cluster: &Cluster, group: &Listed) -> Result<(Offsets, Offsets), OperationError> {
     let mut found = offsets_of_each(cluster, group.coordinator, &[group]).await?;
     found.remove(&group.name).unwrap_or_else(|| Ok(Default::default()))
 }
@@ -34,7 +35,7 @@ pub(super) async fn offsets_of_each(
     cluster: &Cluster,
     coordinator: i32,
     groups: &[&Listed],
-) -> Result<BTreeMap<String, Result<(Offsets, Offsets), Failure>>, Failure> {
+) -> Result<BTreeMap<String, Result<(Offsets, Offsets), OperationError>>, OperationError> {
     let mut found = BTreeMap::new();
     if groups.is_empty() {
         return Ok(found);
@@ -64,20 +65,32 @@ pub(super) async fn offsets_of_each(
 }
 
 /// Sets the start offsets. Returns the error codes of partitions that were refused.
-pub async fn alter(cluster: &Cluster, group: &str, steps: &[Step]) -> Result<BTreeMap<(String, i32), i16>, Failure> {
-    let partition = |step: &Step| {
-        message!(AlterShareGroupOffsetsRequestPartition { partition_index: step.index, start_offset: step.after })
+pub async fn alter(
+    cluster: &Cluster,
+    group: &str,
+    steps: &[Step],
+) -> Result<BTreeMap<(String, i32), i16>, OperationError> {
+    alter_offsets(cluster, group, &Vec::from_iter(steps.iter().map(Step::offset))).await
+}
+
+pub(super) async fn alter_offsets(
+    cluster: &Cluster,
+    group: &str,
+    offsets: &[GroupOffset],
+) -> Result<BTreeMap<(String, i32), i16>, OperationError> {
+    let partition = |new: &GroupOffset| {
+        message!(AlterShareGroupOffsetsRequestPartition { partition_index: new.partition, start_offset: new.offset })
     };
-    let topics = steps.chunk_by(|one, other| one.topic == other.topic).map(|steps| {
+    let topics = offsets.chunk_by(|one, other| one.topic == other.topic).map(|offsets| {
         message!(AlterShareGroupOffsetsRequestTopic {
-            topic_name: steps[0].topic.as_str().into(),
-            partitions: steps.iter().map(partition).collect()
+            topic_name: offsets[0].topic.as_str().into(),
+            partitions: offsets.iter().map(partition).collect()
         })
     });
     let request = message!(AlterShareGroupOffsetsRequest { group_id: group.into(), topics: topics.collect() });
     let response = cluster.ask(To::Coordinator(group), &request, ALTER_OFFSETS, |response| response.error_code).await?;
     if response.error_code != 0 {
-        return Ok(steps.iter().map(|step| ((step.topic.clone(), step.index), response.error_code)).collect());
+        return Ok(offsets.iter().map(|new| ((new.topic.clone(), new.partition), response.error_code)).collect());
     }
     let mut refused = BTreeMap::new();
     for topic in response.responses {

@@ -1,11 +1,7 @@
 //! The figures and failures that a node reports as broker configs, which it returns only by name.
 
-use chronik_client::message;
-use chronik_client::messages::DescribeConfigsRequest;
-use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
-
-use super::gather::BROKER;
 use super::speaker::Speaker;
+use crate::configs::{BROKER, request};
 
 /// Returns the values of the configs that the node has; none if it does not answer, or denies the request.
 pub(super) async fn ask<const N: usize>(
@@ -13,11 +9,7 @@ pub(super) async fn ask<const N: usize>(
     id: i32,
     names: [&'static str; N],
 ) -> Option<[Option<String>; N]> {
-    let (resource_name, configuration_keys) =
-        (id.to_string().into(), Some(names.into_iter().map(Into::into).collect()));
-    let resources =
-        vec![message!(DescribeConfigsResource { resource_type: BROKER, resource_name, configuration_keys })];
-    let response = speaker.ask(4, &message!(DescribeConfigsRequest { resources })).await.ok()?;
+    let response = speaker.ask(4, &request(BROKER, [id.to_string()], Some(&names))).await.ok()?;
     let configs = &response.results.first().filter(|result| result.error_code == 0)?.configs;
     Some(
         names.map(|name| {

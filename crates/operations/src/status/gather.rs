@@ -8,25 +8,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_client::links::LinkReport;
 use chronik_client::members::{MemberCommand, MemberReport};
 use chronik_client::messages::describe_cluster_response::DescribeClusterBroker;
-use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_client::messages::list_offsets_response::ListOffsetsPartitionResponse;
 use chronik_client::messages::{
-    DescribeClusterRequest, DescribeClusterResponse, DescribeConfigsRequest, DescribeLogDirsRequest,
-    DescribeQuorumRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse,
+    DescribeClusterRequest, DescribeClusterResponse, DescribeLogDirsRequest, DescribeQuorumRequest, ListOffsetsRequest,
+    MetadataRequest, MetadataResponse,
 };
 use chronik_client::{ErrorCode, Settings, disk_silence, leader_silence, message, tier_status, transaction_age};
 use chronik_state::health::TierStatus;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::connection::targets::Target;
-
+use super::Target;
 use super::moving::{self, Moves};
 use super::open_ports::{self, OpenPorts};
 use super::speaker::{GREET_WITHIN, Silence, Speaker};
 use super::versions::{self, Version};
+use crate::configs::{self, TOPIC};
 
 /// Kafka's name for the log of the metadata.
 const METADATA_LOG: &str = "__cluster_metadata";
@@ -35,9 +34,6 @@ const ANY_REPLICA: i32 = -2;
 const LATEST: i64 = -1;
 /// Nodes to which there are connections at one time.
 const ASKED_TOGETHER: usize = 64;
-/// Topics and brokers, among the resources that have configs (KIP-133).
-const TOPIC: i8 = 2;
-pub const BROKER: i8 = 4;
 /// The name of the free space of `wal_dir` there.
 const WAL_DISK_FREE: &str = "chronik.wal.disk.free.bytes";
 /// The name of `disk_reserve` there.
@@ -417,20 +413,12 @@ async fn minima(
                     || !partition.offline_replicas.is_empty()
             })
     });
-    let resources: Vec<_> = lacking
-        .filter_map(|topic| {
-            let configuration_keys = Some(vec![MIN_IN_SYNC.into(), COMMIT.into()]);
-            Some(message!(DescribeConfigsResource {
-                resource_type: TOPIC,
-                resource_name: topic.name.clone()?,
-                configuration_keys
-            }))
-        })
-        .collect();
-    if resources.is_empty() {
+    let names = lacking.filter_map(|topic| topic.name.as_deref());
+    let request = configs::request(TOPIC, names, Some(&[MIN_IN_SYNC, COMMIT]));
+    if request.resources.is_empty() {
         return BTreeMap::new();
     }
-    let Ok(response) = speaker.ask(4, &message!(DescribeConfigsRequest { resources })).await else {
+    let Ok(response) = speaker.ask(4, &request).await else {
         return BTreeMap::new();
     };
     let minimum = |result: &chronik_client::messages::describe_configs_response::DescribeConfigsResult| {

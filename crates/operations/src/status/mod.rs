@@ -9,3 +9,12 @@ pub mod moving;
 pub mod open_ports;
 pub mod speaker;
 pub mod versions;
+
+/// A node to ask.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Target {
+    /// Its number, where the configuration says it.
+    pub id: Option<i32>,
+    /// `host:port` for clients.
+    pub address: String,
+}

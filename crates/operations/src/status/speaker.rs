@@ -95,10 +95,10 @@ impl std::fmt::Display for Silence {
             Silence::NotReached(why) => write!(f, "cannot be reached: {why}"),
             Silence::Denied(error) => {
                 let why = error.access().map_or_else(|| error.to_string(), |(_, error)| error.to_string());
-                write!(f, "cannot be asked: {}", crate::print::harmless(&why))
+                write!(f, "cannot be asked: {}", chronik_units::text::harmless(&why))
             }
             Silence::Declined(Declined { reason, fix }) => write!(f, "cannot be asked: {reason}. Fix: {fix}"),
-            Silence::OtherCluster(id) => write!(f, "belongs to another cluster, {}", crate::print::harmless(id)),
+            Silence::OtherCluster(id) => write!(f, "belongs to another cluster, {}", chronik_units::text::harmless(id)),
             Silence::NoAnswer => {
                 write!(f, "accepts connections but does not answer: the node waits for other nodes, or hangs")
             }

@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 
 use chronik_client::message;
-use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
-use chronik_client::messages::{ApiVersionsRequest, DescribeConfigsRequest};
+use chronik_client::messages::ApiVersionsRequest;
 use chronik_state::metadata::CHRONIK_VERSION;
 
 use super::gather::Found;
 use super::speaker::Speaker;
+use crate::configs::{BROKER, request};
 
-/// A broker, among the resources that have configs (KIP-133).
-const BROKER: i8 = 4;
 const PROGRAM: &str = "chronik.program";
 /// What a node runs that does not say.
 const FIRST: &str = "0.1";
@@ -28,13 +26,7 @@ pub struct Version {
 }
 
 pub async fn ask(speaker: &mut Speaker, id: i32) -> Option<Version> {
-    let configuration_keys = Some(vec![PROGRAM.into()]);
-    let broker = message!(DescribeConfigsResource {
-        resource_type: BROKER,
-        resource_name: id.to_string().into(),
-        configuration_keys
-    });
-    let request = message!(DescribeConfigsRequest { resources: vec![broker] });
+    let request = request(BROKER, [id.to_string()], Some(&[PROGRAM]));
     let configs = speaker.ask(4, &request).await.ok()?;
     let config = configs.results.first().and_then(|result| result.configs.first());
     let program = config.and_then(|config| config.value.as_ref()).map_or(FIRST, |value| value.as_str()).to_owned();

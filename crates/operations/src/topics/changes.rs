@@ -11,9 +11,9 @@ use chronik_client::messages::{
 };
 use chronik_client::{Cluster, To, Versions, message};
 
-use super::configs::TOPIC;
-use crate::connection::Failure;
-use crate::request::{Answers, timeout_ms};
+use crate::OperationError;
+use crate::configs::TOPIC;
+use crate::requests::{Answers, timeout_ms};
 
 /// Before version 4 a broker does not choose the number of partitions and replicas itself (KIP-464).
 const WITH_DEFAULTS: Versions = Versions::new(4, 7);
@@ -41,7 +41,7 @@ pub async fn create(
     names: &[String],
     new: &NewTopic,
     is_dry: bool,
-) -> Result<CreateTopicsResponse, Failure> {
+) -> Result<CreateTopicsResponse, OperationError> {
     let topics = BTreeSet::from_iter(names).into_iter().map(|name| {
         let configs = new.configs.iter().map(|(name, value)| {
             message!(CreatableTopicConfig { name: name.as_str().into(), value: Some(value.as_str().into()) })
@@ -70,7 +70,7 @@ pub async fn alter_configs(
     topics: &[&str],
     configs: &[(&str, Option<&str>)],
     is_dry: bool,
-) -> Result<Answers, Failure> {
+) -> Result<Answers, OperationError> {
     let configs = configs.iter().map(|(name, value)| {
         message!(AlterableConfig {
             name: (*name).into(),
@@ -97,7 +97,12 @@ pub async fn alter_configs(
 }
 
 /// Raises the number of partitions of each topic to `count`.
-pub async fn add_partitions(cluster: &Cluster, topics: &[&str], count: i32, is_dry: bool) -> Result<Answers, Failure> {
+pub async fn add_partitions(
+    cluster: &Cluster,
+    topics: &[&str],
+    count: i32,
+    is_dry: bool,
+) -> Result<Answers, OperationError> {
     let wanted =
         topics.iter().map(|topic| message!(CreatePartitionsTopic { name: (*topic).into(), count, assignments: None }));
     let request = message!(CreatePartitionsRequest {
@@ -114,7 +119,7 @@ pub async fn add_partitions(cluster: &Cluster, topics: &[&str], count: i32, is_d
 }
 
 /// Deletes topics by name.
-pub async fn delete(cluster: &Cluster, topics: &[&str]) -> Result<Answers, Failure> {
+pub async fn delete(cluster: &Cluster, topics: &[&str]) -> Result<Answers, OperationError> {
     let topic_names = topics.iter().map(|topic| (*topic).into()).collect();
     let request = message!(DeleteTopicsRequest { topic_names, timeout_ms: timeout_ms(cluster) });
     let code = |response: &DeleteTopicsResponse| response.responses.first().map_or(0, |topic| topic.error_code);

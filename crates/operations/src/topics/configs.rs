@@ -2,19 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use chronik_client::messages::DescribeConfigsRequest;
-use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::messages::describe_configs_response::DescribeConfigsResourceResult;
-use chronik_client::{Cluster, To, Versions, message};
+use chronik_client::{Cluster, To};
 use chronik_state::metadata::configs::TOPIC_CONFIGS;
+use chronik_units::text::escaped;
 
-use crate::broker_error::refusal;
-use crate::connection::Failure;
-use crate::text::escaped;
-
-const DESCRIBE: Versions = Versions::new(1, 4);
-/// A topic, among the resources that have configs (KIP-133).
-pub const TOPIC: i8 = 2;
+use crate::configs::{DESCRIBE, TOPIC, request};
+use crate::{OperationError, refusal};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -63,16 +57,9 @@ pub async fn describe<'a>(
     cluster: &Cluster,
     topics: impl Iterator<Item = &'a str>,
     names: Option<&[String]>,
-) -> Result<BTreeMap<String, Vec<Config>>, Failure> {
-    let keys = names.map(|names| names.iter().map(|name| name.as_str().into()).collect::<Vec<_>>());
-    let resources = topics.map(|topic| {
-        message!(DescribeConfigsResource {
-            resource_type: TOPIC,
-            resource_name: topic.into(),
-            configuration_keys: keys.clone(),
-        })
-    });
-    let request = message!(DescribeConfigsRequest { resources: resources.collect() });
+) -> Result<BTreeMap<String, Vec<Config>>, OperationError> {
+    let keys = names.map(|names| Vec::from_iter(names.iter().map(String::as_str)));
+    let request = request(TOPIC, topics, keys.as_deref());
     let response = cluster.ask(To::Any, &request, DESCRIBE, |_| 0).await?;
     let described = response.results.iter().filter(|result| result.error_code == 0).map(|result| {
         let mut configs: Vec<Config> = result.configs.iter().map(config_of).collect();
@@ -83,17 +70,9 @@ pub async fn describe<'a>(
 }
 
 /// Returns all configs of a topic, by name, with their defaults and documentation.
-pub async fn explain(cluster: &Cluster, topic: &str) -> Result<Vec<Config>, Failure> {
-    let resource = message!(DescribeConfigsResource {
-        resource_type: TOPIC,
-        resource_name: topic.into(),
-        configuration_keys: None
-    });
-    let request = message!(DescribeConfigsRequest {
-        resources: vec![resource],
-        include_synonyms: true,
-        include_documentation: true,
-    });
+pub async fn explain(cluster: &Cluster, topic: &str) -> Result<Vec<Config>, OperationError> {
+    let mut request = request(TOPIC, [topic], None);
+    (request.include_synonyms, request.include_documentation) = (true, true);
     let result = cluster.ask(To::Any, &request, DESCRIBE, |_| 0).await?.results.pop().unwrap_or_default();
     if result.error_code != 0 {
         let what = format!("the configs of topic `{}` cannot be read", escaped(topic));

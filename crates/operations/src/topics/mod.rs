@@ -2,4 +2,5 @@
 
 pub mod changes;
 pub mod configs;
+pub mod named;
 pub mod ready;

@@ -1,23 +1,19 @@
 //! The topics that arguments name, and what to say about those that do not exist.
 
-use chronik_client::{Cluster, ErrorCode, Metadata, Topic, Topics};
-use chronik_config::{Code, Problem};
-use chronik_lines::suggest::closest;
+use chronik_client::{Cluster, ErrorCode, Topic, Topics};
+use chronik_units::text::escaped;
 
-use crate::broker_error::refusal;
-use crate::connection::Failure;
-use crate::exit::Exit;
-use crate::patterns::{Patterns, SUGGESTIONS_MAX};
-use crate::text::escaped;
+use crate::patterns::{Patterns, SUGGESTIONS_MAX, is_pattern};
+use crate::{OperationError, Subject, refusal};
 
 /// Topics by name, and an error for each argument that names none.
 pub struct Selected {
     pub topics: Vec<Topic>,
-    pub missing: Vec<(String, Failure)>,
+    pub missing: Vec<(String, OperationError)>,
 }
 
 /// Finds the topics with one request, or two where a name is unknown. Patterns leave internal topics out.
-pub async fn select(cluster: &Cluster, given: &[String]) -> Result<Selected, Failure> {
+pub async fn select(cluster: &Cluster, given: &[String]) -> Result<Selected, OperationError> {
     let names: Vec<&str> = given.iter().map(String::as_str).collect();
     let are_names = Patterns::new(given).are_names();
     let mut metadata = cluster.metadata(if are_names { Topics::Named(&names) } else { Topics::All }).await?;
@@ -35,7 +31,12 @@ pub async fn select(cluster: &Cluster, given: &[String]) -> Result<Selected, Fai
         (
             (*name).to_owned(),
             refused.map_or_else(
-                || unknown(name, &metadata, position < SUGGESTIONS_MAX),
+                || {
+                    Subject::Topic.unknown(
+                        name,
+                        (position < SUGGESTIONS_MAX && !is_pattern(name)).then(|| metadata.topics.keys()),
+                    )
+                },
                 |code| refused_topic(name, *code),
             ),
         )
@@ -44,19 +45,6 @@ pub async fn select(cluster: &Cluster, given: &[String]) -> Result<Selected, Fai
     Ok(Selected { topics: chosen.names.iter().filter_map(|name| metadata.topics.remove(name)).collect(), missing })
 }
 
-fn unknown(name: &str, metadata: &Metadata, suggests: bool) -> Failure {
-    if crate::patterns::is_pattern(name) {
-        let problem = Problem::error(Code::NoTopic, format!("no topic matches `{}`", escaped(name)));
-        return Failure::new(problem.fix("list the topics: chronik-server topic list"), Exit::NotFound);
-    }
-    let fix = match suggests.then(|| closest(name, metadata.topics.keys().map(String::as_str))).flatten() {
-        Some(nearest) => format!("did you mean `{}`?", escaped(nearest)),
-        None => "list the topics: chronik-server topic list".to_owned(),
-    };
-    let problem = Problem::error(Code::NoTopic, format!("topic `{}` does not exist", escaped(name))).fix(fix);
-    Failure::new(problem, Exit::NotFound)
-}
-
-fn refused_topic(name: &str, code: i16) -> Failure {
+fn refused_topic(name: &str, code: i16) -> OperationError {
     refusal(format!("topic `{}` cannot be described", escaped(name)), code, None)
 }

@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, Metadata, OffsetQuery, Topics};
-use chronik_config::{Code, Problem};
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::connection::Failure;
-use crate::exit::Exit;
+use crate::OperationError;
 
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns when every partition of these topics has a leader that answers for it.
-pub async fn wait(cluster: &Cluster, topics: &[String]) -> Result<(), Failure> {
+pub async fn wait(cluster: &Cluster, topics: &[String]) -> Result<(), OperationError> {
     if topics.is_empty() {
         return Ok(());
     }
@@ -36,7 +34,7 @@ fn has_leaders(metadata: &Metadata, topics: usize) -> bool {
 }
 
 /// A leader may hear of its new partition a moment after other brokers do.
-async fn leaders_answer(cluster: &Cluster, metadata: &Metadata) -> Result<(), Failure> {
+async fn leaders_answer(cluster: &Cluster, metadata: &Metadata) -> Result<(), OperationError> {
     let partitions = metadata.topics.values().flat_map(|topic| {
         topic.partitions.iter().map(|partition| ((topic.name.clone(), partition.index), OffsetQuery::LATEST))
     });
@@ -47,11 +45,8 @@ async fn leaders_answer(cluster: &Cluster, metadata: &Metadata) -> Result<(), Fa
     }
 }
 
-fn not_ready(why: &str) -> Failure {
-    let problem = Problem::error(Code::NoLeader, "the topics exist, and cannot be used yet")
-        .why(why)
-        .fix("look at the cluster: chronik-server cluster status; to wait longer: --timeout 2m");
-    Failure::new(problem, Exit::StillRunning)
+fn not_ready(why: &str) -> OperationError {
+    OperationError::NotReady { why: why.to_owned() }
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@ fn queries_are_understood_as_written_on_the_right() {
         ("value.:*", "NOT value:null"),
         ("partition:3 offset:[100 TO 200}", "partition:3 AND offset:[100 TO 199]"),
         ("timestamp:>-15m", "timestamp:[2026-12-20T10:00:00.001Z TO *]"),
+        ("timestamp:>=20261220T101538Z", "timestamp:[2026-12-20T10:15:38.000Z TO *]"),
         ("timestamp:2026-12-20", "timestamp:[2026-12-20T00:00:00.000Z TO 2026-12-20T23:59:59.999Z]"),
         ("amount:>=1e2 amount:{* TO 5.50}", "amount:[100 TO *] AND amount:[* TO 5.5}"),
         ("due:<2026-12-20 name:[a TO b]", r#"due:[* TO 2026-12-20T00:00:00.000Z} AND name:["a" TO "b"]"#),

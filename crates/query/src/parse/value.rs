@@ -19,7 +19,10 @@ impl<'a> Parser<'a> {
         if let Some(name) = name
             && let Some((low, high)) = self.range()?
         {
-            return self.refused_from(start, clause::range(&name.target, low, high, &self.time_of(), Range::native));
+            return self.refused_from(
+                start,
+                clause::range(&name.target, low, high, &self.time_of(&name.target), Range::native),
+            );
         }
         let rest = self.scanner.rest();
         match name {
@@ -30,7 +33,7 @@ impl<'a> Parser<'a> {
             }
             Some(name) if self.scanner.eat("=") => {
                 let text = self.operand("")?;
-                self.refused_from(start, clause::whole(&name.target, text.glob, false, &self.time_of()))
+                self.refused_from(start, clause::whole(&name.target, text.glob, false, &self.time_of(&name.target)))
             }
             _ => {
                 let text = self.operand("")?;
@@ -60,7 +63,7 @@ impl<'a> Parser<'a> {
                     _ => "search for punctuation with `~\"->\"`, or for a whole value with `field:=\"…\"`",
                 },
             }),
-            _ => clause::whole(target, text.glob, false, &self.time_of()),
+            _ => clause::whole(target, text.glob, false, &self.time_of(target)),
         }
     }
 
@@ -119,7 +122,7 @@ impl<'a> Parser<'a> {
             if !self.scanner.eat(",") {
                 let start = self.scanner.at();
                 let text = self.operand(",]")?;
-                let clause = clause::whole(&name.target, text.glob, false, &self.time_of());
+                let clause = clause::whole(&name.target, text.glob, false, &self.time_of(&name.target));
                 alternatives.push(self.refused_from(start, clause)?);
             }
         }
@@ -177,9 +180,9 @@ impl<'a> Parser<'a> {
         Ok(text)
     }
 
-    fn time_of(&self) -> impl Fn(&Limit<Vec<u8>>, bool) -> Option<i64> + use<'a> {
+    fn time_of<'t>(&self, target: &'t Target) -> impl Fn(&Limit<Vec<u8>>, bool) -> Option<i64> + use<'a, 't> {
         let now_ms = self.now_ms;
-        move |limit, _| clause::plain_time(&limit.value, now_ms)
+        move |limit, _| clause::plain_time(target, &limit.value, now_ms)
     }
 
     pub(super) fn refused_from<T>(&self, start: usize, result: Result<T, Refusal>) -> Result<T, QueryError> {

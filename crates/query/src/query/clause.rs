@@ -16,9 +16,13 @@ pub(crate) struct Refusal {
 pub(crate) type TimeOf<'a> = &'a dyn Fn(&Limit<Vec<u8>>, bool) -> Option<i64>;
 
 /// Reads the times of the query language.
-pub fn plain_time(text: &[u8], now_ms: i64) -> Option<i64> {
+pub(crate) fn plain_time(target: &Target, text: &[u8], now_ms: i64) -> Option<i64> {
     let text = str::from_utf8(text).ok()?;
-    time::absolute(text).or_else(|| time::relative(text, now_ms))
+    match target {
+        Target::Position(_) => time::parse(text, now_ms),
+        // A field that holds `20261220T1015` or `250ms` is compared as text.
+        Target::Content(_) => time::absolute(text).or_else(|| time::relative(text, now_ms)),
+    }
 }
 
 /// Searches for a phrase. Returns `None` if the text has no word.
@@ -80,7 +84,8 @@ pub(crate) fn whole(target: &Target, text: Glob, ignores_case: bool, time_of: Ti
         (Target::Position(coordinate), Some(bytes)) => {
             let limit = Limit { value: bytes.to_vec(), is_included: true };
             let (first, _) = position(*coordinate, &limit, false, time_of)?;
-            let is_date = *coordinate == Coordinate::Timestamp && matches!(bytes, [_, _, _, _, b'-', _, _, b'-', _, _]);
+            let is_date = *coordinate == Coordinate::Timestamp
+                && matches!(bytes.strip_prefix(b"@").unwrap_or(bytes), [_, _, _, _, b'-', _, _, b'-', _, _]);
             let last = if is_date { first + DAY_MS - 1 } else { position(*coordinate, &limit, true, time_of)?.0 };
             Ok(Expr::position(*coordinate, Some((first, true)), Some((last, true))))
         }

@@ -1,6 +1,6 @@
 //! The settings of a cluster whose nodes find each other without `[[peers]]`.
 
-use chronik_registry::{Product, RegistryConfig};
+use chronik_discovery::{Product, RegistryConfig};
 
 use super::{Dns, HostPort};
 

@@ -10,9 +10,9 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use chronik_client::Cluster;
-use chronik_command::connection::Failure;
-use chronik_command::position::now_ms;
+use chronik_operations::OperationError;
 use chronik_operations::groups::gather::{Group, Parts};
+use chronik_units::time::now_ms;
 use tokio::time::{Instant, sleep};
 
 use super::survey::{Survey, lag_ms};
@@ -134,6 +134,6 @@ async fn keep_sampling(survey: &Survey, watched: &Weak<RefCell<Samples>>) {
     }
 }
 
-async fn sample(survey: &Survey) -> Result<Vec<Group>, Failure> {
+async fn sample(survey: &Survey) -> Result<Vec<Group>, OperationError> {
     survey.measure(survey.list().await?.0, Parts::Offsets).await
 }

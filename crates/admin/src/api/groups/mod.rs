@@ -8,12 +8,12 @@ mod survey;
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::Cluster;
-use chronik_command::position::now_ms;
-use chronik_lines::timestamp::rfc3339;
 use chronik_operations::groups::catalogue::Listed;
 use chronik_operations::groups::gather::{Group, Partition, Parts, total_lag};
 use chronik_operations::groups::members::Member;
 use chronik_operations::groups::{changes, lag};
+use chronik_units::time::now_ms;
+use chronik_units::time::rfc3339;
 use serde_json::{Value, json};
 
 use super::lists::{Listing, choice};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Metadata, Topic};
-use chronik_command::connection::Failure;
+use chronik_operations::OperationError;
 use chronik_operations::groups::gather::{Group, Parts, total_lag};
 use chronik_operations::groups::lag;
 use serde_json::{Value, json};
@@ -37,7 +37,7 @@ pub(in crate::api) async fn worst_lags(
     }
     let (mut groups, warnings) = match readers(request, cluster, |topic, _| topics.contains(topic)).await {
         Ok(found) => found,
-        Err(failure) => (Vec::new(), vec![format!("the lags are missing: {}", failure.problem.what)]),
+        Err(failure) => (Vec::new(), vec![format!("the lags are missing: {}", failure.summary())]),
     };
     lag::measure_in(cluster, metadata, &mut groups).await;
     let mut by_topic: BTreeMap<String, WorstLag> = BTreeMap::new();
@@ -123,7 +123,7 @@ async fn readers(
     request: &Request,
     cluster: &Cluster,
     is_wanted: impl Fn(&str, i32) -> bool,
-) -> Result<(Vec<Group>, Vec<String>), Failure> {
+) -> Result<(Vec<Group>, Vec<String>), OperationError> {
     let survey = Survey::of(request, cluster);
     let (listed, warnings) = survey.list().await?;
     let mut groups = survey.describe(listed, Parts::Offsets).await?;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, ErrorCode, Topics, code_text};
-use chronik_command::position::Position;
 use chronik_operations::groups::changes::{self, Codes};
 use chronik_operations::groups::committed::Offsets;
 use chronik_operations::groups::gather::Group;
 use chronik_operations::groups::plan::{Step, Target, plan};
 use chronik_operations::groups::share;
 use chronik_operations::partitions::{PartitionId, Partitions};
+use chronik_operations::position::Position;
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};

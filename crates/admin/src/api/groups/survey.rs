@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use chronik_client::{Cluster, ErrorCode, Topics};
-use chronik_command::broker_error::refusal;
-use chronik_command::connection::Failure;
 use chronik_node::{Caller, Gateway};
 use chronik_operations::groups::catalogue::{self, Catalogue, Listed};
 use chronik_operations::groups::gather::{Group, Parts, ask_coordinators};
 use chronik_operations::groups::lag;
 use chronik_operations::groups::members::Membership;
+use chronik_operations::{OperationError, refusal};
 use chronik_state::access::acl::{Operation, Resource};
 
 use crate::api::{Problem, Request};
@@ -31,7 +30,7 @@ impl Survey {
     }
 
     /// Returns the groups by name, and a warning for each node that has not listed its own.
-    pub(super) async fn list(&self) -> Result<(Vec<Listed>, Vec<String>), Failure> {
+    pub(super) async fn list(&self) -> Result<(Vec<Listed>, Vec<String>), OperationError> {
         let cluster = self.cluster.with_total_timeout(LIST_WITHIN);
         let brokers = cluster.metadata(Topics::None).await?;
         let Catalogue { groups, silent, .. } = Catalogue::of_brokers(&cluster, &brokers).await?;
@@ -59,7 +58,7 @@ impl Survey {
     }
 
     /// Describes these groups, in their order, without their lag.
-    pub(super) async fn describe(&self, listed: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, Failure> {
+    pub(super) async fn describe(&self, listed: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, OperationError> {
         let are_open: Vec<bool> = listed.iter().map(|group| self.may_describe(&group.name)).collect();
         let mut is_open = are_open.iter();
         let (open, closed): (Vec<_>, Vec<_>) = listed.into_iter().partition(|_| is_open.next() == Some(&true));
@@ -69,7 +68,7 @@ impl Survey {
     }
 
     /// The same with their lag.
-    pub(super) async fn measure(&self, listed: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, Failure> {
+    pub(super) async fn measure(&self, listed: Vec<Listed>, parts: Parts) -> Result<Vec<Group>, OperationError> {
         let mut groups = self.describe(listed, parts).await?;
         lag::measure(&self.cluster, &mut groups).await?;
         Ok(groups)

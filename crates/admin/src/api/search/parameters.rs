@@ -227,12 +227,10 @@ impl Time {
     fn resolve(&self, name: &str, now_ms: i64) -> Result<i64, Problem> {
         match self {
             Time::Milliseconds(time_ms) => Ok(*time_ms),
-            Time::Text(text) => {
-                chronik_query::plain_time(text.as_bytes(), now_ms).or(text.parse().ok()).ok_or_else(|| {
-                    Problem::bad_request(format!("`{name}` is not a time"))
-                        .fix("write `-15m`, `2026-12-20`, `2026-12-20T10:00:00Z` or milliseconds since 1970")
-                })
-            }
+            Time::Text(text) => chronik_units::time::parse(text, now_ms).or(text.parse().ok()).ok_or_else(|| {
+                Problem::bad_request(format!("`{name}` is not a time"))
+                    .fix("write `-15m`, `2026-12-20`, `2026-12-20T10:00:00Z` or milliseconds since 1970")
+            }),
         }
     }
 }
@@ -278,9 +276,7 @@ fn of_url(request: &Request) -> Result<Value, Problem> {
                 continue;
             }
             "q" => ("query", text.into()),
-            "since" if chronik_query::plain_time(format!("-{text}").as_bytes(), 0).is_some() => {
-                ("from", format!("-{text}").into())
-            }
+            "since" if chronik_units::quantity::duration_ms(text).is_some() => ("from", format!("-{text}").into()),
             "since" => ("from", text.into()),
             "from" | "to" | "order" | "cursor" | "count" | "isolation" | "coverage" | "format" => (name, text.into()),
             "limit" | "facet_size" | "value_bytes_max" | "rate_max" => (name, number()?.into()),

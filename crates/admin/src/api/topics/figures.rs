@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use chronik_client::{ActivityQuery, Cluster, Partition};
-use chronik_command::position::now_ms;
-use chronik_lines::timestamp::rfc3339;
 use chronik_operations::activity::{self, Probe};
 use chronik_operations::sizes::Sizes;
 use chronik_state::access::acl::{Operation, Resource};
+use chronik_units::time::now_ms;
+use chronik_units::time::rfc3339;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 

@@ -85,7 +85,7 @@ async fn list(request: Request) -> Result<Answer, Problem> {
     let unknown = page.items.iter().filter(|row| !row.figures.has_records()).map(|row| row.topic.name.as_str());
     let unknown = Vec::from_iter(unknown);
     if !unknown.is_empty() {
-        let topics = chronik_command::text::listed("topic", &unknown);
+        let topics = chronik_units::text::listed("topic", &unknown);
         page.warnings
             .push(format!("the figures of {topics} are unknown: not all partitions have a leader that answers"));
     }

@@ -4,18 +4,13 @@ use std::time::Duration;
 
 use chronik_client::members::{Action, MemberCommand, MemberNode, MemberReport, RaftRole, Stage};
 use chronik_config::{Code, Problem};
-use tokio::time::sleep;
 
 use super::client::MemberClient;
 use super::nodes::{find, stage};
 use super::progress::Progress;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::interrupt::interrupted;
-
-/// For each report the metadata leader asks all nodes for their sizes, so the pause grows with long work.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+use crate::follow::until_done;
 
 /// Keeps `report` up to date until the work ends, the timeout passes, or a signal arrives.
 pub(super) async fn follow(
@@ -24,23 +19,17 @@ pub(super) async fn follow(
     report: &mut MemberReport,
     timeout: Option<Duration>,
 ) -> Result<Exit, Failure> {
-    let polling = async {
-        let (mut progress, mut pause) = (Progress::new(), PAUSE_MIN);
-        while let Some(phase) = phase(command, report)? {
-            progress.show(&phase, report);
-            sleep(pause).await;
-            pause = PAUSE_MAX.min(pause + pause / 8);
+    if phase(command, report)?.is_none() {
+        return Ok(Exit::Done);
+    }
+    let (mut progress, mut is_stale) = (Progress::new(), false);
+    let is_done = async || {
+        if std::mem::replace(&mut is_stale, true) {
             *report = client.describe().await?;
         }
-        Ok(Exit::Done)
+        Ok(phase(command, report)?.inspect(|phase| progress.show(phase, report)).is_none())
     };
-    tokio::select! {
-        // The signal handlers are installed before the first line of progress.
-        biased;
-        Ok(()) = interrupted() => Ok(Exit::Interrupted),
-        outcome = polling => outcome,
-        () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => Ok(Exit::StillRunning),
-    }
+    until_done(timeout, is_done).await
 }
 
 /// Returns the present step of the work, or none if it is done. Fails if another command has reversed this one.

@@ -5,18 +5,16 @@ use std::time::Duration;
 
 use chronik_client::members::MemberReport;
 use chronik_client::{Cluster, Topics};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::plan::Plan;
 use super::requests;
 use crate::cluster::members::progress::Progress;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::interrupt::interrupted;
+use crate::follow::until_done;
 use crate::partitions::{self, PartitionId};
 
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A node's metadata may be this much behind the list of moves, which comes from the metadata leader.
 const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
 
@@ -34,19 +32,9 @@ pub(super) async fn follow(
     plan: &Plan,
     timeout: Option<Duration>,
 ) -> Result<(Exit, BTreeMap<PartitionId, End>), Failure> {
-    let mut ended = BTreeMap::new();
-    let exit = tokio::select! {
-        biased;
-        Ok(()) = interrupted() => Exit::Interrupted,
-        () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => Exit::StillRunning,
-        polled = poll(cluster, plan, &mut ended) => polled.map(|()| Exit::Done)?,
-    };
-    Ok((exit, ended))
-}
-
-async fn poll(cluster: &Cluster, plan: &Plan, ended: &mut BTreeMap<PartitionId, End>) -> Result<(), Failure> {
-    let (mut progress, mut pause, mut differs_since) = (Progress::new(), PAUSE_MIN, BTreeMap::new());
-    loop {
+    let mut ended = BTreeMap::<PartitionId, End>::new();
+    let (mut progress, mut differs_since) = (Progress::new(), BTreeMap::new());
+    let is_done = async || {
         let open: Vec<&PartitionId> = plan.keys().filter(|id| !ended.contains_key(*id)).collect();
         let now = partitions::refresh(cluster, open.iter().copied()).await?;
         let mut moves = requests::list(cluster).await?;
@@ -60,7 +48,7 @@ async fn poll(cluster: &Cluster, plan: &Plan, ended: &mut BTreeMap<PartitionId, 
             }
         }
         if ended.len() == plan.len() {
-            return Ok(());
+            return Ok(true);
         }
         moves.retain(|id, _| plan.contains_key(id));
         let running = cluster.metadata(Topics::None).await?.brokers;
@@ -74,7 +62,7 @@ async fn poll(cluster: &Cluster, plan: &Plan, ended: &mut BTreeMap<PartitionId, 
             ..MemberReport::default()
         };
         progress.show("moving", &report);
-        sleep(pause).await;
-        pause = PAUSE_MAX.min(pause + pause / 8);
-    }
+        Ok(false)
+    };
+    Ok((until_done(timeout, is_done).await?, ended))
 }

@@ -14,14 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::Cluster;
 use chronik_config::{Code, Problem, Severity};
+use chronik_operations::OperationError;
 use chronik_operations::moves as requests;
+use chronik_operations::topics::named::{Selected, select};
 use serde_json::{Value as Json, json};
 
 use crate::arguments::OldFlags;
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::named_topics::{Selected, select};
 use crate::partitions::{self, PartitionId, named};
 use crate::{listing, print};
 use arguments::MoveArguments;
@@ -90,9 +91,9 @@ async fn cancel(arguments: &MoveArguments, file: Option<&Plan>, cluster: &Cluste
         remove_throttle(cluster, still.into_iter().filter(|id| !refused.contains_key(*id))).await;
     }
     let done = if arguments.dry_run { "would be cancelled" } else { "cancelled" };
-    let rows = moves
-        .iter()
-        .map(|(id, moving)| (row(id, &moving.origin(), &moving.target()), refused.remove(id).map_or(Ok(done), Err)));
+    let rows = moves.iter().map(|(id, moving)| {
+        (row(id, &moving.origin(), &moving.target()), refused.remove(id).map_or(Ok(done), |error| Err(error.into())))
+    });
     Ok(listing::finish(&COLUMNS, rows.collect(), arguments.output.output))
 }
 
@@ -126,7 +127,7 @@ async fn start(arguments: &MoveArguments, file: Option<&Plan>, cluster: &Cluster
     }
     let rows = plan.iter().map(|(id, target)| {
         let result = match (refused.remove(id), ended.get(id)) {
-            (Some(failure), _) => Err(failure),
+            (Some(failure), _) => Err(failure.into()),
             (None, Some(End::Arrived)) => Ok("moved"),
             (None, Some(End::Overruled)) => Err(overruled(id)),
             (None, None) if !moving.contains_key(id) => Ok("unchanged"),
@@ -145,7 +146,7 @@ async fn begin(
     moving: &Plan,
     present: &Plan,
     moves: &Moves,
-) -> Result<BTreeMap<PartitionId, Failure>, Failure> {
+) -> Result<BTreeMap<PartitionId, OperationError>, Failure> {
     let heading = |id: &PartitionId| moves.get(id).map_or_else(|| present[id].clone(), requests::Move::target);
     let shrinking: Vec<_> = moving.keys().filter(|id| moving[*id].len() < heading(id).len()).collect();
     let change = format!("lower the number of replicas of {}", named(shrinking.iter().copied()));
@@ -157,7 +158,7 @@ async fn begin(
         throttle::set(cluster, &leaders.collect(), rate).await?;
     }
     // A move is requested again even if it is under way: after an unclean election it waits for that.
-    requests::alter(cluster, &moving.iter().map(|(id, target)| (id, Some(target))).collect::<Vec<_>>()).await
+    Ok(requests::alter(cluster, &moving.iter().map(|(id, target)| (id, Some(target))).collect::<Vec<_>>()).await?)
 }
 
 /// Returns the present replicas of the partitions of `--topic` or `--file`; none without these options.
@@ -172,7 +173,7 @@ async fn selected(arguments: &MoveArguments, file: Option<&Plan>, cluster: &Clus
     let names: Vec<String> = partitions::by_topic(file.keys()).into_keys().map(str::to_owned).collect();
     let Selected { topics, missing } = select(cluster, &names).await?;
     if let Some((_, failure)) = missing.into_iter().next() {
-        return Err(failure);
+        return Err(failure.into());
     }
     let topics: BTreeMap<_, _> = topics.iter().map(|topic| (&topic.name, topic)).collect();
     let replicas = file.keys().map(|id| {

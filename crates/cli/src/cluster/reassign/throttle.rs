@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
+use chronik_operations::settings::{self, Change, Resource};
 
 use super::plan::Plan;
 use crate::connection::Failure;
 use crate::partitions::{PartitionId, by_topic};
-use crate::setting::requests::{self, Change, Resource};
 
 const RATE: &str = "leader.replication.throttled.rate";
 const REPLICAS: &str = "leader.replication.throttled.replicas";
@@ -40,7 +40,8 @@ pub(super) async fn remove(cluster: &Cluster, partitions: impl Iterator<Item = &
 }
 
 async fn change_rate(cluster: &Cluster, node: i32, value: Option<String>) -> Result<(), Failure> {
-    requests::alter(cluster, &[(Resource::Broker(node), vec![Change { name: RATE.to_owned(), value }])], false).await
+    Ok(settings::alter(cluster, &[(Resource::Broker(node), vec![Change { name: RATE.to_owned(), value }])], false)
+        .await?)
 }
 
 /// Replaces the entries of these partitions. Returns whether a list has changed.
@@ -55,7 +56,8 @@ async fn change_lists(cluster: &Cluster, leaders: &Plan) -> Result<bool, Failure
         Some((Resource::Topic(topic.clone()), vec![Change { name: REPLICAS.to_owned(), value }]))
     });
     let changed: Vec<_> = changed.collect();
-    requests::alter(cluster, &changed, false).await.map(|()| !changed.is_empty())
+    settings::alter(cluster, &changed, false).await?;
+    Ok(!changed.is_empty())
 }
 
 fn replaced(list: &str, leaders: &BTreeMap<i32, &[i32]>) -> String {
@@ -70,8 +72,8 @@ fn replaced(list: &str, leaders: &BTreeMap<i32, &[i32]>) -> String {
 
 async fn lists(cluster: &Cluster, topics: impl Iterator<Item = &str>) -> Result<BTreeMap<String, String>, Failure> {
     let resources: Vec<Resource> = topics.map(|topic| Resource::Topic(topic.to_owned())).collect();
-    let described = requests::describe(cluster, &resources, Some(REPLICAS)).await?;
-    let list = |configs: Vec<requests::Config>| configs.into_iter().find_map(|config| config.value).unwrap_or_default();
+    let described = settings::describe(cluster, &resources, Some(REPLICAS)).await?;
+    let list = |configs: Vec<settings::Config>| configs.into_iter().find_map(|config| config.value).unwrap_or_default();
     Ok(described.into_iter().map(|(topic, configs)| (topic, list(configs))).collect())
 }
 

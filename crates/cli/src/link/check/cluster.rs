@@ -2,13 +2,14 @@
 
 use chronik_client::messages::{DescribeDelegationTokenRequest, ListConfigResourcesRequest};
 use chronik_client::{ApiKey, Cluster, ClusterError, Metadata, To, Versions, message};
+use chronik_operations::acls::{known_acl, read_acls};
+use chronik_operations::configs::{BROKER, CLIENT_METRICS, GROUP, describe};
 use chronik_operations::credentials;
+use chronik_operations::groups::{self, Wanted};
+use chronik_operations::quotas::read_quotas;
 use chronik_operations::transactions::Catalogue;
+use chronik_operations::{OperationError, if_served};
 use chronik_state::link::is_fence;
-use chronik_transfer::access::{known_acl, read_acls, read_quotas};
-use chronik_transfer::configs::{BROKER, CLIENT_METRICS, GROUP, describe};
-use chronik_transfer::groups::{self, Wanted};
-use chronik_transfer::{TransferError, if_served};
 
 use super::findings::Findings;
 use super::findings::Level::{Blocker, Note, Warning};
@@ -130,7 +131,7 @@ async fn settings(cluster: &Cluster, metadata: &Metadata, findings: &mut Finding
             GROUP => ("group config", "DescribeConfigs on the groups"),
             _ => ("client metrics config", "DescribeConfigs on the cluster"),
         };
-        let described: Result<_, TransferError> =
+        let described: Result<_, OperationError> =
             async { describe(cluster, kind, &[&name]).await?.pop().transpose() }.await;
         let Some(described) = findings.answer(Note, noun, right, described) else {
             refused.push(kind);

@@ -1,10 +1,10 @@
 //! Compares the settings of the source's brokers that clients notice, and that a link does not copy.
 
 use chronik_client::{Cluster, Metadata};
+use chronik_operations::OperationError;
+use chronik_operations::acls::{read_acls, read_enforced_acls};
+use chronik_operations::configs::{BROKER, describe};
 use chronik_state::metadata::configs::{ConfigMap, broker_config};
-use chronik_transfer::TransferError;
-use chronik_transfer::access::{read_acls, read_enforced_acls};
-use chronik_transfer::configs::{BROKER, describe};
 
 use super::Here;
 use super::findings::Findings;
@@ -66,7 +66,7 @@ pub(super) async fn check(source: &Source, metadata: &Metadata, here: Option<&He
     }
 }
 
-async fn settings(cluster: &Cluster, metadata: &Metadata) -> Result<ConfigMap, TransferError> {
+async fn settings(cluster: &Cluster, metadata: &Metadata) -> Result<ConfigMap, OperationError> {
     let broker = metadata.brokers.keys().next().map(i32::to_string).unwrap_or_default();
     Ok(describe(cluster, BROKER, &[&broker]).await?.pop().transpose()?.unwrap_or_default().effective)
 }

@@ -6,7 +6,7 @@ use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_client::messages::{FetchRequest, FetchResponse};
 use chronik_client::records::{BatchError, Batches};
 use chronik_client::{Cluster, OffsetQuery, To, Topic, Versions, message};
-use chronik_transfer::{TransferError, offsets};
+use chronik_operations::{OperationError, offsets};
 use futures_util::{StreamExt, stream};
 
 use super::findings::Findings;
@@ -67,7 +67,7 @@ async fn read(
     partition: i32,
     mut left: Range<i64>,
     reads_all: bool,
-) -> Result<Reading, TransferError> {
+) -> Result<Reading, OperationError> {
     let (fetches, max_bytes) = if reads_all { (usize::MAX, FETCH_BYTES) } else { (START_FETCHES, START_BYTES) };
     for _ in 0..fetches {
         if left.is_empty() {
@@ -94,11 +94,11 @@ async fn read(
             response.responses.iter().flat_map(|topic| &topic.partitions).next().map_or(0, |answer| answer.error_code)
         };
         let response = source.ask(To::Leader { topic, partition }, &request, Versions::new(4, 12), code).await?;
-        chronik_transfer::check("read the records", code(&response), None)?;
+        chronik_operations::check("read the records", code(&response), None)?;
         let answer = response.responses.iter().flat_map(|topic| &topic.partitions).next();
         match end_of(answer.and_then(|answer| answer.records.as_deref()).unwrap_or_default()) {
             Ok(end) if end > left.start => left.start = end,
-            Ok(_) => return Err(TransferError::NotYet("the source has returned no batch".to_owned())),
+            Ok(_) => return Err(OperationError::NotYet("the source has returned no batch".to_owned())),
             Err(error) => return Ok(Reading::Unreadable(error)),
         }
     }

@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::messages::MetadataRequest;
 use chronik_client::{Cluster, ClusterError, Metadata, To, Topic, Versions, message};
+use chronik_operations::configs::{BROKER, Described, TOPIC, describe};
+use chronik_operations::patterns::is_pattern;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::link::{
     ConfigFate, INHERITED_CONFIGS, MIRROR_CONFIG, ORIGIN_CONFIG, config_fate, modernize_configs,
 };
 use chronik_state::metadata::schemas::VALIDATE_CONFIG;
 use chronik_state::metadata::topic_name;
-use chronik_transfer::configs::{BROKER, Described, TOPIC, describe};
 
 use super::Here;
 use super::findings::Findings;
 use super::findings::Level::{Blocker, Note, Warning};
 use crate::link::source::{Source, is_compacted, is_tiered};
-use crate::patterns::is_pattern;
 use crate::text::counted;
 
 /// The bit of Read in the authorized operations of a topic (KIP-430).

@@ -6,11 +6,11 @@ use chronik_client::links::{Cause, LinkQuery, PartitionState, SourceTopic, Topic
 use chronik_client::{Cluster, To, Topics};
 use chronik_config::{Code, Problem};
 use chronik_operations::links::{LinkStatus, LinksStatus, is_opened};
+use chronik_operations::patterns::Patterns;
 
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::link::source::{Source, at_source, no_link, several_links};
-use crate::patterns::Patterns;
 use crate::text::{escaped, listed};
 
 /// A topic of this cluster, and the topic that was opened from it.
@@ -43,7 +43,7 @@ pub(super) async fn find(
     }
     let link = link_to(source, &status.links)?;
     let report =
-        chronik_transfer::links::report(&source.cluster, To::Any, LinkQuery::default()).await.map_err(at_source)?;
+        chronik_operations::links::report(&source.cluster, To::Any, LinkQuery::default()).await.map_err(at_source)?;
     let states: BTreeMap<&str, &TopicState> =
         status.topics.iter().map(|status| (&*status.topic.name, &status.topic)).collect();
     let (mut pairs, mut newer) = (BTreeMap::new(), Vec::new());

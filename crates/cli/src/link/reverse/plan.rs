@@ -7,14 +7,14 @@ use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
 use chronik_client::links::{Kept, SourceTopic, TopicCommand};
 use chronik_client::{Cluster, OffsetQuery, Topic};
 use chronik_config::{Code, Problem};
+use chronik_operations::configs::{TOPIC, describe};
+use chronik_operations::epochs::{self, Question};
+use chronik_operations::{OperationError, offsets, patiently};
 use chronik_state::link::{
     self, FormerPartition, Mark, MirrorPartition, OpenedPartition, READ_ONLY_CONFIG, plan_reversal,
 };
 use chronik_state::metadata::configs::is_true;
 use chronik_state::partition::epochs::EpochEnd;
-use chronik_transfer::configs::{TOPIC, describe};
-use chronik_transfer::epochs::{self, Question};
-use chronik_transfer::{TransferError, offsets, patiently};
 
 use super::pairs::Pair;
 use crate::connection::Failure;
@@ -124,12 +124,12 @@ async fn opened_partitions(
     source: &Cluster,
     topic: &Topic,
     pair: &Pair,
-) -> Result<BTreeMap<i32, OpenedPartition>, TransferError> {
+) -> Result<BTreeMap<i32, OpenedPartition>, OperationError> {
     let opened_epoch = |index| pair.partitions.get(&index)?.opened_epoch;
     let is_behind =
         |partition: &chronik_client::Partition| opened_epoch(partition.index) > Some(partition.leader_epoch);
     if topic.partitions.iter().any(is_behind) {
-        return Err(TransferError::NotYet(format!("a node does not know yet that topic `{}` is open", topic.name)));
+        return Err(OperationError::NotYet(format!("a node does not know yet that topic `{}` is open", topic.name)));
     }
     let ends = epoch_ends(source, topic, |index| Some(opened_epoch(index)? - 1)).await?;
     // After the ends: a log start that has moved meanwhile only makes the plan more careful.
@@ -155,7 +155,7 @@ async fn plan_partitions(
     opened: &BTreeMap<i32, OpenedPartition>,
     is_fenced: bool,
 ) -> Result<(Vec<PartitionPlan>, bool), Failure> {
-    let changing = || TransferError::NotYet(format!("topic `{}` is still changing", topic.name));
+    let changing = || OperationError::NotYet(format!("topic `{}` is still changing", topic.name));
     let configs = describe(cluster, TOPIC, &[&topic.name]).await?.pop().ok_or_else(changing)??.effective;
     let marked = epoch_ends(cluster, topic, |index| Some(opened.get(&index)?.mark?.source_epoch)).await?;
     let starts = log_starts(cluster, topic).await?;
@@ -200,7 +200,7 @@ async fn epoch_ends(
     cluster: &Cluster,
     topic: &Topic,
     epoch_of: impl Fn(i32) -> Option<i32>,
-) -> Result<BTreeMap<i32, EpochEnd>, TransferError> {
+) -> Result<BTreeMap<i32, EpochEnd>, OperationError> {
     let questions = topic.partitions.iter().filter_map(|partition| {
         Some(Question { topic: &topic.name, partition, epoch: epoch_of(partition.index).filter(|epoch| *epoch >= 0)? })
     });
@@ -211,7 +211,7 @@ async fn epoch_ends(
     Ok(ends)
 }
 
-async fn log_starts(cluster: &Cluster, topic: &Topic) -> Result<BTreeMap<i32, i64>, TransferError> {
+async fn log_starts(cluster: &Cluster, topic: &Topic) -> Result<BTreeMap<i32, i64>, OperationError> {
     let starts = offsets(cluster, std::slice::from_ref(topic), OffsetQuery::EARLIEST).await?;
     Ok(starts.into_iter().map(|((_, index), start)| (index, start)).collect())
 }
@@ -247,7 +247,7 @@ async fn scan(
             }
             Event::Short { .. } => {}
             Event::Moved { .. } => {
-                return Err(TransferError::NotYet(format!("topic `{name}` is deleting records")).into());
+                return Err(OperationError::NotYet(format!("topic `{name}` is deleting records")).into());
             }
         }
     }

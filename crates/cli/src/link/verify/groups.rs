@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::Cluster;
 use chronik_client::links::{Phase, TopicState};
+use chronik_operations::groups::{Members, Survey, Wanted, may_hide_groups, survey};
 use chronik_operations::links::is_opened;
-use chronik_transfer::groups::{Members, Survey, Wanted, may_hide_groups, survey};
 
 use super::Verdict;
 use crate::connection::Failure;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use chronik_client::links::{Phase, SourceTopic, TopicState};
 use chronik_client::{Cluster, Topic, Topics};
+use chronik_operations::configs::{Described, TOPIC, describe};
 use chronik_operations::links::LinksStatus;
 use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG};
-use chronik_transfer::configs::{Described, TOPIC, describe};
 
 use crate::connection::Failure;
 use crate::link::source::{Source, at_source, cluster_id};

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use chronik_client::Cluster;
 use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
 use chronik_config::{Code, Problem};
-use chronik_transfer::patiently;
+use chronik_operations::patiently;
 
 use super::comparison::{Comparison, Digest, Findings, Holder};
 use crate::connection::Failure;

@@ -10,7 +10,7 @@ use chronik_schema::{Framed, KEY_HEADER, Schema, SchemaId, VALUE_HEADER};
 const SCHEMAS_MAX: usize = 4096;
 
 /// The registry, as the decoder uses it.
-pub trait Schemas: Send + Sync {
+pub(crate) trait Schemas: Send + Sync {
     /// Fetches a schema, and blocks meanwhile. `subject` selects the context of the id.
     fn fetch(&self, id: SchemaId, subject: &str) -> Result<Schema, FetchError>;
 
@@ -19,7 +19,7 @@ pub trait Schemas: Send + Sync {
 }
 
 #[derive(Debug)]
-pub enum FetchError {
+pub(crate) enum FetchError {
     /// The registry has no usable schema with this id. Other records can be decoded.
     Unusable(String),
     /// The registry does not answer, or denies access. The implementation keeps the reason.
@@ -28,19 +28,19 @@ pub enum FetchError {
 
 /// Printing has to stop, because a schema could not be fetched.
 #[derive(Debug)]
-pub struct Unavailable;
+pub(crate) struct Unavailable;
 
 #[derive(Debug)]
-pub struct Undecoded<'a> {
-    pub topic: &'a str,
-    pub partition: i32,
-    pub offset: i64,
+pub(crate) struct Undecoded<'a> {
+    pub(crate) topic: &'a str,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
     /// `key` or `value`.
-    pub part: &'static str,
-    pub cause: &'a str,
+    pub(crate) part: &'static str,
+    pub(crate) cause: &'a str,
 }
 
-pub struct Decoder {
+pub(crate) struct Decoder {
     key: Option<Part>,
     value: Option<Part>,
     schemas: Arc<dyn Schemas>,
@@ -64,7 +64,7 @@ struct Part {
 }
 
 impl Decoder {
-    pub fn new(schemas: Arc<dyn Schemas>, decodes_keys: bool, decodes_values: bool) -> Decoder {
+    pub(crate) fn new(schemas: Arc<dyn Schemas>, decodes_keys: bool, decodes_values: bool) -> Decoder {
         let part = |name, header| Part { name, header, known: BTreeMap::new(), json: String::new() };
         Decoder {
             key: decodes_keys.then(|| part("key", KEY_HEADER)),

@@ -4,9 +4,9 @@ use std::io::Write;
 use std::str::FromStr;
 
 use chronik_client::records::Record;
+use chronik_units::time;
 
-use crate::timestamp;
-use crate::unescape::escape;
+use crate::record_text::unescape::escape;
 
 /// The timestamp of a record without a time.
 const NO_TIMESTAMP: i64 = -1;
@@ -14,7 +14,7 @@ const MEMORY: &str = "memory takes what is written";
 
 /// A format as its parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Format(Vec<Part>);
+pub(crate) struct Format(Vec<Part>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
@@ -33,15 +33,15 @@ enum Part {
 
 /// How bytes of records are written.
 #[derive(Clone, Debug, Default)]
-pub struct Style {
+pub(crate) struct Style {
     /// Escape what a terminal would obey.
-    pub is_terminal: bool,
-    pub null: String,
+    pub(crate) is_terminal: bool,
+    pub(crate) null: String,
 }
 
 impl Format {
     /// The value and a line feed.
-    pub fn values() -> Format {
+    pub(crate) fn values() -> Format {
         Format(vec![Part::Value, Part::Text(b"\n".to_vec())])
     }
 
@@ -56,7 +56,7 @@ impl Format {
                 Part::Value => style.write(out, record.value),
                 Part::Headers => write_headers(out, style, record),
                 Part::Time if record.timestamp_ms == NO_TIMESTAMP => style.write(out, None),
-                Part::Time => out.extend_from_slice(timestamp::rfc3339(record.timestamp_ms).as_bytes()),
+                Part::Time => out.extend_from_slice(time::rfc3339(record.timestamp_ms).as_bytes()),
                 Part::TimeMs => write!(out, "{}", record.timestamp_ms).expect(MEMORY),
                 Part::KeyBytes => write!(out, "{}", length(record.key)).expect(MEMORY),
                 Part::ValueBytes => write!(out, "{}", length(record.value)).expect(MEMORY),

@@ -11,13 +11,13 @@ use memchr::memmem::Finder;
 
 use super::decode::{Decoder, Unavailable};
 use super::format::{Format, Style};
-use crate::record_json;
+use crate::record_text::json;
 
 /// A printed record and its timestamp.
-pub type Kept = (i64, Vec<u8>);
+pub(crate) type Kept = (i64, Vec<u8>);
 
 /// The records that are printed, and how.
-pub struct Lines {
+pub(crate) struct Lines {
     /// None for documents.
     format: Option<Format>,
     style: Style,
@@ -29,18 +29,18 @@ pub struct Lines {
 
 impl Lines {
     /// Chooses the records that have `key` and contain `text`. Without a `format`, they are written as JSON.
-    pub fn new(format: Option<Format>, style: Style, key: Option<&str>, text: Option<&str>) -> Lines {
+    pub(crate) fn new(format: Option<Format>, style: Style, key: Option<&str>, text: Option<&str>) -> Lines {
         let text = text.map(|text| Finder::new(text).into_owned());
         Lines { format, style, key: key.map(Vec::from), text, decoder: None }
     }
 
-    pub fn with_decoder(self, decoder: Option<Decoder>) -> Lines {
+    pub(crate) fn with_decoder(self, decoder: Option<Decoder>) -> Lines {
         Lines { decoder: decoder.map(Box::new), ..self }
     }
 
     /// Appends the chosen records of `fetched` to `kept`, and keeps the last `count` of all.
     /// The inner error says that a schema could not be fetched.
-    pub fn append_last(
+    pub(crate) fn append_last(
         &mut self,
         fetched: &Fetched,
         kept: &mut VecDeque<Kept>,
@@ -109,7 +109,7 @@ impl Lines {
 
     /// Appends the record to `out` without choosing. `ids` are the schemas by which its key and its value were decoded.
     #[inline]
-    pub fn write(
+    pub(crate) fn write(
         &self,
         out: &mut Vec<u8>,
         topic: &str,
@@ -119,18 +119,18 @@ impl Lines {
     ) {
         match &self.format {
             Some(format) => format.write(out, &self.style, topic, partition, record),
-            None => record_json::write(out, topic, partition, record, ids),
+            None => json::write(out, topic, partition, record, ids),
         }
     }
 }
 
 /// Removes all records except the last `count`.
-pub fn keep_last(records: &mut VecDeque<Kept>, count: usize) {
+pub(crate) fn keep_last(records: &mut VecDeque<Kept>, count: usize) {
     records.drain(..records.len().saturating_sub(count));
 }
 
 /// Takes the latest records from the ends of the partitions, so that the order within each stays as it is.
-pub fn merge(mut partitions: Vec<VecDeque<Kept>>, count: usize) -> Vec<Vec<u8>> {
+pub(crate) fn merge(mut partitions: Vec<VecDeque<Kept>>, count: usize) -> Vec<Vec<u8>> {
     let end = |records: &VecDeque<Kept>, index: usize| records.back().map(|(timestamp_ms, _)| (*timestamp_ms, index));
     let mut ends: BinaryHeap<_> =
         partitions.iter().zip(0..).filter_map(|(records, index)| end(records, index)).collect();

@@ -1,6 +1,6 @@
 //! Decodes, filters, formats and prints the records of `consume`.
 
-pub mod decode;
-pub mod format;
-pub mod lines;
-pub mod printer;
+pub(crate) mod decode;
+pub(crate) mod format;
+pub(crate) mod lines;
+pub(crate) mod printer;

@@ -21,7 +21,7 @@ const OUTPUT_BYTES: usize = 64 << 10;
 
 /// Input of the printer.
 #[derive(Debug)]
-pub enum Job {
+pub(crate) enum Job {
     Print(Fetched),
     /// Write everything that came before, and say so.
     Flush(oneshot::Sender<()>),
@@ -29,7 +29,7 @@ pub enum Job {
 
 /// Why printing ended.
 #[derive(Debug)]
-pub enum Ended {
+pub(crate) enum Ended {
     /// There are no more records.
     Input,
     /// As many records as were wanted are printed.
@@ -48,11 +48,11 @@ pub enum Ended {
 
 /// The next offset of each partition, up to which everything is written.
 #[derive(Clone, Debug, Default)]
-pub struct Positions(Arc<Mutex<BTreeMap<(String, i32), i64>>>);
+pub(crate) struct Positions(Arc<Mutex<BTreeMap<(String, i32), i64>>>);
 
 impl Positions {
     /// Takes the offsets that were reached since the last call.
-    pub fn take(&self) -> BTreeMap<(String, i32), i64> {
+    pub(crate) fn take(&self) -> BTreeMap<(String, i32), i64> {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -63,7 +63,7 @@ impl Positions {
     }
 }
 
-pub struct Printer {
+pub(crate) struct Printer {
     lines: Lines,
     /// Records that are still wanted; none for all.
     left: Option<u64>,
@@ -74,12 +74,12 @@ pub struct Printer {
 }
 
 /// Standard output without a buffer of its own.
-pub fn standard_output() -> io::Result<File> {
+pub(crate) fn standard_output() -> io::Result<File> {
     io::stdout().as_fd().try_clone_to_owned().map(File::from)
 }
 
 /// Whether the reader of a pipe is gone. It is told by an error of its own, before anything is written.
-pub fn is_closed(output: &File) -> bool {
+pub(crate) fn is_closed(output: &File) -> bool {
     let mut descriptors = [PollFd::new(output, PollFlags::empty())];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
     let is_told = poll(&mut descriptors, Some(&now)).is_ok();
@@ -87,12 +87,12 @@ pub fn is_closed(output: &File) -> bool {
 }
 
 impl Printer {
-    pub fn new(lines: Lines, left: Option<u64>, output: File, positions: Positions) -> Printer {
+    pub(crate) fn new(lines: Lines, left: Option<u64>, output: File, positions: Positions) -> Printer {
         Printer { lines, left, output, buffer: Vec::new(), reached: BTreeMap::new(), positions }
     }
 
     /// Prints what comes, until there is no more or no need for it.
-    pub fn run(mut self, mut input: Receiver<Job>) -> Ended {
+    pub(crate) fn run(mut self, mut input: Receiver<Job>) -> Ended {
         if self.left == Some(0) {
             return Ended::Enough;
         }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chronik_client::records::{Header, Record};
+use chronik_units::suggest::closest;
+use chronik_units::time;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value as Json};
 
 use super::fields::Fields;
-use crate::encode::{Encoder, Encoders};
-use crate::suggest::closest;
-use crate::timestamp;
+use crate::record_text::encode::{Encoder, Encoders};
 
 const FIELDS: [&str; 8] =
     ["topic", "partition", "offset", "timestamp", "key", "value", "headers", "key_base64 or value_base64"];
@@ -99,7 +99,7 @@ fn partition(field: Json) -> Result<Option<i32>, String> {
 fn timestamp(field: Json) -> Result<i64, String> {
     let found = match &field {
         Json::Null => Some(-1),
-        Json::String(text) => timestamp::parse(text),
+        Json::String(text) => time::calendar(text).or_else(|| time::parse_or_infer(text, time::now_ms())),
         field => field.as_i64(),
     };
     if field.is_number() && found.is_some_and(|number| NOT_MILLISECONDS.contains(&number)) {

@@ -6,8 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chronik_client::records::Record;
 use chronik_schema::SchemaId;
-
-use crate::timestamp;
+use chronik_units::time;
 
 /// JSON numbers are exact below this everywhere (2^53).
 const EXACT_BELOW: i64 = 1 << 53;
@@ -43,8 +42,8 @@ pub(crate) fn write(out: &mut Vec<u8>, topic: &str, partition: i32, record: &Rec
 fn put_timestamp(out: &mut Vec<u8>, timestamp_ms: i64) {
     match timestamp_ms {
         -1 => out.extend_from_slice(b"null"),
-        timestamp_ms if timestamp::is_plain(timestamp_ms) => {
-            write!(out, "\"{}\"", timestamp::rfc3339(timestamp_ms)).expect(MEMORY);
+        timestamp_ms if time::has_plain_year(timestamp_ms) => {
+            write!(out, "\"{}\"", time::rfc3339(timestamp_ms)).expect(MEMORY);
         }
         timestamp_ms => write!(out, "{timestamp_ms}").expect(MEMORY),
     }

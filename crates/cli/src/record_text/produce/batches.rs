@@ -18,7 +18,7 @@ const UNFINISHED_BYTES_MAX: usize = 24 << 20;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Closed;
 
-pub struct Batches {
+pub(crate) struct Batches {
     partitions: Vec<Unfinished>,
     /// The place of the first record and the partition of each batch that has records.
     begun: BTreeSet<(u64, usize)>,
@@ -47,7 +47,7 @@ impl Unfinished {
 impl Batches {
     /// Batches for a topic with so many partitions, each up to `bytes_max` before it is compressed. Records without a key
     /// go to partition `sticky` first.
-    pub fn new(
+    pub(crate) fn new(
         partitions: usize,
         compression: Compression,
         bytes_max: usize,

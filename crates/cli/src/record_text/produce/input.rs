@@ -18,7 +18,7 @@ const UTF_16_MARKS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 
 /// The separator of records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Split {
+pub(crate) enum Split {
     /// Ends of lines as people's files have them: a carriage return before the line feed belongs to the end, and a byte
     /// order mark at the start of the file to no record.
     Lines,
@@ -30,7 +30,7 @@ pub enum Split {
 
 /// Why a file cannot be read on.
 #[derive(Debug, thiserror::Error)]
-pub enum InputError {
+pub(crate) enum InputError {
     #[error("cannot read {name}: {source}")]
     Io { name: String, source: io::Error },
     #[error("{name} is UTF-16")]
@@ -194,7 +194,7 @@ impl Input {
 }
 
 /// Files in their order; standard input where none is named.
-pub fn paths(named: &[PathBuf]) -> Vec<PathBuf> {
+pub(crate) fn paths(named: &[PathBuf]) -> Vec<PathBuf> {
     if named.is_empty() { vec![PathBuf::from("-")] } else { named.to_vec() }
 }
 

@@ -1,7 +1,7 @@
 //! Splits the input of `produce` into records, and collects them in batches.
 
-pub mod batches;
-pub mod input;
-pub mod place;
-pub mod reader;
-pub mod text;
+pub(crate) mod batches;
+pub(crate) mod input;
+pub(crate) mod place;
+pub(crate) mod reader;
+pub(crate) mod text;

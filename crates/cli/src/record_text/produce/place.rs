@@ -6,25 +6,25 @@ const LINE_BITS: u32 = 40;
 
 /// A line of a file, both in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place(pub u64);
+pub(crate) struct Place(pub(crate) u64);
 
 impl Place {
     /// The first line of the file with this index.
-    pub fn first(file: usize) -> Place {
+    pub(crate) fn first(file: usize) -> Place {
         Place((file as u64) << LINE_BITS | 1)
     }
 
-    pub fn file(self) -> usize {
+    pub(crate) fn file(self) -> usize {
         (self.0 >> LINE_BITS) as usize
     }
 
     /// Counted from 1.
-    pub fn line(self) -> u64 {
+    pub(crate) fn line(self) -> u64 {
         self.0 & ((1 << LINE_BITS) - 1)
     }
 
     /// `line 17`, `line 17 of FILE`.
-    pub fn text(self, files: &[PathBuf]) -> String {
+    pub(crate) fn text(self, files: &[PathBuf]) -> String {
         match files.get(self.file()).filter(|file| file.as_path() != Path::new("-")) {
             Some(file) => format!("line {} of {}", self.line(), file.display()),
             None => format!("line {}", self.line()),

@@ -10,12 +10,12 @@ use super::batches::{Batches, Closed};
 use super::input::{Input, InputError, Split};
 use super::place::Place;
 use super::text::Shape;
-use crate::encode::{Encoder, Encoders};
-use crate::record_json::Document;
+use crate::record_text::encode::{Encoder, Encoders};
+use crate::record_text::json::Document;
 
 /// Where records come from.
 #[derive(Debug)]
-pub enum Source {
+pub(crate) enum Source {
     Files {
         paths: Vec<PathBuf>,
         split: Split,
@@ -28,7 +28,7 @@ pub enum Source {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub(crate) enum Format {
     Text,
     /// Documents as `consume -o json` writes them. Empty lines are skipped.
     Json,
@@ -36,27 +36,27 @@ pub enum Format {
 
 /// Why reading ended early. What was read before is sent.
 #[derive(Debug)]
-pub enum ReadError {
+pub(crate) enum ReadError {
     Input(InputError),
     Line { place: Place, what: String },
 }
 
-pub struct Reader {
-    pub source: Source,
-    pub shape: Shape,
-    pub encoders: Encoders,
+pub(crate) struct Reader {
+    pub(crate) source: Source,
+    pub(crate) shape: Shape,
+    pub(crate) encoders: Encoders,
     /// Of all records, unless their key or document chooses another.
-    pub partition: Option<usize>,
+    pub(crate) partition: Option<usize>,
     /// Documents go by their keys, whatever partition they name.
-    pub ignores_partitions: bool,
-    pub partitions: usize,
-    pub sink: Sink,
+    pub(crate) ignores_partitions: bool,
+    pub(crate) partitions: usize,
+    pub(crate) sink: Sink,
 }
 
 /// Batches, and the bytes of all keys and values in them.
-pub struct Sink {
-    pub batches: Batches,
-    pub bytes: u64,
+pub(crate) struct Sink {
+    pub(crate) batches: Batches,
+    pub(crate) bytes: u64,
 }
 
 enum Stop {
@@ -66,7 +66,7 @@ enum Stop {
 
 impl Reader {
     /// Reads to the end. Returns the bytes of all keys and values.
-    pub fn run(mut self) -> Result<u64, ReadError> {
+    pub(crate) fn run(mut self) -> Result<u64, ReadError> {
         let outcome = match std::mem::replace(&mut self.source, Source::Tombstone) {
             Source::Files { paths, split, format } => self.files(&paths, &split, format),
             Source::Values(values) => self.values(&values),

@@ -4,14 +4,14 @@ use chronik_client::records::{Header, Record};
 
 /// Properties that all records of a run share, and how a line is split.
 #[derive(Debug, Default)]
-pub struct Shape {
-    pub key: Option<Vec<u8>>,
-    pub headers: Vec<(String, Option<String>)>,
-    pub timestamp_ms: Option<i64>,
+pub(crate) struct Shape {
+    pub(crate) key: Option<Vec<u8>>,
+    pub(crate) headers: Vec<(String, Option<String>)>,
+    pub(crate) timestamp_ms: Option<i64>,
     /// A line holds the key up to the first of these.
-    pub key_separator: Option<Vec<u8>>,
+    pub(crate) key_separator: Option<Vec<u8>>,
     /// Keys and values without any byte are null.
-    pub empty_is_null: bool,
+    pub(crate) empty_is_null: bool,
 }
 
 impl Shape {

@@ -25,7 +25,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Runs the cluster until it is told to stop, or none of its nodes is left.
 pub(crate) fn run(arguments: &StartArguments, old: &OldFlags) -> Exit {
-    crate::private::restrict_new_files();
+    crate::file_modes::restrict_new_files();
     let plan = match Plan::of(arguments, old) {
         Ok(plan) => plan,
         Err(problem) => return refuse(vec![problem], Exit::Configuration),

@@ -2,14 +2,14 @@
 
 use chronik_client::{Cluster, Topics};
 use chronik_config::{Code, Problem};
-use chronik_lines::suggest::closest;
+use chronik_units::suggest::closest;
 
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;
 
 /// Says that there is no topic `name`, and `why` that ends the command; empty if it is plain.
-pub async fn unknown_topic(cluster: &Cluster, name: &str, why: &str) -> Failure {
+pub(crate) async fn unknown_topic(cluster: &Cluster, name: &str, why: &str) -> Failure {
     let known = cluster.metadata(Topics::All).await.map(|metadata| metadata.topics).unwrap_or_default();
     let nearest = closest(name, known.keys().map(String::as_str));
     let what = match why {

@@ -1,0 +1,77 @@
+//! The reasons why a backup, a restore or a deletion ends early.
+
+use chronik_client::ClusterError;
+use chronik_operations::{ErrorKind, MayPass, OperationError};
+use chronik_tier::StoreError;
+use chronik_tier::backup::BackupError;
+
+use crate::options::Part;
+
+/// The failure of a task. Its text says what happened, and the caller adds the remedy.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Cluster(#[from] OperationError),
+    #[error(transparent)]
+    Repository(#[from] BackupError),
+    /// The task could go on without this part.
+    #[error("{1}")]
+    InPart(Part, Box<Error>),
+    #[error("interrupted")]
+    Interrupted,
+    /// A backup cannot be chosen while another one is unreadable.
+    #[error(transparent)]
+    UnreadableSummary(BackupError),
+    /// `which` is empty, or describes the wanted backup.
+    #[error("{}", format!("{url} has no backup {which}").trim_end())]
+    NoBackup { url: String, which: String },
+    #[error("the store has backups of several clusters")]
+    SeveralClusters,
+    #[error("the cluster does not export or import SCRAM credentials")]
+    CredentialsRefused,
+    #[error("the node is a read-only follower, and may lack acknowledged records")]
+    ReadOnlyFollower,
+    #[error("topic `{0}` is internal")]
+    InternalTopic(String),
+    #[error("cannot read {partition} at offset {offset}: {reason}")]
+    UnreadableBatch { partition: String, offset: i64, reason: String },
+    #[error("{partition} was truncated during the backup")]
+    Truncated { partition: String },
+    #[error("two topics would be restored as `{0}`")]
+    SameName(String),
+    #[error("topic `{0}` is not among the restored topics")]
+    NotRestored(String),
+    /// The cluster refuses a config of a topic in the backup.
+    #[error(transparent)]
+    ConfigRefused(OperationError),
+    #[error("topic `{0}` exists")]
+    TopicExists(String),
+    #[error("topic `{topic}` belongs to another unfinished restore")]
+    OtherRestore { topic: String, restore: String },
+    #[error(
+        "the cluster has a schema registry already, in which the ids of the restored records may name other schemas"
+    )]
+    RegistryExists,
+}
+
+impl From<ClusterError> for Error {
+    fn from(error: ClusterError) -> Error {
+        Error::Cluster(error.into())
+    }
+}
+
+impl From<StoreError> for Error {
+    fn from(error: StoreError) -> Error {
+        Error::Repository(error.into())
+    }
+}
+
+impl MayPass for Error {
+    fn may_pass(&self) -> bool {
+        match self {
+            Error::Cluster(error) => matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::NotFound),
+            Error::InPart(_, error) => error.may_pass(),
+            _ => false,
+        }
+    }
+}

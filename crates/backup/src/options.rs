@@ -1,0 +1,76 @@
+//! The choices of a backup and of a restore.
+
+/// The contents of a backup besides topics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    Groups,
+    Settings,
+    Users,
+    Acls,
+    Quotas,
+    Schemas,
+}
+
+/// The choices that a backup and a restore share. The default copies everything.
+#[derive(Clone, Debug, Default)]
+pub struct TransferOptions {
+    /// Names and patterns; empty for all topics.
+    pub topics: Vec<String>,
+    pub skip: Vec<Part>,
+    /// Plans the work, and changes nothing.
+    pub dry_run: bool,
+    /// The partitions that are copied at a time; by default as many as fit into 100 MiB.
+    pub parallel: Option<u8>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct CreateOptions {
+    /// Reuses no chunk of an earlier backup.
+    pub full: bool,
+    pub transfer: TransferOptions,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct RestoreOptions {
+    /// The ID of the backup; by default the newest that has the topics, or the first after `until_ms`.
+    pub backup: Option<String>,
+    /// Ends each partition before its first later record.
+    pub until_ms: Option<i64>,
+    /// Stands before the names of topics, and of groups unless `group_prefix` is set.
+    pub prefix: Option<String>,
+    pub group_prefix: Option<String>,
+    /// Old and new names of topics.
+    pub rename: Vec<(String, String)>,
+    /// Configs for all restored topics.
+    pub set: Vec<(String, String)>,
+    /// By default that of the backup, at most the number of nodes.
+    pub replication_factor: Option<i16>,
+    /// The parts to restore although topics are named or renamed.
+    pub include: Vec<Part>,
+    pub transfer: TransferOptions,
+}
+
+impl Part {
+    /// In the order in which a backup reads them.
+    pub const ALL: [Part; 6] = [Part::Groups, Part::Settings, Part::Users, Part::Acls, Part::Quotas, Part::Schemas];
+
+    /// Returns the name that manifests store.
+    pub fn name(self) -> &'static str {
+        match self {
+            Part::Groups => "groups",
+            Part::Settings => "settings",
+            Part::Users => "users",
+            Part::Acls => "acls",
+            Part::Quotas => "quotas",
+            Part::Schemas => "schemas",
+        }
+    }
+}
+
+impl RestoreOptions {
+    /// The restore of a single topic must not bring back a deleted user or permission unasked.
+    pub(super) fn restores(&self, part: Part) -> bool {
+        let is_whole = self.transfer.topics.is_empty() && self.prefix.is_none() && self.rename.is_empty();
+        !self.transfer.skip.contains(&part) && (is_whole || part == Part::Groups || self.include.contains(&part))
+    }
+}

@@ -1,0 +1,101 @@
+//! The exit code and the advice for each error of a backup.
+
+use chronik_backup::Error;
+use chronik_config::{Code, Problem};
+use chronik_tier::backup::{BackupError, LEASE_DURATION};
+
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::text::escaped;
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        let what = error.to_string();
+        let failed = |exit, fix: &str| backup_failure(exit, &what, fix);
+        match error {
+            Error::Cluster(error) => error.into(),
+            Error::Repository(error) => error.into(),
+            Error::InPart(part, error) => {
+                let mut failure = Failure::from(*error);
+                let fix = format!("{}\nto continue without the {1}, add --skip {1}", failure.problem.fix, part.name());
+                failure.problem.fix = fix.trim_start().to_owned();
+                failure
+            }
+            Error::ConfigRefused(error) => {
+                let fix = error.fix().unwrap_or_else(|| "--set NAME=VALUE overrides a config of the backup".to_owned());
+                let Failure { problem, exit } = error.into();
+                Failure::new(problem.fix(fix), exit)
+            }
+            Error::UnreadableSummary(_) => unreadable_backup(
+                Exit::Failed,
+                &what,
+                "name the backup by its ID, or first delete the unreadable one by its ID",
+            ),
+            Error::NoBackup { .. } => {
+                unreadable_backup(Exit::NotFound, &what, "list the backups: chronik-server backup list")
+            }
+            Error::Interrupted => failed(Exit::Interrupted, "repeat the command"),
+            Error::SeveralClusters => {
+                failed(Exit::Usage, "choose one with --backup ID; chronik-server backup list shows them")
+            }
+            Error::CredentialsRefused => failed(Exit::Denied, "only Chronik does, and only for super users"),
+            Error::ReadOnlyFollower => failed(Exit::Refused, "connect to its leader"),
+            Error::InternalTopic(_) => {
+                failed(Exit::Usage, "leave it out: a backup has the offsets of groups without it")
+            }
+            Error::UnreadableBatch { .. } => {
+                failed(Exit::Failed, "look at the log of its leader, and repeat the command")
+            }
+            Error::Truncated { .. } => failed(Exit::Failed, "repeat the command"),
+            Error::SameName(_) => failed(Exit::Usage, "correct --rename"),
+            Error::NotRestored(_) => failed(Exit::NotFound, "correct --rename"),
+            Error::TopicExists(_) => {
+                failed(Exit::Refused, "restore it under another name with --prefix or --rename, or delete the topic")
+            }
+            Error::OtherRestore { restore, .. } => {
+                failed(Exit::Refused, &format!("continue that restore ({}), or delete the topic", escaped(&restore)))
+            }
+            Error::RegistryExists => failed(
+                Exit::Refused,
+                "to replace it by that of the backup, delete the topic `__schemas` first\n\
+                 to keep it, add --skip schemas",
+            ),
+        }
+    }
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Failure {
+        let what = error.to_string();
+        match error {
+            BackupError::Store(error) => error.into(),
+            BackupError::Missing(_) | BackupError::Damaged { .. } => unreadable_backup(
+                Exit::Failed,
+                &what,
+                "use another backup; if the cluster still has the records, run: chronik-server backup create --full",
+            ),
+            BackupError::Version { .. } => {
+                unreadable_backup(Exit::Failed, &what, "use a newer version of chronik-server")
+            }
+            BackupError::Busy(_) => {
+                let minutes = LEASE_DURATION.as_secs() / 60;
+                backup_failure(
+                    Exit::Refused,
+                    &what,
+                    &format!("wait until it ends; the lease of a killed command ends after {minutes} minutes"),
+                )
+            }
+            BackupError::LeaseExpired(_) => backup_failure(Exit::Failed, &what, "repeat the command"),
+        }
+    }
+}
+
+/// Returns the failure of a `backup` command.
+fn backup_failure(exit: Exit, what: &str, fix: &str) -> Failure {
+    Failure::new(Problem::error(Code::BackupFailed, escaped(what)).fix(fix), exit)
+}
+
+/// Returns the failure for a backup that is missing, damaged, or of an unknown format.
+fn unreadable_backup(exit: Exit, what: &str, fix: &str) -> Failure {
+    Failure::new(Problem::error(Code::Backup, escaped(what)).fix(fix), exit)
+}

@@ -1,0 +1,106 @@
+//! `backup create`, `restore`, `verify` and `delete`: from the arguments to a task, and from its result to a report.
+
+use chronik_backup::create::Outcome;
+use chronik_backup::verify::Damage;
+use chronik_backup::{CreateOptions, catalogue, create, delete, restore, verify};
+use chronik_client::Cluster;
+use chronik_config::Place;
+use chronik_tier::Operation;
+use chronik_tier::backup::{Manifest, Repository};
+use chronik_units::time::rfc3339;
+
+use super::arguments::{CreateArguments, DeleteArguments, RestoreArguments, VerifyArguments};
+use super::report::Report;
+use super::terminal::Terminal;
+use crate::confirm::confirm_in;
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::text::{escaped, listed};
+
+pub(super) async fn create(
+    arguments: &CreateArguments,
+    cluster: &Cluster,
+    repository: &Repository,
+) -> Result<Exit, Failure> {
+    let options = CreateOptions { full: arguments.full, transfer: arguments.transfer.options() };
+    let report = match create::run(&options, cluster, repository, &Terminal).await? {
+        Outcome::Planned { manifest, puts, upload_bytes, lists } => Report::new("would be created")
+            .with_scope(&manifest.summary)
+            .with_contents(&manifest.contents)
+            .planning_lease()
+            .planning(Operation::Put, puts, upload_bytes)
+            .planning(Operation::List, lists, 0),
+        Outcome::Created { manifest: Manifest { summary, contents }, reused_bytes } => Report::new("created")
+            .with("backup", &*summary.id)
+            .with("point", rfc3339(summary.point_ms))
+            .with_scope(&summary)
+            .with_contents(&contents)
+            .with("size_bytes", summary.size_bytes)
+            .with("unchecked_bytes", reused_bytes),
+    };
+    Ok(report.conclude(arguments.transfer.common.output.output))
+}
+
+pub(super) async fn restore(
+    arguments: &RestoreArguments,
+    cluster: &Cluster,
+    repository: &Repository,
+) -> Result<Exit, Failure> {
+    let Manifest { summary, contents } = restore::run(&arguments.options(), cluster, repository, &Terminal).await?;
+    let report = if arguments.transfer.dry_run {
+        let chunks = contents.topics.iter().flat_map(|topic| topic.chunks());
+        let (requests, bytes) = chunks.fold((0, 0), |sum, (_, chunk)| (sum.0 + 1, sum.1 + chunk.size_bytes));
+        Report::new("would be restored").planning(Operation::Get, requests, bytes)
+    } else {
+        Report::new("restored")
+    };
+    let point = rfc3339(summary.point_ms.min(arguments.until.unwrap_or(i64::MAX)));
+    let report = report.with("backup", &*summary.id).with("point", point).with_scope(&summary);
+    Ok(report.with_contents(&contents).conclude(arguments.transfer.common.output.output))
+}
+
+pub(super) async fn verify(arguments: &VerifyArguments, repository: &Repository) -> Result<Exit, Failure> {
+    let manifest = catalogue::manifest(repository, arguments.backup.as_deref()).await?;
+    let (Manifest { summary, contents }, output) = (&manifest, arguments.offline.common.output.output);
+    let report = |result| Report::new(result).with("backup", &*summary.id).with_scope(summary).with_contents(contents);
+    if arguments.dry_run {
+        let chunks = contents.topics.iter().flat_map(|topic| topic.chunks()).count();
+        report("would be verified").planning(Operation::Get, chunks as u64, summary.size_bytes).print(output);
+        return Ok(Exit::Done);
+    }
+    let damaged = verify::run(repository, &manifest, &Terminal).await?;
+    let keys: Vec<&str> = damaged.iter().map(|damage| damage.key.as_str()).collect();
+    let mut exit = report(if keys.is_empty() { "intact" } else { "damaged" }).with("damaged", keys).conclude(output);
+    for Damage { topic, partition, offsets, error, .. } in damaged {
+        let place = format!("{}-{partition}, offsets {} to {}", escaped(&topic), offsets.start, offsets.end - 1);
+        let mut failure = Failure::from(error);
+        failure.problem.places.push(Place::Given(place));
+        exit = failure.print();
+    }
+    Ok(exit)
+}
+
+pub(super) async fn delete(arguments: &DeleteArguments, repository: &Repository) -> Result<Exit, Failure> {
+    let ids = match &arguments.backups[..] {
+        [] => {
+            delete::expired(repository, arguments.keep.unwrap_or(1).into(), arguments.before.unwrap_or(i64::MAX))
+                .await?
+        }
+        wanted => delete::named(repository, wanted).await?,
+    };
+    let (report, chunks) = if arguments.dry_run {
+        let chunks = repository.unused_without(&ids).await?;
+        let requests = repository.store.deletion_requests(ids.len()) + repository.store.deletion_requests(chunks.len());
+        (Report::new("would be deleted").planning_lease().planning(Operation::Delete, requests as u64, 0), chunks)
+    } else {
+        if !arguments.yes && !ids.is_empty() {
+            let names: Vec<&str> = ids.iter().map(String::as_str).collect();
+            confirm_in(&format!("store {}", repository.store.url()), &format!("delete {}", listed("backup", &names)))?;
+        }
+        (Report::new("deleted"), delete::run(repository, &ids, &Terminal).await?)
+    };
+    let report =
+        report.with("backups", ids).with("chunks", chunks.len()).with("freed_bytes", chunks.values().sum::<u64>());
+    report.print(arguments.offline.common.output.output);
+    Ok(Exit::Done)
+}
