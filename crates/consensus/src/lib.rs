@@ -1,4 +1,5 @@
-//! One Raft group without I/O, clock or randomness: events go in, and what is to be done comes out in the order in which it must be done.
+//! The Raft algorithm without I/O: takes events, and returns the writes and messages in their required order.
+//! It has no clock and no randomness.
 //!
 //! Only this crate may use the Raft library. It keeps that library's contract (the order of sending,
 //! persisting and applying, and what may not happen in between) in one place, so that the server and the simulator run the same code. The

@@ -1,3 +1,4 @@
+//! The file system below the log: files, the page cache, and the scheduling of a node's disk.
 //! The log reaches its files only through the traits of this crate.
 //!
 //! Two implementations: [`RealDisk`] here, and the simulator's, which loses what was not synced.

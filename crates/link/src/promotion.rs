@@ -248,7 +248,7 @@ async fn make_read_only(source: &Cluster, name: &str) -> Result<Fence, Operation
 }
 
 /// Only a source below the level of links cannot be closed. A source also refuses the change for another config of the topic.
-fn fence_after(code: i16, message: Option<&str>) -> Result<Fence, TransferError> {
+fn fence_after(code: i16, message: Option<&str>) -> Result<Fence, OperationError> {
     if code == ErrorCode::InvalidConfig.code() && message.is_some_and(|text| text.contains(READ_ONLY_CONFIG)) {
         return Ok(Fence::Unavailable);
     }

@@ -1,4 +1,4 @@
-//! The node's record, write-ahead and metadata files.
+//! The storage engine: a node's partition segments, write-ahead log and metadata files.
 //!
 //! A [`Storage`] holds all logs of a node; each [`PartitionLog`] appends through the one write-ahead log and
 //! reads from its segments and its tail. It has no work of its own accord: the node's threads call `commit`,

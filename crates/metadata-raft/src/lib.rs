@@ -1,5 +1,4 @@
-//! A node's member of the metadata's Raft group: its log, its vote and its snapshots on a disk that is handed in, and what is on that disk
-//! before what is said.
+//! A node's member of the Raft group for metadata: stores its log, vote and snapshots before it sends messages.
 //!
 //! Only this crate may carry out the rounds of a member (`chronik-consensus`), so that the server and the simulator do it in the same
 //! order. It has no clock, no network, no threads and no runtime: time is an argument, messages go to the caller's outbox.

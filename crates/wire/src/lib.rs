@@ -1,4 +1,4 @@
-//! Kafka bytes: the codec behind one facade, the table of APIs and versions, bounded decoding.
+//! Encodes and decodes the Kafka protocol, and lists the served APIs and versions.
 //!
 //! Only this crate knows the codec library. Ninety messages are the codec's own (`messages`); the two that carry records,
 //! Produce and Fetch, are read and written here by hand (`produce`, `fetch`), because they decide what a byte costs.
