@@ -69,7 +69,7 @@ fn without_files(config: &Config) -> &'static str {
     match (&config.cluster, &config.one_leader) {
         (Some(_), _) => {
             "If they are lost, start this node with an empty data directory and run chronik-server cluster replace-node \
-             with its ID: it copies its replicas from the other nodes (docs/operate/cluster.md)"
+             with its ID: it copies its replicas from the other nodes (docs/operate/members.md)"
         }
         (None, Some(OneLeader { part: Part::Follows { .. }, .. })) => {
             "If they are lost, start this follower with an empty data directory: it copies everything from its leader"

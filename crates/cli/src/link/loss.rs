@@ -30,7 +30,8 @@ pub(super) fn of(mirrors: &[&MirrorStatus]) -> String {
     let complete = longest(|mirror| mirror.behind_ms).filter(|ms| *ms > 0);
     let complete = complete.map(|ms| format!("; the copy has reached the source's end of {} ago", time(ms)));
     format!(
-        "{lag}, and the unknown records written since the source's last answer{ago}{}",
+        "{lag}, and the unknown records written since the source's last answer{ago} or to partitions that are newer \
+         than the link's last round{}",
         complete.unwrap_or_default()
     )
 }
@@ -48,8 +49,8 @@ mod tests {
     fn no_lag_does_not_promise_no_loss() {
         assert_eq!(
             of(&[&mirror(Some(0), Some(61_000))]),
-            "0 records of known lag, and the unknown records written since the source's last answer 1m01s ago; the copy \
-             has reached the source's end of 1m01s ago"
+            "0 records of known lag, and the unknown records written since the source's last answer 1m01s ago or to \
+             partitions that are newer than the link's last round; the copy has reached the source's end of 1m01s ago"
         );
     }
 
@@ -60,7 +61,7 @@ mod tests {
         assert_eq!(
             of(&[&known, &unknown]),
             "7 records of known lag, the unknown lag of 1 topic, and the unknown records written since the source's last \
-             answer"
+             answer or to partitions that are newer than the link's last round"
         );
     }
 }

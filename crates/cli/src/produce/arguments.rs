@@ -133,7 +133,7 @@ impl From<Codec> for Compression {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum AcksArgument {
-    /// Every in-sync replica
+    /// Every in-sync replica, or a majority with quorum commit
     #[value(alias = "-1")]
     All,
     /// The leader

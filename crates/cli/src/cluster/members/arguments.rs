@@ -27,8 +27,8 @@ pub(crate) struct ChangeArguments {
     /// Run the checks and print the planned moves; change nothing
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Rate at which each node sends moving replicas until the work ends, such as 50MiB/s [default: the setting
-    /// replication.move_throttle]
+    /// Rate at which each node sends moving replicas until the work ends, such as 50MiB/s. The copies for a
+    /// replaced node are not limited [default: the setting replication.move_throttle]
     #[arg(long, value_name = "RATE", value_parser = rate)]
     pub(super) throttle: Option<u64>,
     /// Return when the change is committed, without following the work
