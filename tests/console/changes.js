@@ -52,7 +52,7 @@ export async function resetGroup(ui) {
     ui.page
       .locator(".figures dd")
       .first()
-      .filter({ hasText: new RegExp(`^\\s*${text}\\s*records`) })
+      .filter({ hasText: new RegExp(`^\\s*${text}\\s*offsets`) })
       .waitFor();
   await ui.visit("groups/analytics");
   await lag("2,400");
