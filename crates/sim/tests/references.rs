@@ -120,6 +120,8 @@ fn large_batches_are_written_once_and_a_start_does_not_read_them() {
 fn a_flipped_bit_in_the_last_large_batch_is_remembered_over_restarts() {
     let node = Node::ready();
     assert!(node.append(0, LARGE).needs_segments);
+    // The entry is committed first, so no block says that the segment is durable.
+    node.storage.commit().unwrap();
     node.round();
     let (disk, segment) = (node.disk.restart(Stop::PowerCut), node.files("log").remove(0));
     disk.rot(&segment, (LARGE + LARGE / 2) as u64, 0);
