@@ -119,21 +119,14 @@ async fn serve(stream: TcpStream, address: SocketAddr, site: Arc<Site>, slot: &A
     let (stream, peer) = handshake(stream, address, &site).await?;
     slot.allow(HEADERS_WITHIN);
     let has_unread_body = Arc::<AtomicBool>::default();
-    let connection = Connection {
-        site,
-        peer: Arc::new(peer),
-        slot: Arc::clone(slot),
-        has_unread_body: Arc::clone(&has_unread_body),
-    };
+    let connection =
+        Connection { site, peer: Arc::new(peer), slot: Arc::clone(slot), has_unread_body: Arc::clone(&has_unread_body) };
     // The slot has the deadlines.
     let serving = http1::Builder::new()
         .max_buf_size(HEADERS_BYTES_MAX)
         .max_headers(HEADERS_MAX)
         .header_read_timeout(None)
-        .serve_connection(
-            TokioIo::new(stream),
-            service_fn(move |request| Box::pin(connection.clone().answer(request))),
-        );
+        .serve_connection(TokioIo::new(stream), service_fn(move |request| Box::pin(connection.clone().answer(request))));
     let mut stream = serving.without_shutdown().await.map_err(io::Error::other)?.io.into_inner();
     stream.shutdown().await?;
     if has_unread_body.load(Ordering::Relaxed) {

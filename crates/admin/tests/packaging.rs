@@ -19,13 +19,9 @@ fn of_dashboard() -> Vec<(String, String)> {
         let title = panel["title"].as_str().expect("a title");
         let targets = panel["targets"].as_array().expect("targets");
         assert!(!targets.is_empty(), "{title} shows nothing");
-        found.extend(
-            targets.iter().map(|target| (title.to_owned(), target["expr"].as_str().expect("an expression").to_owned())),
-        );
+        found.extend(targets.iter().map(|target| (title.to_owned(), target["expr"].as_str().expect("an expression").to_owned())));
     }
-    for variable in
-        dashboard["templating"]["list"].as_array().expect("variables").iter().filter(|found| found["type"] == "query")
-    {
+    for variable in dashboard["templating"]["list"].as_array().expect("variables").iter().filter(|found| found["type"] == "query") {
         let query = variable["query"]["query"].as_str().expect("a query");
         found.push((variable["name"].to_string(), query.to_owned()));
     }
@@ -69,25 +65,8 @@ fn metric(name: &str) -> Option<&'static Metric> {
 
 /// What Prometheus and Grafana bring along.
 const LANGUAGE: &[&str] = &[
-    "max",
-    "min",
-    "sum",
-    "topk",
-    "by",
-    "rate",
-    "increase",
-    "histogram_quantile",
-    "label_values",
-    "$__rate_interval",
-    "up",
-    "job",
-    "cluster",
-    "instance",
-    "le",
-    "quantile",
-    "and",
-    "resets",
-    "time",
+    "max", "min", "sum", "topk", "by", "rate", "increase", "histogram_quantile", "label_values", "$__rate_interval", "up", "job",
+    "cluster", "instance", "le", "quantile", "and", "resets", "time",
 ];
 
 #[test]
@@ -95,14 +74,10 @@ fn every_name_exists() {
     let all = of_dashboard().into_iter().chain(of_alerts());
     for (title, expression) in all {
         let words = words(&expression);
-        let labels: BTreeSet<&str> =
-            words.iter().filter_map(|word| metric(word)).flat_map(|metric| metric.labels).copied().collect();
+        let labels: BTreeSet<&str> = words.iter().filter_map(|word| metric(word)).flat_map(|metric| metric.labels).copied().collect();
         for word in &words {
             let is_number = word.starts_with(|c: char| c.is_ascii_digit());
-            let is_known = is_number
-                || metric(word).is_some()
-                || labels.contains(word.as_str())
-                || LANGUAGE.contains(&word.as_str());
+            let is_known = is_number || metric(word).is_some() || labels.contains(word.as_str()) || LANGUAGE.contains(&word.as_str());
             assert!(is_known, "{title}: `{word}` is no metric, and no label of one, in {expression}");
         }
     }
@@ -111,40 +86,26 @@ fn every_name_exists() {
 /// Where one Prometheus scrapes several clusters, nothing is added up over all of them.
 #[test]
 fn clusters_are_told_apart() {
-    for (title, expression) in
-        of_dashboard().into_iter().filter(|(_, expression)| !expression.starts_with("label_values"))
-    {
+    for (title, expression) in of_dashboard().into_iter().filter(|(_, expression)| !expression.starts_with("label_values")) {
         let selectors = expression.matches('{').count();
         assert_eq!(expression.matches("{cluster=~\"$cluster\"").count(), selectors, "{title}: {expression}");
     }
     for (alert, expression) in of_alerts() {
-        let groups = ["max ", "min ", "sum ", "max(", "min(", "sum("]
-            .iter()
-            .map(|word| expression.matches(word).count())
-            .sum::<usize>();
+        let groups = ["max ", "min ", "sum ", "max(", "min(", "sum("].iter().map(|word| expression.matches(word).count()).sum::<usize>();
         assert_eq!(expression.matches("by (cluster").count(), groups, "{alert}: {expression}");
     }
 }
 
 #[test]
 fn lag_of_groups_has_an_alert() {
-    assert!(
-        of_alerts()
-            .iter()
-            .any(|(_, expression)| words(expression).iter().any(|word| word == "chronik_group_lag_seconds"))
-    );
+    assert!(of_alerts().iter().any(|(_, expression)| words(expression).iter().any(|word| word == "chronik_group_lag_seconds")));
 }
 
 #[test]
 fn membership_changes_have_panels_and_alerts() {
     for expressions in [of_dashboard(), of_alerts()] {
         let used: BTreeSet<String> = expressions.iter().flat_map(|(_, expression)| words(expression)).collect();
-        for name in [
-            "chronik_cluster_members",
-            "chronik_raft_nodes",
-            "chronik_cluster_moving_partitions",
-            "chronik_move_bytes_remaining",
-        ] {
+        for name in ["chronik_cluster_members", "chronik_raft_nodes", "chronik_cluster_moving_partitions", "chronik_move_bytes_remaining"] {
             assert!(used.contains(name), "{name} is not used");
         }
     }

@@ -142,8 +142,7 @@ fn a_cluster_from_the_environment() {
     // The list of the environment stands above the one of the file.
     let above = show(&three(""), &[("CHRONIK_CLUSTER_PEERS", "x:1:2:3,y:1:2:3"), ("CHRONIK_NODE_ID", "1")]);
     assert_eq!(above["peers"].as_array().map(Vec::len), Some(2));
-    let source =
-        workplace.run(&["config", "check"], &[("CHRONIK_CLUSTER_PEERS", "x:1:2:3,y:1:2:3"), ("CHRONIK_NODE_ID", "1")]);
+    let source = workplace.run(&["config", "check"], &[("CHRONIK_CLUSTER_PEERS", "x:1:2:3,y:1:2:3"), ("CHRONIK_NODE_ID", "1")]);
     source.says(0, &[]);
     assert_eq!(source.stdout, "configuration valid: 2 environment variables\n");
 }
@@ -183,11 +182,7 @@ fix   add a [[peers]] entry with id = 4, or correct node_id
 
 #[test]
 fn a_list_of_one_node() {
-    let texts = [
-        "error[CHK0208]: the peers list has only one node",
-        "chronik.toml:3:6",
-        "remove the list to run a single node, or add the other nodes",
-    ];
+    let texts = ["error[CHK0208]: the peers list has only one node", "chronik.toml:3:6", "remove the list to run a single node, or add the other nodes"];
     refused(&format!("node_id = 1\n{}", peer(1, "a", 1)), &texts);
 }
 
@@ -364,7 +359,10 @@ fn an_older_shape_that_says_too_little_is_refused_with_what_is_missing() {
         "error[CHK0208]: the file has an older format, and addresses of some nodes are missing",
         "      [[peers]]\n      id = 1\n      kafka = \"HOST:PORT\"\n      wal = \"HOST:PORT\"\n",
     ];
-    refused("node_id = 1\n[cluster]\nenabled = true\n[cluster.peers]\nnodes = [{ id = 1 }]\n", &texts);
+    refused(
+        "node_id = 1\n[cluster]\nenabled = true\n[cluster.peers]\nnodes = [{ id = 1 }]\n",
+        &texts,
+    );
     refused("[cluster]\nenabled = true\n", &texts[..1]);
     refused("[cluster]\nenabled = true\nnodes = 3\n", &["`cluster.nodes` must be a list of nodes, not a whole number"]);
 }
@@ -401,14 +399,7 @@ fn what_only_a_cluster_has_is_not_for_a_single_node() {
 #[test]
 fn dns_needs_a_name_to_be_asked_for() {
     let dns = three("node_id = 1\n[cluster.discovery]\nmode = \"dns\"\n");
-    refused(
-        &dns,
-        &[
-            "error[CHK0113]: `mode = \"dns\"` needs a DNS name to query",
-            "chronik.toml:3",
-            "CHRONIK_CLUSTER_DNS_SERVICE",
-        ],
-    );
+    refused(&dns, &["error[CHK0113]: `mode = \"dns\"` needs a DNS name to query", "chronik.toml:3", "CHRONIK_CLUSTER_DNS_SERVICE"]);
     let server = "mode = \"dns\"\ndns_service = \"c.svc\"\ndns_server = \"nowhere.invalid:53\"\n";
     refused(
         &three(&format!("node_id = 1\n[cluster.discovery]\n{server}")),
@@ -463,13 +454,7 @@ fn ports_of_a_node_in_the_older_shape_hold_for_that_node() {
     };
     let file = format!("[cluster]\nenabled = true\nnode_id = 2\n{}{}", node(1), node(2));
     let run = Workplace::with_file(&file).run(SHOW, &[]);
-    run.says(
-        0,
-        &[
-            "and on node 1 only: CHRONIK_NODE__ADDRESSES__METRICS=0.0.0.0:7001",
-            "CHRONIK_NODE__ADDRESSES__HTTP=0.0.0.0:8002",
-        ],
-    );
+    run.says(0, &["and on node 1 only: CHRONIK_NODE__ADDRESSES__METRICS=0.0.0.0:7001", "CHRONIK_NODE__ADDRESSES__HTTP=0.0.0.0:8002"]);
     let shown: Value = serde_json::from_str(&run.stdout).expect("JSON");
     assert_eq!(shown["node"]["addresses"]["metrics"], "[::]:7002");
     assert_eq!(shown["node"]["addresses"]["http"], "[::]:8002");
@@ -478,19 +463,10 @@ fn ports_of_a_node_in_the_older_shape_hold_for_that_node() {
 #[test]
 fn no_key_of_the_older_shape_is_passed_over() {
     let nodes = "[[cluster.nodes]]\nid = 1\nkafka_addr = \"a:1\"\nwal_addr = \"a:2\"\nraft_port = 3\n";
-    refused(
-        &format!("node_id = 1\n{nodes}metrics_prt = 5\n"),
-        &["unknown key `cluster.nodes.metrics_prt`", "did you mean `metrics_port`?"],
-    );
-    refused(
-        &format!("node_id = 1\n{nodes}colour = 5\n"),
-        &["unknown key `cluster.nodes.colour`", "a node in this list has id, kafka_addr"],
-    );
+    refused(&format!("node_id = 1\n{nodes}metrics_prt = 5\n"), &["unknown key `cluster.nodes.metrics_prt`", "did you mean `metrics_port`?"]);
+    refused(&format!("node_id = 1\n{nodes}colour = 5\n"), &["unknown key `cluster.nodes.colour`", "a node in this list has id, kafka_addr"]);
     refused("node_id = 1\n[cluster.peers]\nnods = []\n", &["unknown key `cluster.peers.nods`"]);
-    refused(
-        "node_id = 1\n[cluster]\nnodes = [5]\n",
-        &["a node in `cluster.nodes` must be a table, not a whole number"],
-    );
+    refused("node_id = 1\n[cluster]\nnodes = [5]\n", &["a node in `cluster.nodes` must be a table, not a whole number"]);
     refused("node_id = 1\n[cluster]\npeers = 3\n", &["`cluster.nodes` must be a list of nodes, not a whole number"]);
 }
 
@@ -501,10 +477,7 @@ fn keys_that_moved_are_named_with_their_new_place() {
         ("[node]\nsearch_port = 6092\n", "set `http` in [node.addresses], as \"0.0.0.0:PORT\""),
         ("bind_addr = \"0.0.0.0\"\n", "set `kafka` in [node.addresses], as \"HOST:PORT\""),
         ("[node]\nadvertised_addr = \"x\"\n", "set `kafka` in [node.advertise], as \"HOST:PORT\""),
-        (
-            "[[peers]]\nid = 1\nkafka = \"a:1\"\nwal = \"a:2\"\nraft = \"a:3\"\nmetrics_port = 1\n",
-            "set `metrics` in [node.addresses]",
-        ),
+        ("[[peers]]\nid = 1\nkafka = \"a:1\"\nwal = \"a:2\"\nraft = \"a:3\"\nmetrics_port = 1\n", "set `metrics` in [node.addresses]"),
     ] {
         refused(file, &["error[CHK0107]: unknown key", fix]);
     }

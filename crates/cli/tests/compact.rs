@@ -17,8 +17,7 @@ fn server(workplace: &Workplace) -> Server {
 /// Some megabytes of records.
 fn produce(workplace: &Workplace, server: &Server) {
     let address = format!("127.0.0.1:{}", server.port);
-    let arguments =
-        ["bench", "produce", "-b", &address, "--record-size", "10000", "--records", "1000", "--topic", "filled"];
+    let arguments = ["bench", "produce", "-b", &address, "--record-size", "10000", "--records", "1000", "--topic", "filled"];
     workplace.run(&arguments, &[]).says(0, &[]);
 }
 
@@ -41,21 +40,14 @@ fn a_node_that_runs_compacts_and_goes_on() {
         produce(&workplace, &server);
         compact(&workplace)
     });
-    let done = attempts
-        .take(10)
-        .find(|done| number(done, "/before/replay_bytes") > 0)
-        .expect("something is left to be put away");
+    let done = attempts.take(10).find(|done| number(done, "/before/replay_bytes") > 0).expect("something is left to be put away");
     assert_eq!((&done["was_running"], number(&done, "/node_id")), (&Value::Bool(true), 1));
     assert_eq!(number(&done, "/after/replay_bytes"), 0, "{done}");
     assert!(number(&done, "/after/file_bytes") <= number(&done, "/before/file_bytes"), "{done}");
     produce(&workplace, &server);
     let run = workplace.run(&["compact", "-d", "data"], &[]);
     run.says(0, &[]);
-    assert!(
-        run.stdout.starts_with("WRITE-AHEAD LOG") && run.stdout.contains("\nnode 1 (running), compacted in "),
-        "{}",
-        run.stdout
-    );
+    assert!(run.stdout.starts_with("WRITE-AHEAD LOG") && run.stdout.contains("\nnode 1 (running), compacted in "), "{}", run.stdout);
     server.signal("TERM");
     assert_eq!(server.wait().1, Some(0));
 }
@@ -71,10 +63,7 @@ fn the_log_of_a_node_that_was_killed_is_compacted_in_its_place() {
         assert!(workplace.path().join("data/node.sock").exists(), "it was left there");
         compact(&workplace)
     });
-    let done = attempts
-        .take(10)
-        .find(|done| number(done, "/before/replay_bytes") > 0)
-        .expect("something is left to be put away");
+    let done = attempts.take(10).find(|done| number(done, "/before/replay_bytes") > 0).expect("something is left to be put away");
     assert_eq!(done["was_running"], Value::Bool(false));
     assert_eq!((number(&done, "/after/replay_bytes"), number(&done, "/after/file_bytes")), (0, 64 << 20), "{done}");
     let again = server(&workplace);
@@ -96,9 +85,7 @@ fn what_is_no_node_or_is_in_use_is_not_touched() {
     // As a node that opens its log: it has the directory, and does not listen yet.
     let lock = File::open(workplace.path().join("data/lock")).expect("the node left it");
     lock.lock().expect("nobody has it");
-    workplace
-        .run(&["compact"], &[])
-        .says(7, &["[CHK0404]", "data is in use by a process that does not accept commands"]);
+    workplace.run(&["compact"], &[]).says(7, &["[CHK0404]", "data is in use by a process that does not accept commands"]);
     drop(lock);
     workplace.run(&["compact"], &[]).says(0, &[]);
 }
@@ -118,15 +105,8 @@ fn the_files_of_another_user_are_left_to_him() {
         std::fs::remove_file(&identity).expect("it is ours");
         symlink("/etc/passwd", &identity).expect("a link can be made");
     }
-    let names = || {
-        std::fs::read_dir(data.join("wal"))
-            .expect("it is there")
-            .map(|entry| entry.expect("a name").file_name())
-            .collect::<BTreeSet<_>>()
-    };
+    let names = || std::fs::read_dir(data.join("wal")).expect("it is there").map(|entry| entry.expect("a name").file_name()).collect::<BTreeSet<_>>();
     let before = names();
-    workplace
-        .run(&["compact"], &[])
-        .says(5, &["error[CHK0402]: ", "belongs to user ", "compact as that user: sudo -u"]);
+    workplace.run(&["compact"], &[]).says(5, &["error[CHK0402]: ", "belongs to user ", "compact as that user: sudo -u"]);
     assert_eq!(names(), before, "nothing was touched");
 }

@@ -172,11 +172,7 @@ fn what_does_not_go_together_is_refused() {
         &["error[CHK0112]: --bind 127.0.0.1:9 has a port", "--first-ports"],
     );
     refused(&["--dev", "--bind", "0.0.0.0"], 3, &["error[CHK0112]: --bind 0.0.0.0 is a wildcard"]);
-    refused(
-        &["--dev", "--bind", "a:b:c"],
-        3,
-        &["error[CHK0112]: --bind: `a:b:c` has more than one colon", "give a host without a port"],
-    );
+    refused(&["--dev", "--bind", "a:b:c"], 3, &["error[CHK0112]: --bind: `a:b:c` has more than one colon", "give a host without a port"]);
     refused(
         &["--dev", "--data-dir", "/dev/null"],
         1,

@@ -101,35 +101,14 @@ fn a_kafka_name_that_is_called_otherwise_here_is_translated() {
         ("process.roles", "remove it: every node has all roles"),
         ("default.replication.factor", "set `replication_factor` at the top of the file"),
         ("min.insync.replicas", "set `min_insync_replicas` at the top of the file"),
-        (
-            "transaction.state.log.replication.factor",
-            "remove it: `replication_factor` at the top of the file applies to that topic as well",
-        ),
-        (
-            "transaction.state.log.min.isr",
-            "remove it: `min_insync_replicas` at the top of the file applies to that topic as well",
-        ),
-        (
-            "share.coordinator.state.topic.replication.factor",
-            "remove it: `replication_factor` at the top of the file applies to that topic as well",
-        ),
-        (
-            "share.coordinator.state.topic.min.isr",
-            "remove it: `min_insync_replicas` at the top of the file applies to that topic as well",
-        ),
-        (
-            "transaction.abort.timed.out.transaction.cleanup.interval.ms",
-            "remove it: a transaction is aborted as soon as it times out",
-        ),
-        (
-            "group.coordinator.rebalance.protocols",
-            "remove it: all protocols are enabled, and chronik-server cluster downgrade --feature disables one",
-        ),
+        ("transaction.state.log.replication.factor", "remove it: `replication_factor` at the top of the file applies to that topic as well"),
+        ("transaction.state.log.min.isr", "remove it: `min_insync_replicas` at the top of the file applies to that topic as well"),
+        ("share.coordinator.state.topic.replication.factor", "remove it: `replication_factor` at the top of the file applies to that topic as well"),
+        ("share.coordinator.state.topic.min.isr", "remove it: `min_insync_replicas` at the top of the file applies to that topic as well"),
+        ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "remove it: a transaction is aborted as soon as it times out"),
+        ("group.coordinator.rebalance.protocols", "remove it: all protocols are enabled, and chronik-server cluster downgrade --feature disables one"),
         ("log.cleaner.threads", "remove it: one thread compacts, at the rate of `log.cleaner.io.max.bytes.per.second`"),
-        (
-            "offsets.topic.replication.factor",
-            "remove it: `replication_factor` at the top of the file applies to that topic as well",
-        ),
+        ("offsets.topic.replication.factor", "remove it: `replication_factor` at the top of the file applies to that topic as well"),
         ("broker.rack", "set `rack` at the top of the file"),
         ("replica.lag.time.max.ms", "set `replica_lag_max_ms` in [replication]"),
         ("broker.session.timeout.ms", "set `session_timeout_ms` in [replication]"),
@@ -137,10 +116,7 @@ fn a_kafka_name_that_is_called_otherwise_here_is_translated() {
         ("controller.quorum.election.timeout.ms", "set `election_timeout_ms` in [raft]"),
         ("controller.quorum.voters", "list the nodes as [[peers]]"),
         ("controller.quorum.bootstrap.servers", "list the nodes as [[peers]]"),
-        (
-            "compression.type",
-            "set it on topics, or as a default for all topics with chronik-server setting set --cluster",
-        ),
+        ("compression.type", "set it on topics, or as a default for all topics with chronik-server setting set --cluster"),
     ];
     let lines: String = names.iter().map(|(name, _)| format!("\"{name}\" = 1\n")).collect();
     let run = Workplace::with_file(&format!("[kafka]\n{lines}")).run(CHECK, &[]);
@@ -197,10 +173,7 @@ fn units_are_asked_for_and_corrected() {
 fn values_out_of_bounds_are_told_the_bounds() {
     for (file, texts) in [
         ("node_id = -1\n", ["error[CHK0105]", "give a number from 0 to 2147483647"]),
-        (
-            "node_id = 99999999999999999999\n",
-            ["error[CHK0105]", "99999999999999999999 is outside the range of this key"],
-        ),
+        ("node_id = 99999999999999999999\n", ["error[CHK0105]", "99999999999999999999 is outside the range of this key"]),
         ("[storage]\nwal_file_size = \"1KiB\"\n", ["error[CHK0105]", "give a value from 4MiB to 1GiB"]),
         ("[storage]\nsync_interval = \"2h\"\n", ["error[CHK0105]", "give a value from 1ms to 1m"]),
         ("log_level = \"inof\"\n", ["error[CHK0105]", "did you mean `info`?"]),
@@ -250,10 +223,7 @@ followers = \"a:1\"
     .run(CHECK, &[]);
     run.says(3, &["10 errors; the server was not started"]);
     for texts in [
-        [
-            "error[CHK0106]: `node.addresses.kafka`: `[::1` has an opening bracket without a closing one",
-            "write it as host:port",
-        ],
+        ["error[CHK0106]: `node.addresses.kafka`: `[::1` has an opening bracket without a closing one", "write it as host:port"],
         ["error[CHK0106]: `node.addresses.wal`: `9291` after the bracket is not a port", "write it as host:port"],
         ["error[CHK0106]: `node.addresses.raft`: `a b` is not a host name", "write it as host:port"],
         ["error[CHK0103]: `storage.sync_interval`: expected time with its unit", "in quotes, for example \"10s\""],
@@ -263,10 +233,7 @@ followers = \"a:1\"
             "write a whole number and one of the units B, KiB, MiB, GiB, TiB, for example \"64MiB\"",
         ],
         ["error[CHK0105]: `storage.disk_reserve`: 99999999999999999999GiB is too large", "give a smaller value"],
-        [
-            "error[CHK0103]: `replication.followers`: expected list of host:port, found text",
-            "write them as a list, for example [",
-        ],
+        ["error[CHK0103]: `replication.followers`: expected list of host:port, found text", "write them as a list, for example ["],
         ["error[CHK0105]: `kafka.\"log.retention.ms\"`", "give a number from -1 to 9223372036854775807"],
         ["`never` is not one of CreateTime, LogAppendTime", "write one of CreateTime, LogAppendTime"],
     ] {
@@ -314,16 +281,11 @@ fn all_errors_are_told_at_once_in_the_order_of_the_file() {
 
 #[test]
 fn a_file_that_is_not_there_is_an_error() {
-    let texts = [
-        "error[CHK0102]: cannot read the configuration file chronik.toml",
-        "fix   give the path of a TOML file in --config",
-    ];
+    let texts = ["error[CHK0102]: cannot read the configuration file chronik.toml", "fix   give the path of a TOML file in --config"];
     let workplace = Workplace::new();
     workplace.run(CHECK, &[]).says(3, &texts);
     std::fs::write(workplace.path().join("chronik.toml"), b"rack = \"M\xfcnchen\"\n").expect("a file can be written");
-    workplace
-        .run(CHECK, &[])
-        .says(3, &[texts[0], "line 1 contains the byte 0xFC, which is not valid UTF-8", "fix   save it as UTF-8"]);
+    workplace.run(CHECK, &[]).says(3, &[texts[0], "line 1 contains the byte 0xFC, which is not valid UTF-8", "fix   save it as UTF-8"]);
 }
 
 #[test]
@@ -381,8 +343,7 @@ fn of_a_long_line_is_shown_what_is_around_the_place() {
 #[test]
 fn hosts_that_nobody_could_connect_to_are_refused() {
     for host in ["[[b]", "n\u{153}ud", "b\\u0000"] {
-        let peers =
-            format!("node_id = 1\npeers = [{{ id = 1, kafka = \"a:1\", wal = \"a:2\", raft = \"{host}:3\" }}]\n");
+        let peers = format!("node_id = 1\npeers = [{{ id = 1, kafka = \"a:1\", wal = \"a:2\", raft = \"{host}:3\" }}]\n");
         refused(&peers, &["`raft` of a peer: ", "is not a host name"]);
     }
     refused("data_dir = \"a\\u0000b\"\n", &["a path cannot contain the character NUL"]);
@@ -392,13 +353,9 @@ fn hosts_that_nobody_could_connect_to_are_refused() {
 fn one_thing_is_not_read_as_another() {
     refused("[storage]\ndisk_reserve = 0x1B\n", &["error[CHK", "`storage.disk_reserve`"]);
     refused("[\"\"]\nnode_id = 1\n", &["unknown table"]);
-    let node =
-        |id: i32| format!("{{ id = {id}, kafka_addr = \"n{id}:1\", wal_addr = \"n{id}:2\", raft_addr = \"n{id}:3\" }}");
+    let node = |id: i32| format!("{{ id = {id}, kafka_addr = \"n{id}:1\", wal_addr = \"n{id}:2\", raft_addr = \"n{id}:3\" }}");
     let peer = "[[peers]]\nid = 1\nkafka = \"n1:1\"\nwal = \"n1:2\"\nraft = \"n1:3\"\n";
     let both = format!("node_id = 1\n[cluster]\nnodes = [{}, {}]\n{peer}", node(1), node(2));
     refused(&both, &["error[CHK0110]: the nodes of the cluster are listed twice"]);
-    refused(
-        &format!("node_id = 1\n[cluster]\nenabled = \"false\"\nnodes = [{}]\n", node(1)),
-        &["`cluster.enabled`: expected true or false"],
-    );
+    refused(&format!("node_id = 1\n[cluster]\nenabled = \"false\"\nnodes = [{}]\n", node(1)), &["`cluster.enabled`: expected true or false"]);
 }

@@ -34,10 +34,7 @@ fn the_files_of_a_node_are_as_the_byte_maps_say() {
     }
 
     let entries = write_ahead_log(&data);
-    assert!(
-        entries.iter().any(|((log, kind), count)| log != METADATA && *kind == BATCH && *count >= 40),
-        "{entries:?}"
-    );
+    assert!(entries.iter().any(|((log, kind), count)| log != METADATA && *kind == BATCH && *count >= 40), "{entries:?}");
     let of_metadata = |(log, kind): &(String, u8)| log == METADATA && *kind == BATCH;
     assert!(entries.keys().any(of_metadata), "the decision is an entry: {entries:?}");
 

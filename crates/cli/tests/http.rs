@@ -65,18 +65,16 @@ fn metrics_have_a_port_of_their_own_where_one_is_given() {
 
 #[test]
 fn detail_and_lines_of_metrics_are_as_they_were_set() {
-    let (_workplace, server) = node(
-        "[node.addresses]\nhttp = \"127.0.0.1:0\"\n[metrics]\ndetail = \"node\"\n[kafka]\n\"num.partitions\" = 3\n",
-    );
-    assert!(!get(http_port(&server), "/metrics").contains("chronik_raft_isr_size"));
     let (_workplace, server) =
-        node("[node.addresses]\nhttp = \"127.0.0.1:0\"\n[metrics]\nmax_series = 0\n[kafka]\n\"num.partitions\" = 3\n");
+        node("[node.addresses]\nhttp = \"127.0.0.1:0\"\n[metrics]\ndetail = \"node\"\n[kafka]\n\"num.partitions\" = 3\n");
+    assert!(!get(http_port(&server), "/metrics").contains("chronik_raft_isr_size"));
+    let (_workplace, server) = node("[node.addresses]\nhttp = \"127.0.0.1:0\"\n[metrics]\nmax_series = 0\n[kafka]\n\"num.partitions\" = 3\n");
     server.ask(
         "127.0.0.1",
         &chronik_client::message!(chronik_client::messages::MetadataRequest {
-            topics: Some(vec![chronik_client::message!(
-                chronik_client::messages::metadata_request::MetadataRequestTopic { name: Some("counted".into()) }
-            )]),
+            topics: Some(vec![chronik_client::message!(chronik_client::messages::metadata_request::MetadataRequestTopic {
+                name: Some("counted".into()),
+            })]),
             allow_auto_topic_creation: true,
         }),
         9,
@@ -89,10 +87,7 @@ fn detail_and_lines_of_metrics_are_as_they_were_set() {
             assert!(!answer.contains("chronik_raft_isr_size{"), "{answer}");
             break;
         }
-        assert!(
-            Instant::now() < deadline,
-            "a line for the topic and three for each of its three partitions are left out: {dropped:?}"
-        );
+        assert!(Instant::now() < deadline, "a line for the topic and three for each of its three partitions are left out: {dropped:?}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -192,8 +187,7 @@ fn a_file_that_is_a_pipe_is_read_once() {
         // Nobody waits any more if it took too long.
         let _ = sender.send((workplace, server));
     });
-    let (_workplace, server) =
-        started.recv_timeout(Duration::from_secs(20)).expect("it does not wait for a second text");
+    let (_workplace, server) = started.recv_timeout(Duration::from_secs(20)).expect("it does not wait for a second text");
     writer.join().expect("no panic").expect("it was read");
     server.signal("TERM");
     assert_eq!(server.wait().1, Some(0));

@@ -16,8 +16,8 @@ use chronik_client::messages::metadata_request::MetadataRequestTopic;
 use chronik_client::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use chronik_client::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use chronik_client::messages::{
-    CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, DescribeProducersRequest, FetchRequest,
-    FindCoordinatorRequest, MetadataRequest, OffsetCommitRequest, ProduceRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, DescribeProducersRequest, FetchRequest, FindCoordinatorRequest,
+    MetadataRequest, OffsetCommitRequest, ProduceRequest,
 };
 use common::Workplace;
 use common::server::Server;
@@ -183,15 +183,7 @@ fn what_kafka_calls_by_name_is_told_to_clients_as_it_was_set() {
         ("chronik.commit", "quorum"),
     ];
     // The keys of compaction, transactions and the new groups are set to their defaults: the source shows that they arrive.
-    let families = [
-        "group.consumer.",
-        "group.share.",
-        "group.streams.",
-        "log.clean",
-        "offsets.topic.segment",
-        "share.",
-        "transaction",
-    ];
+    let families = ["group.consumer.", "group.share.", "group.streams.", "log.clean", "offsets.topic.segment", "share.", "transaction"];
     let described = chronik_state::metadata::configs::BROKER_CONFIGS;
     let others = described.iter().filter(|key| families.iter().any(|family| key.name.starts_with(family)));
     let others = others.filter(|key| chronik_state::metadata::configs::without_effect(false, key.name).is_none());
@@ -271,8 +263,7 @@ fn silent_producers_are_forgotten_as_often_as_it_is_looked() {
 fn fetch_all(server: &Server, topic: &str) -> (i32, usize) {
     let partition = message!(FetchPartition { partition: 0, fetch_offset: 0, partition_max_bytes: 1 << 20 });
     let topics = vec![message!(FetchTopic { topic: topic.into(), partitions: vec![partition] })];
-    let request =
-        message!(FetchRequest { max_wait_ms: 0, min_bytes: 1, max_bytes: 1 << 20, session_epoch: 0, topics: topics });
+    let request = message!(FetchRequest { max_wait_ms: 0, min_bytes: 1, max_bytes: 1 << 20, session_epoch: 0, topics: topics });
     let answer = server.ask(LOCAL, &request, 11);
     (answer.session_id, answer.responses[0].partitions[0].records.as_ref().map_or(0, |records| records.len()))
 }
@@ -289,30 +280,21 @@ fn fetches_stay_within_the_limits_of_the_node() {
     let whole = BATCHES * one_record(-1).len();
     let (session, bytes) = fetched("");
     assert!(session != 0 && bytes == whole, "{session} {bytes}");
-    let (session, bytes) =
-        fetched("[kafka]\n\"fetch.max.bytes\" = 1024\n\"max.incremental.fetch.session.cache.slots\" = 0\n");
+    let (session, bytes) = fetched("[kafka]\n\"fetch.max.bytes\" = 1024\n\"max.incremental.fetch.session.cache.slots\" = 0\n");
     assert!(session == 0 && (1..=1024).contains(&bytes), "{session} {bytes}");
 }
 
 #[test]
 fn offsets_are_kept_as_the_settings_say() {
-    let (_workplace, server) =
-        node("[kafka]\n\"offsets.topic.num.partitions\" = 3\n\"offset.metadata.max.bytes\" = 4\n");
+    let (_workplace, server) = node("[kafka]\n\"offsets.topic.num.partitions\" = 3\n\"offset.metadata.max.bytes\" = 4\n");
     assert_eq!(create_topic(&server, "t"), 0);
     eventually(|| server.ask(LOCAL, &message!(FindCoordinatorRequest { key: "g".into() }), 2).error_code == 0);
     assert_eq!(ask_for_topic(&server, "__consumer_offsets"), (0, 3));
     let commit = |metadata: &str| {
-        let partition = message!(OffsetCommitRequestPartition {
-            partition_index: 0,
-            committed_offset: 0,
-            committed_metadata: Some(metadata.into())
-        });
+        let partition =
+            message!(OffsetCommitRequestPartition { partition_index: 0, committed_offset: 0, committed_metadata: Some(metadata.into()) });
         let topic = message!(OffsetCommitRequestTopic { name: "t".into(), partitions: vec![partition] });
-        let request = message!(OffsetCommitRequest {
-            group_id: "g".into(),
-            generation_id_or_member_epoch: -1,
-            topics: vec![topic]
-        });
+        let request = message!(OffsetCommitRequest { group_id: "g".into(), generation_id_or_member_epoch: -1, topics: vec![topic] });
         server.ask(LOCAL, &request, 7).topics[0].partitions[0].error_code
     };
     // Until the coordinator has loaded its partition it refuses everything.
@@ -322,16 +304,8 @@ fn offsets_are_kept_as_the_settings_say() {
 
 #[test]
 fn produce_is_refused_below_the_disk_reserve_and_the_rest_goes_on() {
-    let told = std::process::Command::new("df")
-        .args(["--block-size=1M", "--output=avail"])
-        .arg(std::env::temp_dir())
-        .output()
-        .expect("df runs");
-    let free_mib: u64 = String::from_utf8_lossy(&told.stdout)
-        .split_whitespace()
-        .last()
-        .and_then(|word| word.parse().ok())
-        .expect("a number");
+    let told = std::process::Command::new("df").args(["--block-size=1M", "--output=avail"]).arg(std::env::temp_dir()).output().expect("df runs");
+    let free_mib: u64 = String::from_utf8_lossy(&told.stdout).split_whitespace().last().and_then(|word| word.parse().ok()).expect("a number");
     let (_workplace, server) = node(&format!("[storage]\ndisk_reserve = \"{}MiB\"\n", free_mib * 3 / 2));
     assert_eq!(create_topic(&server, "t"), 0);
     assert_eq!(produce(&server, "t"), KAFKA_STORAGE_ERROR);

@@ -87,9 +87,7 @@ fn in_a_cluster_nobody_leads_everything() {
         run(name, "a:1").says(
             3,
             &[
-                &format!(
-                    "error[CHK0113]: `replication.{key}` applies only to a node without peers, but peers are listed"
-                ),
+                &format!("error[CHK0113]: `replication.{key}` applies only to a node without peers, but peers are listed"),
                 "the nodes of a cluster elect their leaders",
                 "remove the setting, or remove the list of peers",
             ],
@@ -207,11 +205,7 @@ fn a_follower_that_has_lost_its_leader_says_so() {
     let ready = answer(&http, "/readyz");
     assert_eq!((&ready["status"], &ready["warnings"][0]["code"]), (&json!("ready"), &json!("LEADER_UNREACHABLE")));
     let cluster = answer(&http, "/api/v1/cluster");
-    assert_eq!(
-        (&cluster["verdict"], &cluster["metadata"]["leader"]),
-        (&json!("UNAVAILABLE"), &Value::Null),
-        "{cluster:#}"
-    );
+    assert_eq!((&cluster["verdict"], &cluster["metadata"]["leader"]), (&json!("UNAVAILABLE"), &Value::Null), "{cluster:#}");
     assert_eq!(cluster["problems"][0]["code"], "LEADER_UNREACHABLE", "{cluster:#}");
     assert_eq!(cluster["offline_partitions"], 0, "{cluster:#}");
 

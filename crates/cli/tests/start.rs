@@ -9,8 +9,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use chronik_client::messages::MetadataRequest;
-use common::server::Server;
 use common::{Run, Workplace};
+use common::server::Server;
 
 /// Host and port of the only broker, as a client on `address` is told.
 fn told(server: &Server, address: &str) -> (String, i32) {
@@ -208,21 +208,9 @@ fn descriptors_are_taken_as_far_as_the_system_allows() {
 fn a_machine_that_refuses_a_process_its_means_is_told_from_a_broker_that_fails() {
     let workplace = Workplace::new();
     for (arguments, what, fix) in [
-        (
-            &["start", "--bind", "127.0.0.1:0"][..],
-            "error[CHK0409]: the system could not create a thread or an event queue: ",
-            "fix   check ",
-        ),
-        (
-            &["start", "--dev", "--data-dir", "dev", "--first-ports", "23801:23811:23821:23831"],
-            "error[CHK0409]: the system could not create a process or an event queue: ",
-            "fix   check ",
-        ),
-        (
-            &["cluster", "status", "-b", "127.0.0.1:1"],
-            "error[CHK0409]: the operating system could not create an event queue: ",
-            "fix   check ",
-        ),
+        (&["start", "--bind", "127.0.0.1:0"][..], "error[CHK0409]: the system could not create a thread or an event queue: ", "fix   check "),
+        (&["start", "--dev", "--data-dir", "dev", "--first-ports", "23801:23811:23821:23831"], "error[CHK0409]: the system could not create a process or an event queue: ", "fix   check "),
+        (&["cluster", "status", "-b", "127.0.0.1:1"], "error[CHK0409]: the operating system could not create an event queue: ", "fix   check "),
         (&["bench", "produce", "-b", "127.0.0.1:1"], "error[CHK0409]: ", "fix   check "),
     ] {
         let mut command = Command::new("/bin/sh");

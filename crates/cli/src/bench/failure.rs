@@ -28,9 +28,10 @@ pub(super) fn explain(error: LoadError) -> Failure {
             problem(Code::Load).fix("omit --topic: the run then creates and fills a topic, and deletes it at the end"),
             Exit::NotFound,
         ),
-        LoadError::Load(_) => {
-            (problem(Code::Load).fix("change the options; chronik-server bench --help lists them"), Exit::Usage)
-        }
+        LoadError::Load(_) => (
+            problem(Code::Load).fix("change the options; chronik-server bench --help lists them"),
+            Exit::Usage,
+        ),
         LoadError::Machine(_) => (
             problem(Code::SystemLimit)
                 .why("the operating system of this machine refused a resource that the load needs")

@@ -51,11 +51,7 @@ impl Card {
             access: super::access::lines(config),
             is_secured: config.security.protocol != chronik_security::Protocol::Plaintext,
             nodes: nodes(config),
-            links: config
-                .links
-                .iter()
-                .map(|link| format!("copies from {} at {}", link.name, link.bootstrap.join(", ")))
-                .collect(),
+            links: config.links.iter().map(|link| format!("copies from {} at {}", link.name, link.bootstrap.join(", "))).collect(),
             http: String::new(),
             console: None,
             data_dir: absolute(&config.data_dir),
@@ -64,16 +60,10 @@ impl Card {
                 SyncPolicy::Interval => format!("synced every {} ms", config.sync_interval_ms),
             },
             mode: match (&config.cluster, &config.one_leader) {
-                (Some(cluster), _) if cluster.discovery.is_some() => {
-                    format!("node {}, cluster {cluster_id}", config.node_id)
-                }
-                (Some(cluster), _) => {
-                    format!("node {} of {}, cluster {cluster_id}", config.node_id, cluster.peers.len())
-                }
+                (Some(cluster), _) if cluster.discovery.is_some() => format!("node {}, cluster {cluster_id}", config.node_id),
+                (Some(cluster), _) => format!("node {} of {}, cluster {cluster_id}", config.node_id, cluster.peers.len()),
                 (None, None) => format!("single node {}, cluster {cluster_id}", config.node_id),
-                (None, Some(OneLeader { part: Part::Leads { .. }, .. })) => {
-                    format!("leader, node {}, cluster {cluster_id}", config.node_id)
-                }
+                (None, Some(OneLeader { part: Part::Leads { .. }, .. })) => format!("leader, node {}, cluster {cluster_id}", config.node_id),
                 (None, Some(OneLeader { part: Part::Follows { .. }, .. })) => {
                     format!("read-only follower, node {}, cluster {cluster_id}", config.node_id)
                 }
@@ -122,10 +112,7 @@ impl Card {
 /// Who else there is, and where they meet.
 fn nodes(config: &Config) -> Option<String> {
     if let Some(cluster) = &config.cluster {
-        return Some(format!(
-            "{}, {}  (listening for records and for metadata)",
-            cluster.wal_listen, cluster.raft_listen
-        ));
+        return Some(format!("{}, {}  (listening for records and for metadata)", cluster.wal_listen, cluster.raft_listen));
     }
     Some(match &config.one_leader.as_ref()?.part {
         Part::Leads { followers } => {
@@ -195,10 +182,7 @@ mod tests {
         let config = Config { node_id: 2, cluster: Some(cluster), ..config(Advertise::FollowConnection) };
         let text = Card::new(&config, &[SocketAddr::from(([0, 0, 0, 0], 9092))], "abc", "defaults".to_owned()).text();
         assert!(text.contains("node 2 of 2, cluster abc\n"), "{text}");
-        assert!(
-            text.contains("\n  nodes   0.0.0.0:9291, 0.0.0.0:5001  (listening for records and for metadata)\n"),
-            "{text}"
-        );
+        assert!(text.contains("\n  nodes   0.0.0.0:9291, 0.0.0.0:5001  (listening for records and for metadata)\n"), "{text}");
     }
 
     #[test]
@@ -206,20 +190,15 @@ mod tests {
         let text = "[cluster.datacenters]\nlocal = \"a\"\nremotes = [\"b\", \"c\"]\nreplication_mode = \"async\"\n\
                     links.c.bootstrap = [\"c1:9092\"]\nlinks.b.bootstrap = [\"b1:9092\", \"b2:9092\"]\n";
         let text = Card::new(&chronik_config::check_text(text).node, &[], "abc", "defaults".to_owned()).text();
-        assert!(
-            text.contains("\n  links   copies from b at b1:9092, b2:9092\n          copies from c at c1:9092\n"),
-            "{text}"
-        );
+        assert!(text.contains("\n  links   copies from b at b1:9092, b2:9092\n          copies from c at c1:9092\n"), "{text}");
     }
 
     #[test]
     fn what_clients_are_told_is_what_the_card_says() {
         let fixed = Advertise::Fixed { host: "broker.example.com".to_owned(), port: 19092 };
         let card = Card::new(&config(fixed), &[SocketAddr::from(([10, 0, 0, 5], 9092))], "abc", "defaults".to_owned());
-        assert!(
-            card.text().contains(
-                "broker.example.com:19092  (listening on 10.0.0.5:9092; advertised: broker.example.com:19092)"
-            )
-        );
+        assert!(card.text().contains(
+            "broker.example.com:19092  (listening on 10.0.0.5:9092; advertised: broker.example.com:19092)"
+        ));
     }
 }

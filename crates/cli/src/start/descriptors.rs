@@ -67,10 +67,7 @@ mod tests {
             let shares = Shares::of(have, 20_000);
             let taken = (shares.connections + shares.segments) as u64;
             // The rest is for the write-ahead log, event queues and other nodes.
-            assert!(
-                taken <= have - have.min(2_048) / 8 && shares.segments > 0 && shares.connections > 0,
-                "of {have}: {shares:?}"
-            );
+            assert!(taken <= have - have.min(2_048) / 8 && shares.segments > 0 && shares.connections > 0, "of {have}: {shares:?}");
         }
         assert_eq!(Shares::of(1 << 20, 20_000), Shares { connections: 20_000, segments: 32_768 });
     }

@@ -37,9 +37,7 @@ impl Ports {
                 }
                 Err(error) if http.is_explicit => return Err(refused(address, &error, "http")),
                 Err(error) => {
-                    warn!(
-                        "HTTP is off: cannot listen on {address} ({error}); set `http` in [node.addresses] to another port"
-                    );
+                    warn!("HTTP is off: cannot listen on {address} ({error}); set `http` in [node.addresses] to another port");
                     ports.told = format!("off: cannot listen on {address}");
                 }
             }
@@ -83,8 +81,7 @@ fn console_url(config: &Config, scheme: &str, bound: SocketAddr) -> Option<Strin
         _ => bound.ip().to_string(),
     };
     let own = format!("{scheme}://{}", Address { host: Some(host), port: Some(bound.port()) });
-    (http.api != Some(false) && !http.hides_console)
-        .then(|| format!("{}/console/", http.public_url.as_ref().unwrap_or(&own)))
+    (http.api != Some(false) && !http.hides_console).then(|| format!("{}/console/", http.public_url.as_ref().unwrap_or(&own)))
 }
 
 fn refused(address: SocketAddr, error: &std::io::Error, key: &str) -> Problem {
@@ -93,9 +90,7 @@ fn refused(address: SocketAddr, error: &std::io::Error, key: &str) -> Problem {
         .fix(match key {
             // It is served whether the rest of HTTP is or not.
             "metrics" => "stop the process that uses the port, choose another port, or remove `metrics`",
-            SCHEMA_REGISTRY_PORT => {
-                "stop the process that uses the port, choose another port, or remove `schema_registry`"
-            }
+            SCHEMA_REGISTRY_PORT => "stop the process that uses the port, choose another port, or remove `schema_registry`",
             _ => "stop the process that uses the port, choose another port, or set `enabled = false` in [http]",
         })
 }

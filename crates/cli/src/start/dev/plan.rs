@@ -64,13 +64,8 @@ impl Plan {
 
     /// The error of the first port that a node would not get.
     pub(super) fn taken(&self) -> Option<Problem> {
-        let of_node = |node: &NodePlan| {
-            [Some(&node.kafka), Some(&node.wal), Some(&node.raft), node.http.as_ref()].map(Option::<&String>::cloned)
-        };
-        let mut addresses = self
-            .nodes
-            .iter()
-            .flat_map(|node| of_node(node).into_iter().flatten().map(move |address| (node.id, address)));
+        let of_node = |node: &NodePlan| [Some(&node.kafka), Some(&node.wal), Some(&node.raft), node.http.as_ref()].map(Option::<&String>::cloned);
+        let mut addresses = self.nodes.iter().flat_map(|node| of_node(node).into_iter().flatten().map(move |address| (node.id, address)));
         addresses.find_map(|(id, address)| {
             let error = TcpListener::bind(&address).err()?;
             Some(
