@@ -1,4 +1,4 @@
-//! All figures, in the order in which they are taken and shown.
+//! All figures that can be measured. `comparison` publishes some of their rows.
 
 mod acls;
 mod baseline;
@@ -10,6 +10,7 @@ mod console;
 mod coordinator_load;
 mod fetch;
 mod idle;
+mod java_clients;
 mod latency;
 mod librdkafka;
 mod links;
@@ -36,9 +37,19 @@ mod tiering;
 mod tiering_latency;
 mod transactions;
 
+use anyhow::{Context, Result};
+
 use crate::figure::Figure;
 
+pub(crate) fn named(name: &str) -> Result<&'static Figure> {
+    ALL.iter()
+        .find(|figure| figure.name == name)
+        .with_context(|| format!("there is no figure `{name}`; --list names them"))
+}
+
 pub(crate) const ALL: &[Figure] = &[
+    java_clients::ONE_NODE,
+    java_clients::THREE_NODES,
     idle::FIGURE,
     start::FIGURE,
     partitions::FIGURE,
@@ -64,10 +75,6 @@ pub(crate) const ALL: &[Figure] = &[
     security::LOGINS,
     acls::FIGURE,
     baseline::FIGURE,
-];
-
-/// Figures that are only taken when they are named.
-pub(crate) const APART: &[Figure] = &[
     crate::long::FIGURE,
     cluster::FIGURE,
     cluster_moves::FIGURE,

@@ -19,13 +19,14 @@ const KAFKA_WARM_UP: usize = 20_000;
 /// More than two files of the write-ahead log.
 const WAL_WARM_UP_BYTES: usize = 140_000_000;
 
-/// The options that shorten a run during work on the server.
+/// The options that shorten a figure.
 #[derive(Default)]
 pub(crate) struct Selection {
     /// Empty for all parts.
     pub(crate) parts: Vec<String>,
     pub(crate) rounds: Option<NonZeroUsize>,
-    pub(crate) no_kafka: bool,
+    /// The peers that are left out.
+    pub(crate) without: &'static [Peer],
 }
 
 /// Everything a figure needs.
@@ -152,6 +153,14 @@ impl Lab {
         self.brokers.clear();
     }
 
+    /// Removes the brokers, disks and settings that a failed figure has left behind.
+    pub(crate) fn reset(&mut self) {
+        machine::real_time(std::process::id(), false);
+        self.stop_all();
+        self.network_disks = None;
+        self.settings = &[];
+    }
+
     /// A path on the measured disk that nobody else uses.
     pub(crate) fn scratch(&mut self, what: &str) -> PathBuf {
         self.count += 1;
@@ -167,11 +176,11 @@ impl Lab {
     /// These peers, less those whose programs are not there.
     pub(crate) fn present(&self, peers: &[Peer]) -> Vec<Peer> {
         let is_present = |peer: &Peer| match peer.process() {
-            Peer::Kafka => self.programs.kafka_jars.is_some() && !self.selection.no_kafka,
+            Peer::Kafka => self.programs.kafka_jars.is_some(),
             Peer::Baseline | Peer::BaselineUnsynced => self.programs.baseline.is_some(),
             _ => true,
         };
-        peers.iter().copied().filter(is_present).collect()
+        peers.iter().copied().filter(|peer| is_present(peer) && !self.selection.without.contains(peer)).collect()
     }
 
     /// Asks a new single node, started like those of the figures, for its level of `chronik.version`.

@@ -6,23 +6,21 @@
 //! overtaken by retention. Somebody else syncs a little file on the same disk: the tail of the latencies is judged beside his.
 
 mod catch_up;
-mod chart;
 mod disk;
 mod series;
 
 use std::fs;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use chronik_load::{BatchShape, Cluster, ConsumeLoad, ProduceLoad, Rhythm, Target, Until};
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
-use crate::process::Broker;
+use crate::process::{Broker, Settings};
 use crate::raw::Syncs;
 use crate::sample::{Samples, median};
 use series::{Second, Series, Slice};
@@ -49,14 +47,13 @@ const SHARE: f64 = 0.25;
 const RATE_MAX: f64 = 50_000.0;
 const SETTINGS: [(&str, &str); 3] =
     [("segment.bytes", "134217728"), ("retention.bytes", "536870912"), ("retention.ms", "-1")];
-const BROKER_SETTINGS: &str = "[kafka]\n\"log.retention.check.interval.ms\" = 10000\n";
+const BROKER_SETTINGS: Settings = &[("log.retention.check.interval.ms", "10000")];
 
 /// Judges the last third by the first; the series goes to the results.
 fn run(lab: &mut Lab) -> Result<Outcome> {
     let minutes = if lab.small { 0.5 } else { lab.minutes };
     let slices = (minutes * 60.0 / SLICE.as_secs_f64()).round() as usize + RUN_IN_SLICES;
-    lab.stop_all();
-    let broker = configured(lab)?;
+    let broker = lab.with_settings(BROKER_SETTINGS, |lab| lab.warm(Peer::Ours))?;
     let mut cluster = Cluster::connect(&format!("127.0.0.1:{}", broker.port))?;
     let capacity = capacity(&mut cluster)?;
     let rate = (capacity * SHARE).min(RATE_MAX);
@@ -85,29 +82,6 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
         fs::write(results.join(SERIES), serde_json::to_string(&series)? + "\n")?;
     }
     Ok(outcome)
-}
-
-/// Draws the series that lies in the results, if there is one.
-pub(crate) fn draw(results: &Path) -> Result<()> {
-    let path = results.join(SERIES);
-    if !path.exists() {
-        return Ok(());
-    }
-    let series = serde_json::from_str(&fs::read_to_string(&path)?).with_context(|| path.display().to_string())?;
-    chart::draw(&series, &results.join("long.svg"))
-}
-
-/// A broker that looks for old segments every ten seconds.
-fn configured(lab: &mut Lab) -> Result<Broker> {
-    let mut broker = lab.fresh(Peer::Ours)?;
-    broker.wait()?;
-    broker.kill()?;
-    let file = broker.directory().join("chronik.toml");
-    let text = fs::read_to_string(&file).context("our server has no configuration file")? + BROKER_SETTINGS;
-    fs::write(file, text)?;
-    broker.launch_again()?;
-    broker.wait()?;
-    Ok(broker)
 }
 
 fn producing(rhythm: Rhythm, until: Duration) -> ProduceLoad {
@@ -164,43 +138,26 @@ fn judge(series: &Series, deleted: u64) -> Outcome {
     let seconds: Vec<&Second> = series.seconds.iter().filter(|second| second.second >= from).collect();
     let ratio = |one: f64, other: f64| one / other;
     let difference = |one: f64, other: f64| one - other;
-    outcome.claim(Claim::at_least(
-        "long-throughput",
+    outcome.ratio(
         "long run: throughput, last third relative to the first",
-        "×",
         last_beside_first(slices, |slice| slice.records_per_second, ratio),
-        0.99,
-        0.999,
-    ));
+    );
     // Who waits for a disk that is slower than before has not become slower.
-    let tails: [(_, _, fn(&Slice) -> f64); 2] =
-        [("long-p99", "acknowledgement", Slice::produce_p99), ("long-delivery-p99", "delivery", Slice::delivery_p99)];
+    let tails: [(_, fn(&Slice) -> f64); 2] =
+        [("acknowledgement", Slice::produce_p99), ("delivery", Slice::delivery_p99)];
     let mut undivided = Vec::new();
-    for (name, of, value) in tails {
-        let what = format!("long run: p99 of the {of} divided by that of a raw fdatasync, last third relative to the first");
+    for (of, value) in tails {
+        let what =
+            format!("long run: p99 of the {of} divided by that of a raw fdatasync, last third relative to the first");
         let drift = last_beside_first(slices, |slice| value(slice) / slice.sync_p99, ratio);
-        outcome.claim(Claim::at_most(name, &what, "×", drift, 1.25, 1.1));
+        outcome.ratio(&what, drift);
         undivided.push(format!("{of} {:.2} ×", median(&last_beside_first(slices, value, ratio))));
     }
     undivided.push(format!("raw fdatasync {:.2} ×", median(&last_beside_first(slices, |slice| slice.sync_p99, ratio))));
     let memory = last_beside_first(&seconds, |second| second.resident_mib, difference);
-    outcome.claim(Claim::at_most(
-        "long-memory",
-        "long run: growth of resident memory from the first to the last third",
-        "MiB",
-        memory,
-        8.0,
-        1.0,
-    ));
+    outcome.derived("long run: growth of resident memory from the first to the last third", "MiB", memory);
     let descriptors = last_beside_first(&seconds, |second| second.descriptors, difference);
-    outcome.claim(Claim::at_most(
-        "long-descriptors",
-        "long run: growth of open file descriptors from the first to the last third",
-        "",
-        descriptors,
-        8.0,
-        1.0,
-    ));
+    outcome.derived("long run: growth of open file descriptors from the first to the last third", "", descriptors);
     for (what, unit, value) in Slice::QUANTITIES {
         let samples = Samples { values: slices.iter().map(value).collect(), ..Samples::default() };
         outcome.row(what, unit, vec![(Peer::Ours.name(), samples)]);
@@ -210,7 +167,10 @@ fn judge(series: &Series, deleted: u64) -> Outcome {
         outcome.row(what, unit, vec![(Peer::Ours.name(), samples)]);
     }
     outcome.remark(series.summary(deleted));
-    outcome.remark(format!("p99 of the last third relative to the first, not divided by the raw fdatasync: {}.", undivided.join(", ")));
+    outcome.remark(format!(
+        "p99 of the last third relative to the first, not divided by the raw fdatasync: {}.",
+        undivided.join(", ")
+    ));
     outcome
 }
 

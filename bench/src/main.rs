@@ -1,9 +1,11 @@
 //! `chronik-bench`: what our server costs and how fast it is, beside Apache Kafka and the floor, in one run.
 
+mod comparison;
 mod disk;
 mod figure;
 mod figures;
 mod http;
+mod java;
 mod kafka;
 mod lab;
 mod long;
@@ -24,21 +26,22 @@ mod topic;
 mod trio;
 
 use std::num::NonZeroUsize;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::Parser;
 
-use crate::figure::Figure;
+use crate::figure::{Figure, Outcome};
 use crate::lab::{Lab, Selection};
+use crate::peer::Peer;
 use crate::process::Programs;
-use crate::report::page::Places;
 use crate::report::record::Record;
 use crate::report::text;
 
-const PARTS: [&str; 16] = [
+const PARTS: [&str; 18] = [
     "reader",
     "move",
     "compaction",
@@ -55,6 +58,8 @@ const PARTS: [&str; 16] = [
     "recovery",
     "produce",
     "fetch",
+    "partitions",
+    "failover",
 ];
 
 /// Measures brokers on this machine. Started by `cargo xtask bench`, which builds and fetches what is measured.
@@ -84,29 +89,29 @@ struct Arguments {
     /// A place on the disk to be measured; emptied.
     #[arg(long)]
     directory: PathBuf,
-    /// Where JSON and charts go; nowhere without it.
+    /// The directory for all samples of each figure, and for the pages of `--small`.
     #[arg(long)]
-    results: Option<PathBuf>,
-    /// The page that is written from the results; `bench/notes.toml` has its notes.
-    #[arg(long, requires = "results", requires = "notes")]
-    page: Option<PathBuf>,
-    /// Why a figure was missed, by the name of the claim.
-    #[arg(long)]
-    notes: Option<PathBuf>,
+    results: PathBuf,
+    /// The source tree, in which the comparison is stored and published.
+    #[arg(long, default_value = ".")]
+    tree: PathBuf,
+    /// Measures only the figures that failed or are missing in the stored comparison, with the same server.
+    #[arg(long, conflicts_with = "figures")]
+    resume: bool,
     /// Commit of the tree that is measured.
     #[arg(long, default_value = "unknown")]
     commit: String,
     /// A tenth of the sizes and one round: to see that everything works. Its figures mean nothing.
     #[arg(long)]
     small: bool,
-    /// Runs only these parts of a figure on network disks, of `neighbours-local` or of `baseline`.
-    #[arg(long, value_delimiter = ',', value_parser = PARTS, conflicts_with = "page")]
+    /// Runs only these parts of a figure that has parts.
+    #[arg(long, value_delimiter = ',', value_parser = PARTS, requires = "figures")]
     only: Vec<String>,
     /// The number of rounds, instead of that of each figure.
-    #[arg(long, conflicts_with = "page")]
+    #[arg(long, requires = "figures")]
     rounds: Option<NonZeroUsize>,
     /// Starts no Kafka broker, and uses the jars only for Java's producers.
-    #[arg(long, conflicts_with = "page")]
+    #[arg(long, requires = "figures")]
     no_kafka: bool,
     /// How long the long run takes, after its first minute.
     #[arg(long, default_value_t = 30.0)]
@@ -117,7 +122,8 @@ struct Arguments {
     /// Names the figures and ends.
     #[arg(long)]
     list: bool,
-    /// Figures to take; all when none is named. `quick`: a few, for work on the server; `page`: only writes the page.
+    /// Figures to take; without a name, the published comparison. `quick`: a few, for work on the server; `page`: only
+    /// writes the pages.
     figures: Vec<String>,
 }
 
@@ -137,7 +143,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<()> {
     if arguments.list {
-        for figure in figures::ALL.iter().chain(figures::APART) {
+        for figure in figures::ALL {
             println!("{:<22} {}", figure.name, figure.about);
         }
         return Ok(());
@@ -155,61 +161,60 @@ fn run(arguments: &Arguments) -> Result<()> {
     // Brokers are started in directories of their own.
     let directory = std::path::absolute(&arguments.directory)?;
     if arguments.figures == ["page"] {
-        return page(arguments);
+        return comparison::publish(&arguments.tree, &arguments.tree);
     }
     let figures = chosen(&arguments.figures)?;
     let started = Instant::now();
     let mut lab = Lab::new(programs, directory, arguments.small)?;
     lab.minutes = arguments.minutes;
     lab.search_gb = arguments.search_gb;
-    lab.selection = Selection { parts: arguments.only.clone(), rounds: arguments.rounds, no_kafka: arguments.no_kafka };
-    lab.results = arguments.results.clone();
-    let mut failed_parts = Vec::new();
-    for figure in figures {
-        failed_parts.extend(take(figure, &mut lab, arguments)?);
-    }
+    lab.results = Some(arguments.results.clone());
+    let failures = if figures.is_empty() {
+        // The numbers of `--small` mean nothing, and never reach the tree.
+        let output = if arguments.small { &arguments.results } else { &arguments.tree };
+        let failures =
+            comparison::measure(&mut lab, output, arguments.resume, |figure, lab| take(figure, lab, arguments))?;
+        comparison::publish(&arguments.tree, output)?;
+        failures
+    } else {
+        let without: &[Peer] = if arguments.no_kafka { &[Peer::Kafka, Peer::KafkaFlushed] } else { &[] };
+        lab.selection = Selection { parts: arguments.only.clone(), rounds: arguments.rounds, without };
+        figures.into_iter().flat_map(|figure| take(figure, &mut lab, arguments).failed_parts).collect()
+    };
     println!("{:.1} minutes in all", started.elapsed().as_secs_f64() / 60.0);
-    page(arguments)?;
-    ensure!(failed_parts.is_empty(), "these parts failed with the errors above: {}", failed_parts.join("; "));
+    ensure!(failures.is_empty(), "these failed with the errors above:\n  {}", failures.join("\n  "));
     Ok(())
 }
 
-/// Writes charts and the page from the results, where there are places for them.
-fn page(arguments: &Arguments) -> Result<()> {
-    let (Some(results), Some(page), Some(notes)) = (&arguments.results, &arguments.page, &arguments.notes) else {
-        return Ok(());
-    };
-    report::page::write(&Places { results, page, notes })
-}
-
-/// The figures of these names, in the order of the registry; for none, all but those that stand apart.
 fn chosen(names: &[String]) -> Result<Vec<&'static Figure>> {
-    match names {
-        [] => return Ok(figures::ALL.iter().collect()),
-        [quick] if quick == "quick" => return Ok(figures::QUICK.iter().collect()),
-        _ => {}
+    if names == ["quick"] {
+        return Ok(figures::QUICK.iter().collect());
     }
-    let known = || figures::ALL.iter().chain(figures::APART);
-    if let Some(unknown) = names.iter().find(|name| known().all(|figure| figure.name != **name)) {
-        bail!("there is no figure `{unknown}`; --list names them");
-    }
-    let selects = |name: &str, figure: &str| name == figure || (name, figure) == ("cluster", "cluster-moves");
-    Ok(known().filter(|figure| names.iter().any(|name| selects(name, figure.name))).collect())
+    names.iter().map(|name| figures::named(name)).collect()
 }
 
-/// Measures and stores a figure. Returns its parts that failed.
-fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<Vec<String>> {
+/// Measures a figure. An error or a panic becomes a failed part of the outcome, so that the other figures still run.
+fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Outcome {
+    let taken = catch_unwind(AssertUnwindSafe(|| measure_and_store(figure, lab, arguments)));
+    taken.unwrap_or_else(|_| Err(anyhow!("it panicked"))).unwrap_or_else(|error| {
+        lab.reset();
+        let mut outcome = Outcome::default();
+        outcome.note_failure(figure.name, Err(error));
+        outcome
+    })
+}
+
+fn measure_and_store(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<Outcome> {
     println!("{}: {}", figure.name, figure.about);
     let date = machine::now()?;
     let started = Instant::now();
-    let mut outcome = (figure.run)(lab).with_context(|| figure.name)?;
+    let mut outcome = (figure.run)(lab)?;
     let seconds = started.elapsed().as_secs_f64();
     ensure!(arguments.only.is_empty() || !outcome.rows.is_empty(), "--only names no part of `{}`", figure.name);
     text::print(&outcome);
     let level = outcome.chronik_version.map_or_else(|| lab.chronik_version(), Ok)?;
     outcome.chronik_version = Some(level);
     println!("  {seconds:.0} s, chronik.version {level}, load average {:.2}", machine::load_average()?);
-    let Some(results) = &arguments.results else { return Ok(outcome.failed_parts) };
     let record = Record {
         figure: figure.name.to_owned(),
         about: figure.about.to_owned(),
@@ -220,6 +225,6 @@ fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<Vec<Str
         seconds,
         outcome,
     };
-    record.write(results)?;
-    Ok(record.outcome.failed_parts)
+    record.write(&arguments.results)?;
+    Ok(record.outcome)
 }

@@ -32,7 +32,7 @@ pub(crate) enum Peer {
 }
 
 impl Peer {
-    /// As it stands in tables and charts.
+    /// As it stands in tables.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Peer::Ours => "Chronik",
@@ -56,7 +56,7 @@ impl Peer {
         matches!(self, Peer::OursUnsynced | Peer::BaselineUnsynced | Peer::Kafka | Peer::FloorUnsynced)
     }
 
-    /// Returns Chronik's class of durability, for the text of a claim.
+    /// Returns Chronik's class of durability, for the text of a row.
     pub(crate) fn class(self) -> &'static str {
         if self.is_unsynced() { "sync = interval" } else { "synced" }
     }

@@ -1,8 +1,4 @@
-//! The output of measurements: text on the terminal, JSON, charts and pages.
+//! The output of measurements: text on the terminal, and JSON.
 
-pub(crate) mod charts;
-mod details;
-pub(crate) mod page;
 pub(crate) mod record;
-mod summary;
 pub(crate) mod text;

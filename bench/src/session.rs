@@ -12,11 +12,12 @@ use chronik_wire::messages::create_topics_request::{CreatableReplicaAssignment, 
 use chronik_wire::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use chronik_wire::messages::metadata_request::MetadataRequestTopic;
 use chronik_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use chronik_wire::messages::{
     AlterPartitionReassignmentsRequest, CreateTopicsRequest, DescribeQuorumRequest, FindCoordinatorRequest,
-    IncrementalAlterConfigsRequest, KafkaDecode, KafkaRequest, KafkaResponse, ListOffsetsRequest, ProduceRequest,
-    ProduceResponse, RequestResponsePair,
+    IncrementalAlterConfigsRequest, KafkaDecode, KafkaRequest, KafkaResponse, ListOffsetsRequest, MetadataRequest,
+    ProduceRequest, ProduceResponse, RequestResponsePair,
 };
 use chronik_wire::{ErrorCode, decode_response, message};
 use tokio::runtime::{Builder, Runtime};
@@ -103,6 +104,14 @@ impl Session {
         Ok(partition
             .filter(|partition| partition.error_code == 0 && partition.leader_id >= 0)
             .map(|partition| partition.leader_id))
+    }
+
+    /// Waits until this broker knows the topic, and returns the number of in-sync replicas of all its partitions.
+    pub(crate) fn in_sync_replicas(&mut self, topic: &str) -> Result<usize> {
+        let topics = Some(vec![message!(MetadataRequestTopic { name: Some(topic.into()) })]);
+        let request = message!(MetadataRequest { topics, allow_auto_topic_creation: false });
+        let response = self.ask(&request, 9, |response| response.topics[0].error_code)?;
+        Ok(response.topics[0].partitions.iter().map(|partition| partition.isr_nodes.len()).sum())
     }
 
     /// Starts to move partition 0 to these nodes.

@@ -128,6 +128,10 @@ impl Trio {
         self.brokers.iter()
     }
 
+    pub(crate) fn into_brokers(self) -> Vec<Broker> {
+        self.brokers
+    }
+
     /// Processor time of all three so far, in seconds.
     pub(crate) fn cpu_seconds(&self) -> Result<f64> {
         self.brokers.iter().map(Broker::cpu_seconds).sum()
@@ -161,7 +165,7 @@ fn cluster_defaults(peer: Peer) -> String {
 }
 
 /// A node accepts connections before it is unfenced, and a topic needs all three.
-fn wait_until_healthy(program: &Path, node: &Broker) -> Result<()> {
+pub(crate) fn wait_until_healthy(program: &Path, node: &Broker) -> Result<()> {
     let mut status = Command::new(program);
     status.args(["cluster", "status", "-b", &node.address().to_string()]);
     while !status.output()?.status.success() {

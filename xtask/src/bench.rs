@@ -19,22 +19,28 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     if arguments.first().is_some_and(|first| first == "netdisk") {
         return netdisk(arguments);
     }
-    let kept = is_kept(arguments)?;
-    let packages = ["--package", "chronik-cli", "--package", "chronik-bench"];
-    step("building", cargo().args(["build", "--release"]).args(packages))?;
-    let programs = cache().with_file_name("release");
+    let measures = arguments != ["page"] && arguments != ["--list"];
+    if measures {
+        prepare::shipped_server()?;
+    }
+    let programs = build_tools()?;
     let mut bench = Command::new(programs.join("chronik-bench"));
     bench.current_dir(root());
     bench.arg("--server").arg(programs.join("chronik-server"));
     bench.arg("--floor").arg(programs.join("floor"));
     bench.arg("--directory").arg(cache().join("bench"));
+    bench.arg("--results").arg(results()?);
     bench.arg("--commit").arg(commit()?);
     if arguments.iter().any(|argument| argument == "search") {
         toolchain::require_kcat()?;
         bench.arg("--victoria-logs").arg(prepare::victoria_logs()?);
     }
-    if !is_quick(arguments) {
+    let has_peers = measures && !is_quick(arguments);
+    if has_peers {
         bench.arg("--kafka-jars").arg(prepare::kafka_jars()?);
+    }
+    let names_figures = arguments.iter().any(|argument| !argument.starts_with("--"));
+    if has_peers && names_figures {
         bench.arg("--librdkafka").arg(librdkafka()?);
         if !arguments.iter().any(|argument| argument.starts_with("--baseline"))
             && let Some(program) = released_program()?
@@ -44,37 +50,24 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         if arguments.iter().any(|argument| argument == "schemas") {
             bench.arg("--apicurio").arg(prepare::apicurio()?);
         }
-        places(&mut bench, kept);
     }
-    step("measuring", bench.args(arguments.iter().filter(|argument| *argument != "--keep")))
+    step("measuring", bench.args(arguments))
 }
 
-/// Returns whether the results are stored in the tree: those of a whole run, of `long`, `cluster` and `page`, and of
-/// single figures with `--keep`.
-fn is_kept(arguments: &[String]) -> Result<bool> {
-    let has = |word: &str| arguments.iter().any(|argument| argument == word);
-    if has("--keep") {
-        ensure!(!has("--small") && !has("quick"), "--keep stores full measurements: leave out --small and `quick`");
-        ensure!(arguments.len() > 1, "--keep needs the names of figures; --list names them");
-        return Ok(true);
-    }
-    Ok(match arguments {
-        [] => true,
-        [apart, options @ ..] if ["long", "cluster", "cluster-moves"].contains(&apart.as_str()) => {
-            options.iter().all(|option| option != "--small")
-        }
-        only => only == ["page"],
-    })
+/// Builds the programs of `chronik-bench`, and returns their directory. With the server's package selected, the libraries keep
+/// its features and most need no second compilation. The server itself is not a target here: it would get the tools' features.
+fn build_tools() -> Result<PathBuf> {
+    let packages = ["--package", "chronik-cli", "--package", "chronik-bench"];
+    let tools = ["--bin", "chronik-bench", "--bin", "floor", "--bin", "librdkafka-load"];
+    step("building the tools", cargo().args(["build", "--release"]).args(packages).args(tools))?;
+    Ok(cache().with_file_name("release"))
 }
 
-fn places(bench: &mut Command, kept: bool) {
-    if !kept {
-        bench.arg("--results").arg(cache().join("bench-results"));
-        return;
-    }
-    bench.arg("--results").arg(root().join("bench/results"));
-    bench.arg("--page").arg(root().join("docs/performance.md"));
-    bench.arg("--notes").arg(root().join("bench/notes.toml"));
+/// Creates the directory for the samples that are not published.
+fn results() -> Result<PathBuf> {
+    let directory = cache().join("bench-results");
+    std::fs::create_dir_all(&directory)?;
+    Ok(directory)
 }
 
 /// How long clients wait when a leader is killed or stopped: three nodes as processes, beside three of Apache Kafka's, and clients of
@@ -84,14 +77,13 @@ fn failover(arguments: &[String]) -> Result<()> {
     let mut script = Command::new(prepare::python()?);
     script.arg(root().join("tests/e2e/failover.py")).env("E2E_SERVER", server);
     script.env("E2E_KAFKA_JARS", prepare::kafka_jars()?);
-    script.arg("--commit").arg(commit()?).arg("--results").arg(root().join("bench/results/failover.json"));
+    script.arg("--commit").arg(commit()?).arg("--results").arg(results()?.join("failover.json"));
     step("ending leaders", script.args(arguments))
 }
 
 /// Runs a command on the model of a network disk, in the caller's directory.
 fn netdisk(arguments: &[String]) -> Result<()> {
-    step("building", cargo().args(["build", "--release", "--package", "chronik-bench", "--bin", "chronik-bench"]))?;
-    let program = cache().with_file_name("release").join("chronik-bench");
+    let program = build_tools()?.join("chronik-bench");
     step("running on a network disk", Command::new(program).args(arguments))
 }
 
@@ -128,7 +120,6 @@ fn commit() -> Result<String> {
         let output = Command::new("git").current_dir(root()).args(arguments).output()?;
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     };
-    let changed =
-        git(&["status", "--porcelain", "--untracked-files=no", "--", ".", ":!bench/results", ":!docs/performance.md"])?;
+    let changed = git(&["status", "--porcelain", "--untracked-files=no", "--", ".", ":!bench/results", ":!*.md"])?;
     Ok(git(&["rev-parse", "--short", "HEAD"])? + if changed.is_empty() { "" } else { "+" })
 }

@@ -30,11 +30,12 @@ cargo xtask <command>
         --against     run the cases against Apache Kafka instead, to see that they ask for what Kafka does
         --jobs N      cases at a time; by default one more than there are cores, at most 6
 
-  bench [FIGURE]… [--list] [--small] [--keep] [--baseline PROGRAM]
-        What the server costs and how fast it is, beside Apache Kafka and the floor broker in the same run: all figures
-        (about 40 minutes), or those named. --list names them, --small tries them in sizes that mean nothing.
-        --keep stores the named figures in the tree. --baseline names the earlier program to compare with.
-        --only PART, --rounds N and --no-kafka shorten a run that is not stored.
+  bench [--small] [--resume]
+        Compares the release build with Apache Kafka, and writes docs/performance.md and the README's table. About 20 minutes,
+        as root. --small tries it in sizes that mean nothing, and changes no page. --resume repeats the figures that failed.
+  bench FIGURE… [--small] [--baseline PROGRAM]
+        Prints further measurements; `bench --list` names them. --baseline names the earlier program to compare with.
+        --only PART, --rounds N and --no-kafka shorten a run.
   bench quick
         The figures that a change to the server moves first, beside the floor broker alone. Two or three minutes.
   bench search [--search-gb N]

@@ -8,7 +8,7 @@ use chronik_wire::messages::CreateAclsRequest;
 use chronik_wire::messages::create_acls_request::AclCreation;
 use chronik_wire::{ErrorCode, message};
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::process::{Broker, free_port};
@@ -54,7 +54,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     }
     let (mut outcome, [without, with]) = (Outcome::default(), samples);
     let what = "a produce request with 10,000 ACLs: CPU time relative to a node without ACLs";
-    outcome.claim(Claim::at_most("acls", what, "×", with.over(&without), 1.1, 1.03));
+    outcome.ratio(what, with.over(&without));
     outcome.row("broker", "CPU-µs per request", vec![("no ACLs", without), ("10,000 ACLs", with)]);
     Ok(outcome)
 }

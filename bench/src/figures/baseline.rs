@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use super::streams::LARGE_RECORDS;
 use super::{fetch, idle, latency, produce, restart, start};
 use crate::disk::Disk;
-use crate::figure::{Better, Claim, Figure, Measured, Outcome, turns};
+use crate::figure::{Figure, Measured, Outcome, turns};
 use crate::lab::Lab;
 use crate::machine;
 use crate::peer::Peer;
@@ -23,8 +23,6 @@ pub(crate) const FIGURE: Figure = Figure {
 };
 
 pub(super) const PROGRAMS: &[Peer] = &[Peer::Ours, Peer::Baseline];
-/// The limit leaves room for the variation between two runs of the same program; the aim does not.
-const TOLERANCE: f64 = 0.1;
 /// Rounds of runs that take less than a second.
 const ROUNDS_SHORT: usize = 11;
 /// The time varies tenfold with the bytes that were written since the last checkpoint.
@@ -41,8 +39,8 @@ const RECORDS_BEFORE_KILL: usize = 290_000;
 const RECORDS_MORE: usize = 50_000;
 const PHASES: usize = 5;
 
-/// A row and its claim: the suffix of the claim's name, the text, the unit and the better direction.
-type Quantity<'a> = (&'a str, &'a str, &'a str, Better);
+/// The text and the unit of a row.
+type Quantity<'a> = (&'a str, &'a str);
 
 type Part = fn(&mut Lab, &mut Outcome) -> Result<()>;
 
@@ -82,23 +80,18 @@ pub(super) fn remark(lab: &Lab) -> Result<String> {
     Ok(format!("The earlier program is `{}`.", version.lines().next().unwrap_or_default()))
 }
 
-/// Adds a row with both programs and their ratio, and a claim, for each quantity.
+/// Adds a row with both programs and their ratio for each quantity.
 fn compare<const N: usize>(outcome: &mut Outcome, measured: &Measured<N>, quantities: [Quantity<'_>; N]) {
-    for (at, (name, what, unit, better)) in quantities.into_iter().enumerate() {
+    for (at, (what, unit)) in quantities.into_iter().enumerate() {
         let ratio = measured.ratio(at, Peer::Ours, Peer::Baseline);
         let mut columns = measured.row(at);
-        columns.push(("ratio", Samples { values: ratio.clone(), ..measured.of(Peer::Ours, at) }));
+        columns.push(("ratio", Samples { values: ratio, ..measured.of(Peer::Ours, at) }));
         outcome.row(what, unit, columns);
-        let (name, what) = (format!("baseline-{name}"), format!("{what}, relative to the earlier program"));
-        outcome.claim(match better {
-            Better::Less => Claim::at_most(&name, &what, "×", ratio, 1.0 + TOLERANCE, 1.0),
-            Better::More => Claim::at_least(&name, &what, "×", ratio, 1.0 - TOLERANCE, 1.0),
-        });
     }
 }
 
 fn starts(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
-    compare(outcome, &start_times(lab)?, [("start", "start to first acknowledged record", "ms", Better::Less)]);
+    compare(outcome, &start_times(lab)?, [("start to first acknowledged record", "ms")]);
     Ok(())
 }
 
@@ -115,7 +108,7 @@ pub(super) fn start_times(lab: &mut Lab) -> Result<Measured<1>> {
 }
 
 fn idle_memory(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
-    compare(outcome, &idle_memories(lab)?, [("idle-memory", "idle: resident memory", "MiB", Better::Less)]);
+    compare(outcome, &idle_memories(lab)?, [("idle: resident memory", "MiB")]);
     Ok(())
 }
 
@@ -141,7 +134,7 @@ fn recovery(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
             Ok([restart::start_again(&mut broker, &topic.target)?])
         })?;
         let what = format!("kill -9 after {records} KiB batches: start to first acknowledged record");
-        compare(outcome, &measured, [(&format!("recovery-{records}"), &what, "ms", Better::Less)]);
+        compare(outcome, &measured, [(&what, "ms")]);
     }
     Ok(())
 }
@@ -161,8 +154,8 @@ fn one_record(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
         Ok([50.0, 99.0].map(|percentile| produced.latency.percentile_us(percentile)))
     });
     machine::real_time(std::process::id(), false);
-    let p50 = ("one-record", "one record at a time: p50", "µs", Better::Less);
-    let p99 = ("one-record-p99", "one record at a time: p99", "µs", Better::Less);
+    let p50 = ("one record at a time: p50", "µs");
+    let p99 = ("one record at a time: p99", "µs");
     compare(outcome, &measured?, [p50, p99]);
     topics.into_values().try_for_each(Topic::delete)
 }
@@ -173,8 +166,8 @@ fn produced(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
         let [cpu, _, rate, _] = produce::one(lab, peer, round)?;
         Ok([rate, cpu])
     })?;
-    let rate = ("produce", "produce, 100 × 1 KiB batches: throughput", "MB/s", Better::More);
-    let cpu = ("produce-cpu", "produce, 100 × 1 KiB batches: processor time", "CPU-s/GB", Better::Less);
+    let rate = ("produce, 100 × 1 KiB batches: throughput", "MB/s");
+    let cpu = ("produce, 100 × 1 KiB batches: processor time", "CPU-s/GB");
     compare(outcome, &measured, [rate, cpu]);
     Ok(())
 }
@@ -193,8 +186,8 @@ fn fetched(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
         let [rate, cpu, _] = fetch::metered(lab.broker(peer)?, topic, records, 1, fetch::PIECE_DEFAULT)?;
         Ok([rate, cpu])
     })?;
-    let rate = ("fetch", "fetch from cache: throughput", "MB/s", Better::More);
-    let cpu = ("fetch-cpu", "fetch from cache: processor time", "CPU-s/GB", Better::Less);
+    let rate = ("fetch from cache: throughput", "MB/s");
+    let cpu = ("fetch from cache: processor time", "CPU-s/GB");
     compare(outcome, &measured, [rate, cpu]);
     topics.into_values().try_for_each(Topic::delete)
 }

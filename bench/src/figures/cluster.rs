@@ -7,7 +7,7 @@ use chronik_load::{BatchShape, ProduceLoad, Rhythm, Until};
 
 use super::streams::{LARGE_RECORDS, megabytes_per_second, percentiles_ms};
 use crate::disk::Disk;
-use crate::figure::{Claim, Figure, Measured, Outcome, turns};
+use crate::figure::{Figure, Measured, Outcome, turns};
 use crate::lab::Lab;
 use crate::machine;
 use crate::peer::Peer;
@@ -117,7 +117,7 @@ fn fast(lab: &mut Lab, sides: &[Side], outcome: &mut Outcome) -> Result<Vec<f64>
     }
     if let [ours, kafka] = &cpu[..] {
         let what = "cluster of three: CPU time per replicated GB, all nodes together, relative to Kafka";
-        outcome.claim(Claim::at_most("cluster-cpu", what, "×", ours.over(kafka), 0.5, 0.25));
+        outcome.ratio(what, ours.over(kafka));
     }
     let share = Samples { values: rate[0].over(&alone), loads: alone.loads.clone() };
     let names = || sides.iter().map(|side| side.peer.name());
@@ -181,8 +181,6 @@ fn commit_latency(lab: &mut Lab, sides: &[Side], rate: impl Fn(usize) -> f64) ->
 /// Measures the commit latency of each side at half of its own maximum rate.
 fn at_half(lab: &mut Lab, sides: &[Side], most: &[f64], outcome: &mut Outcome) -> Result<()> {
     let measured = commit_latency(lab, sides, |at| most[at] / 2.0)?;
-    let what = "cluster of three: commit latency p99 at half of the maximum rate";
-    outcome.claim(Claim::at_most("cluster-commit", what, "ms", measured.of(Peer::Ours, 1).values, 50.0, 20.0));
     outcome.row("commit latency at half of the maximum rate, p50", "ms", measured.row(0));
     outcome.row("commit latency at half of the maximum rate, p99", "ms", measured.row(1));
     Ok(())
@@ -195,7 +193,7 @@ fn at_same_rate(lab: &mut Lab, sides: &[Side], most: &[f64], outcome: &mut Outco
     let measured = commit_latency(lab, sides, |_| rate)?;
     let what = "cluster of three: commit latency p99 at the same rate, relative to Kafka";
     let ratio = measured.ratio(1, Peer::Ours, Peer::Kafka);
-    outcome.claim(Claim::at_most("cluster-commit-kafka", what, "×", ratio, 2.0, 1.0));
+    outcome.ratio(what, ratio);
     outcome.row("commit latency at the same rate, p50", "ms", measured.row(0));
     outcome.row("commit latency at the same rate, p99", "ms", measured.row(1));
     let megabytes = rate * RECORD_BYTES as f64 / 1e6;
@@ -240,8 +238,6 @@ fn idle(lab: &mut Lab, sides: &[Side], outcome: &mut Outcome) -> Result<()> {
         }
         topic.delete()?;
     }
-    let what = "cluster of three: processor time per node with 1,000 idle partitions";
-    outcome.claim(Claim::at_most("cluster-idle", what, "% of a core", cpu[0].values.clone(), 2.0, 0.5));
     let names = || sides.iter().map(|side| side.peer.name());
     outcome.row("1,000 idle partitions: processor time per node", "% of a core", names().zip(cpu).collect());
     outcome.row("1,000 idle partitions: added memory per replica", "KiB", names().zip(memory).collect());

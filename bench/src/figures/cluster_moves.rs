@@ -11,7 +11,7 @@ use chronik_load::{BatchShape, Cluster, LoadError, ProduceLoad, Produced, Rhythm
 
 use super::streams::percentiles_ms;
 use crate::disk::Disk;
-use crate::figure::{Claim, Figure, Outcome, turns};
+use crate::figure::{Figure, Outcome, turns};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::process::{Broker, free_port};
@@ -48,13 +48,11 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     let full = turns(lab, &[Peer::Ours], ROUNDS, |lab, _, _| join_under_load(lab))?;
     let ours = |quantity| full.of(Peer::Ours, quantity);
     let mut outcome = Outcome::default();
-    let what = "new node: time from its start to its first in-sync replica, of an empty partition";
-    outcome.claim(Claim::at_most("cluster-moves-join", what, "s", empty.of(Peer::Ours, 0).values, 10.0, 2.0));
     let what = "new node: deviation of the rate of a move from its throttle";
     let deviations = ours(3).values.iter().map(|share| (share - 1.0).abs() * 100.0).collect();
-    outcome.claim(Claim::at_most("cluster-moves-throttle", what, "%", deviations, 25.0, 10.0));
+    outcome.derived(what, "%", deviations);
     let what = "new node: produce latency p99 during the move, relative to the same time without a move";
-    outcome.claim(Claim::at_most("cluster-moves-latency", what, "×", ours(6).over(&ours(7)), 3.0, 1.5));
+    outcome.ratio(what, ours(6).over(&ours(7)));
     outcome.row("empty topic: from the start of the node to its first in-sync replica", "s", empty.row(0));
     for (quantity, (what, unit)) in ROWS.into_iter().enumerate() {
         outcome.row(what, unit, full.row(quantity));

@@ -58,10 +58,16 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     outcome.row("peak resident memory during compaction", "MiB", measured.row(3));
     outcome.row("p99 of the producer before compaction", "ms", measured.row(4));
     outcome.row("p99 of the producer during compaction", "ms", measured.row(5));
-    outcome.claim(measured.half_of_kafka(0, "compaction-time", "compaction of 1 GB: time"));
-    outcome.claim(measured.half_of_kafka(1, "compaction-cpu", "compaction of 1 GB: CPU time"));
-    outcome.claim(measured.half_of_kafka(3, "compaction-memory", "compaction of 1 GB: peak resident memory"));
-    outcome.claim(measured.half_of_kafka(5, "compaction-p99", "compaction of 1 GB: p99 of a synced producer"));
+    outcome.ratio("compaction of 1 GB: time relative to Kafka", measured.ratio(0, Peer::Ours, Peer::Kafka));
+    outcome.ratio("compaction of 1 GB: CPU time relative to Kafka", measured.ratio(1, Peer::Ours, Peer::Kafka));
+    outcome.ratio(
+        "compaction of 1 GB: peak resident memory relative to Kafka",
+        measured.ratio(3, Peer::Ours, Peer::Kafka),
+    );
+    outcome.ratio(
+        "compaction of 1 GB: p99 of a synced producer relative to Kafka",
+        measured.ratio(5, Peer::Ours, Peer::Kafka),
+    );
     outcome.remark(
         "Both brokers run with `log.cleaner.backoff.ms=100` and first compact a quarter of the size. Kafka has the \
          segments in the page cache, which is not counted as its memory, and does not sync the producer's records. After \

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use chronik_load::{BatchShape, Compression, ProduceLoad, Until};
 
-use crate::figure::{Claim, Figure, Outcome, rounds};
+use crate::figure::{Figure, Outcome, rounds};
 use crate::lab::Lab;
 use crate::machine;
 use crate::meter::Meter;
@@ -43,14 +43,10 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
         outcome.row(&format!("produce, 100 × 1 KiB batches, {codec}: broker"), "CPU-s/GB", row(0));
         outcome.row(&format!("throughput, {codec}"), "MB/s", row(1));
         if let [ours, kafka] = samples.as_slice() {
-            outcome.claim(Claim::at_most(
-                &format!("produce-{codec}-kafka"),
+            outcome.ratio(
                 &format!("produce, 100 × 1 KiB batches compressed with {codec}: CPU time per GB relative to Kafka"),
-                "×",
                 ours[0].over(&kafka[0]),
-                0.5,
-                0.25,
-            ));
+            );
         }
     }
     Ok(outcome)

@@ -9,7 +9,7 @@ use chronik_wire::messages::offset_commit_request::{OffsetCommitRequestPartition
 use chronik_wire::messages::{CreateTopicsRequest, OffsetCommitRequest};
 use serde_json::json;
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::http::Client;
 use crate::lab::Lab;
 use crate::peer::Peer;
@@ -58,7 +58,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     broker.wait()?;
     fill(&broker, http_port, lab.size(TOPICS, 20))?;
     broker.wait_until_idle()?;
-    let (mut outcome, mut slowest) = (Outcome::default(), Samples::default());
+    let mut outcome = Outcome::default();
     let mut client = Client::connect(http_port)?;
     for path in PATHS {
         let mut milliseconds = Samples::default();
@@ -67,13 +67,8 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
             client.get(&format!("/api/v1{path}"))?;
             milliseconds.add(began.elapsed().as_secs_f64() * 1e3);
         }
-        if slowest.values.is_empty() || milliseconds.middle().median > slowest.middle().median {
-            slowest = milliseconds.clone();
-        }
         outcome.row(&format!("GET {path}"), "ms", vec![(Peer::Ours.name(), milliseconds)]);
     }
-    let what = "the slowest request of the console with 50,000 partitions and 10,000 groups";
-    outcome.claim(Claim::at_most("console-page", what, "ms", slowest.values, 1000.0, 300.0));
     Ok(outcome)
 }
 

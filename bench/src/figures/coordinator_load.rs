@@ -50,9 +50,9 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
         outcome.row(&format!("100,000 groups: {what}"), unit, many.row(quantity));
         outcome.row(&format!("the part that a broker with 50 groups does not need: {what}"), unit, added.row(quantity));
     }
-    outcome.claim(many.half_of_kafka(0, "coordinator-load-time", "start with 100,000 groups: time"));
-    outcome.claim(added.half_of_kafka(1, "coordinator-load-cpu", "start with 100,000 groups: CPU time for the groups"));
-    outcome.claim(many.half_of_kafka(2, "coordinator-load-memory", "start with 100,000 groups: resident memory"));
+    outcome.ratio("start with 100,000 groups: time relative to Kafka", many.ratio(0, Peer::Ours, Peer::Kafka));
+    outcome
+        .ratio("start with 100,000 groups: resident memory relative to Kafka", many.ratio(2, Peer::Ours, Peer::Kafka));
     outcome.remark(
         "Kafka's start includes that of its JVM; the difference to a start with 50 groups leaves it out. Kafka loads the \
          groups with code that the JVM has not yet compiled, so a running broker may take them over faster. After each \

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::machine;
 use crate::meter::Meter;
@@ -70,7 +70,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
         }
     }
     sources.sort_by_key(|source| source.peer);
-    let mut outcome = claims(&sources, &raw_rate);
+    let mut outcome = ratios(&sources, &raw_rate);
     let row = |of: for<'a> fn(&'a Source) -> &'a Samples| -> Vec<(&str, Samples)> {
         sources.iter().map(|source| (source.peer.name(), of(source).clone())).collect()
     };
@@ -94,15 +94,15 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     Ok(outcome)
 }
 
-fn claims(sources: &[Source], raw_rate: &Samples) -> Outcome {
+fn ratios(sources: &[Source], raw_rate: &Samples) -> Outcome {
     let mut outcome = Outcome::default();
     let Some(ours) = sources.iter().find(|source| source.peer == Peer::Ours) else { return outcome };
     if let Some(kafka) = sources.iter().find(|source| source.peer == Peer::Kafka) {
         let what = "fetch from cache: CPU time per GB relative to Kafka";
-        outcome.claim(Claim::at_most("fetch-kafka", what, "×", ours.cpu_default.over(&kafka.cpu_default), 0.6, 0.25));
+        outcome.ratio(what, ours.cpu_default.over(&kafka.cpu_default));
     }
     let what = "fetch from cache: throughput relative to a raw sendfile";
-    outcome.claim(Claim::at_least("fetch-sendfile", what, "×", ours.rate.over(raw_rate), 0.5, 0.7));
+    outcome.ratio(what, ours.rate.over(raw_rate));
     outcome
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::process::Broker;
@@ -53,10 +53,6 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
         }
     }
     let mut outcome = Outcome::default();
-    let what = "idle: resident memory";
-    outcome.claim(Claim::at_most("idle-memory", what, "MiB", resident[0].values.clone(), 20.0, 12.0));
-    let what = "idle: wake-ups";
-    outcome.claim(Claim::at_most("idle-wakeups", what, "/s", wakeups[0].values.clone(), 10.0, 1.0));
     let mut row = |what: &str, unit: &str, samples: Vec<Samples>| {
         outcome.row(what, unit, brokers.iter().map(|(peer, _)| peer.name()).zip(samples).collect());
     };

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::machine;
 use crate::meter::Meter;
@@ -62,7 +62,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     }
     let mock_rates = rates.remove(0);
     let what = "librdkafka producer: throughput relative to librdkafka's mock broker";
-    outcome.claim(Claim::at_least("librdkafka", what, "×", rates[0].over(&mock_rates), 0.35, 0.5));
+    outcome.ratio(what, rates[0].over(&mock_rates));
     let mut columns: Vec<_> = peers.iter().map(|peer| peer.name()).zip(rates).collect();
     columns.push(("librdkafka's mock broker", mock_rates));
     outcome.row("produced by librdkafka", "MB/s", columns);

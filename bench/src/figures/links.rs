@@ -10,7 +10,7 @@ use chronik_load::Cluster;
 
 use self::copier::{Copier, EAST, Kind, MIRROR_MAKER_TUNING, WEST};
 use self::runs::{CPU, MEMORY, OWN_CPU, OWN_MEMORY, RATE};
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::network::{Network, Path};
 use crate::peer::Peer;
@@ -29,7 +29,6 @@ const FEW_PARTITIONS: usize = 8;
 const MANY_PARTITIONS: usize = 1_000;
 const BACKLOG_BYTES: usize = 400_000_000;
 const ROUND_TRIP_MS: u64 = 100;
-const LAG_ALLOWANCE_MS: f64 = 50.0;
 const TIME: Duration = Duration::from_secs(2);
 /// TCP needs about ten round trips to open its window.
 const FAR_WARM_UP: Duration = Duration::from_millis(1_500);
@@ -175,45 +174,34 @@ impl Parts {
         self.near.derive_memory_of_link();
         self.many.derive_memory_of_link();
         let costs = [
-            ("cpu", "processor time with the destination", "CPU-s/GB", CPU, 0.25, 0.15),
-            ("own-cpu", "processor time of the copying alone", "CPU-s/GB", OWN_CPU, 0.25, 0.15),
-            ("memory", "memory with the destination", "MiB", MEMORY, 0.1, 0.05),
-            ("own-memory", "memory of the copying alone", "MiB", OWN_MEMORY, 0.1, 0.05),
+            ("processor time with the destination", "CPU-s/GB", CPU),
+            ("processor time of the copying alone", "CPU-s/GB", OWN_CPU),
+            ("memory with the destination", "MiB", MEMORY),
+            ("memory of the copying alone", "MiB", OWN_MEMORY),
         ];
-        for (name, what, unit, quantity, must, aim) in costs {
-            let ratios = self.near.compare(outcome, what, unit, quantity);
-            let claim = format!("link: {what}, relative to MirrorMaker");
-            outcome.claim(Claim::at_most(&format!("links-{name}"), &claim, "×", ratios, must, aim));
+        for (what, unit, quantity) in costs {
+            self.near.compare(outcome, what, unit, quantity);
             self.many.compare(outcome, &format!("1,000 partitions: {what}"), unit, quantity);
         }
         self.far.compare(outcome, "100 ms: processor time with the destination", "CPU-s/GB", CPU);
         self.far.compare(outcome, "100 ms: memory with the destination", "MiB", MEMORY);
 
         let (near, far) = ("without delay", "over 100 ms");
-        for (name, place, pair) in
-            [("near", near, &self.near), ("far", far, &self.far), ("many", "with 1,000 partitions", &self.many)]
-        {
-            let ratios = pair.compare(outcome, &format!("throughput {place}"), "MB/s", RATE);
-            let claim = format!("link: throughput {place}, relative to MirrorMaker");
-            outcome.claim(Claim::at_least(&format!("links-throughput-{name}"), &claim, "×", ratios, 1.0, 2.0));
+        for (place, pair) in [(near, &self.near), (far, &self.far), ("with 1,000 partitions", &self.many)] {
+            pair.compare(outcome, &format!("throughput {place}"), "MB/s", RATE);
         }
         outcome.row("half of MirrorMaker's load", "MB/s", self.equal_lag.columns(0));
         outcome.row("lag at that load, p99", "ms", self.equal_lag.columns(1));
-        for (name, place, pair, round_trip_ms) in
-            [("near", near, &self.near_lag, 0.0), ("far", far, &self.far_lag, ROUND_TRIP_MS as f64)]
-        {
+        for (place, pair) in [(near, &self.near_lag), (far, &self.far_lag)] {
             outcome.row(&format!("half load {place}"), "MB/s", pair.columns(0));
             outcome.row(&format!("lag {place}, p99"), "ms", pair.columns(1));
-            let (must, lags) = (2.0 * round_trip_ms + LAG_ALLOWANCE_MS, pair.of(Kind::Link, 1).values.clone());
-            let claim = format!("link: p99 of the lag at half load {place}");
-            outcome.claim(Claim::at_most(&format!("links-lag-{name}"), &claim, "ms", lags, must, must * 0.8));
         }
 
         let [beside_link, beside_consumer] = &self.producer.0[Kind::Link as usize];
         let columns = [self.producer.columns(0), vec![("consumer", beside_consumer.clone())]].concat();
         outcome.row("producer at the source, p99", "ms", columns);
-        let claim = "link: p99 of the source's producer, relative to beside a consumer";
-        outcome.claim(Claim::at_most("links-producer", claim, "×", beside_link.over(beside_consumer), 1.0, 1.0));
+        let what = "link: p99 of the source's producer, relative to beside a consumer";
+        outcome.ratio(what, beside_link.over(beside_consumer));
     }
 }
 
@@ -265,13 +253,12 @@ impl<const QUANTITIES: usize> Pair<QUANTITIES> {
         [Kind::Link, Kind::MirrorMaker].map(|kind| (kind.name(), self.of(kind, quantity).clone())).to_vec()
     }
 
-    /// Adds a row with both copiers and their ratio. Returns the ratios of the rounds.
-    fn compare(&self, outcome: &mut Outcome, what: &str, unit: &str, quantity: usize) -> Vec<f64> {
+    /// Adds a row with both copiers and their ratio.
+    fn compare(&self, outcome: &mut Outcome, what: &str, unit: &str, quantity: usize) {
         let ratios = self.of(Kind::Link, quantity).over(self.of(Kind::MirrorMaker, quantity));
         let mut columns = self.columns(quantity);
-        columns.push((RATIO, Samples { values: ratios.clone(), loads: Vec::new() }));
+        columns.push((RATIO, Samples { values: ratios, loads: Vec::new() }));
         outcome.row(what, unit, columns);
-        ratios
     }
 }
 
@@ -294,20 +281,21 @@ impl Pair<5> {
 mod tests {
     use super::*;
 
-    fn claim(outcome: &Outcome, name: &str) -> Option<f64> {
-        outcome.claims.iter().find(|claim| claim.name == name).map(|claim| claim.middle().median)
+    fn ratio(outcome: &Outcome, what: &str) -> Option<f64> {
+        let row = outcome.rows.iter().find(|row| row.what == what).unwrap();
+        row.samples(RATIO).map(|samples| samples.middle().median)
     }
 
     #[test]
-    fn a_part_without_samples_leaves_the_claims_of_the_others() {
+    fn a_part_without_samples_leaves_the_ratios_of_the_others() {
         let (mut parts, mut outcome) = (Parts::default(), Outcome::default());
         parts.near.add(Kind::Link, [300.0, 1.0, 0.5, 150.0, f64::NAN]);
         parts.near.add(Kind::MirrorMaker, [100.0, 10.0, 8.0, 600.0, 500.0]);
         parts.far.add(Kind::Link, [200.0, 1.0, 0.5, 150.0, f64::NAN]);
         parts.report(&mut outcome);
-        assert_eq!(claim(&outcome, "links-throughput-near"), Some(3.0));
-        assert_eq!(claim(&outcome, "links-memory"), Some(0.25));
-        assert_eq!(claim(&outcome, "links-own-memory"), Some(0.1));
-        assert_eq!(claim(&outcome, "links-throughput-far"), None);
+        assert_eq!(ratio(&outcome, "throughput without delay"), Some(3.0));
+        assert_eq!(ratio(&outcome, "memory with the destination"), Some(0.25));
+        assert_eq!(ratio(&outcome, "memory of the copying alone"), Some(0.1));
+        assert_eq!(ratio(&outcome, "throughput over 100 ms"), None);
     }
 }

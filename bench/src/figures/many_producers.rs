@@ -3,7 +3,7 @@
 use anyhow::Result;
 use chronik_load::{BatchShape, ProduceLoad, Rhythm, Until};
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::machine;
 use crate::peer::Peer;
@@ -28,14 +28,10 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     let mut outcome = Outcome::default();
     let peers = lab.present(&[Peer::Ours, Peer::Kafka, Peer::KafkaFlushed, Peer::Floor]);
     let (series, raw) = measure(lab, &peers, 64, &mut outcome)?;
-    outcome.claim(Claim::at_most(
-        "many-producers",
+    outcome.ratio(
         "64 producers on 64 partitions, one record each, synced: p50 relative to a raw fdatasync",
-        "×",
         series[0].0.over(&raw),
-        4.0,
-        2.5,
-    ));
+    );
     let (p50, p99): (Vec<_>, Vec<_>) =
         peers.iter().zip(series).map(|(peer, (p50, p99))| ((peer.name(), p50), (peer.name(), p99))).unzip();
     let raw = [("raw fdatasync", raw)];

@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 
 use super::baseline::PROGRAMS;
 use super::network_disk::{ROUNDS, STEADY_TIME};
-use crate::figure::{Claim, Figure, Measured, Outcome, turns};
+use crate::figure::{Figure, Measured, Outcome, turns};
 use crate::lab::Lab;
 use crate::netdisk::Model;
 use crate::peer::Peer;
@@ -36,30 +36,14 @@ pub(crate) const LOCAL: Figure = Figure {
 
 /// The kind of disk that a figure runs on.
 struct Place {
-    figure: &'static str,
     what: &'static str,
     is_network: bool,
     /// The size of one job of a neighbour.
     job_bytes: usize,
-    /// Limit and aim of the p99 beside a cold reader.
-    reader_target: (f64, f64),
 }
 
-const NETWORK_DISK: Place = Place {
-    figure: "neighbours",
-    what: "network disk",
-    is_network: true,
-    job_bytes: 400_000_000,
-    reader_target: (3.0, 1.5),
-};
-const LOCAL_DISK: Place = Place {
-    figure: "neighbours-local",
-    what: "local disk",
-    is_network: false,
-    job_bytes: 1_000_000_000,
-    reader_target: TARGET,
-};
-const TARGET: (f64, f64) = (2.0, 1.3);
+const NETWORK_DISK: Place = Place { what: "network disk", is_network: true, job_bytes: 400_000_000 };
+const LOCAL_DISK: Place = Place { what: "local disk", is_network: false, job_bytes: 1_000_000_000 };
 /// A neighbour repeats its job until it has been observed for this long.
 const OBSERVED_MIN: Duration = Duration::from_secs(3);
 /// Limits the time for refilling topics on a fast disk.
@@ -80,17 +64,17 @@ trait Neighbour {
 }
 
 struct Scenario {
-    /// The name for `--only`, and the suffix of its claims.
+    /// The name for `--only`.
     name: &'static str,
     what: &'static str,
     peers: &'static [Peer],
-    /// For each observed node, the suffix of its claim and of the text.
-    nodes: &'static [(&'static str, &'static str)],
+    /// For each observed node, the suffix of the text.
+    nodes: &'static [&'static str],
     /// Starts the nodes, for jobs of this many bytes.
     launch: fn(&mut Lab, Peer, usize) -> Result<Box<dyn Neighbour>>,
 }
 
-const ONE_NODE: &[(&str, &str)] = &[("", "")];
+const ONE_NODE: &[&str] = &[""];
 const READER: &str = "reader";
 const SCENARIOS: [Scenario; 4] = [
     Scenario {
@@ -104,7 +88,7 @@ const SCENARIOS: [Scenario; 4] = [
         name: "move",
         what: "a move",
         peers: PROGRAMS,
-        nodes: &[("-from", " from its node"), ("-to", " to its node")],
+        nodes: &[" from its node", " to its node"],
         launch: replica_move::launch,
     },
     Scenario { name: "compaction", what: "a compaction", peers: PROGRAMS, nodes: ONE_NODE, launch: compaction::launch },
@@ -145,15 +129,15 @@ fn run(lab: &mut Lab, place: &Place) -> Result<Outcome> {
             let measure = |lab: &mut Lab| scenario.measure(lab, job_bytes).context(scenario.what);
             let measured = if place.is_network { lab.with_network_disks(measure) } else { measure(lab) }?;
             scenario.rows(&measured, &mut outcome);
-            api_ratios.extend(scenario.claims(place, &measured, &mut outcome));
+            api_ratios.extend(scenario.ratios(place, &measured, &mut outcome));
         }
     }
     if let Some((worst, ratios)) =
         api_ratios.into_iter().max_by(|one, other| median(&one.1).total_cmp(&median(&other.1)))
     {
         let what = format!("{}: ApiVersions' p99 beside any of them, relative to an idle node", place.what);
-        outcome.claim(Claim::at_most(&format!("{}-api-versions", place.figure), &what, "×", ratios, 5.0, 2.0));
-        outcome.remark(format!("The limit for ApiVersions is judged by its worst case: {worst}."));
+        outcome.ratio(&what, ratios);
+        outcome.remark(format!("The ratio for ApiVersions is that of its worst case: {worst}."));
     }
     outcome.remark(match place.is_network {
         true => Model::STANDARD.description(),
@@ -179,7 +163,7 @@ impl Scenario {
     }
 
     fn rows(&self, measured: &Measured<QUANTITIES>, outcome: &mut Outcome) {
-        for (node, (_, which)) in self.nodes.iter().enumerate() {
+        for (node, which) in self.nodes.iter().enumerate() {
             for (quantity, row) in NODE_ROWS.iter().enumerate() {
                 outcome.row(&format!("{}{which}: {row}", self.what), "ms", measured.row(position(node, quantity)));
             }
@@ -189,21 +173,19 @@ impl Scenario {
         }
     }
 
-    /// Adds the claims about the producers and the reader. Returns the ratios of ApiVersions' p99 in each case.
-    fn claims(&self, place: &Place, measured: &Measured<QUANTITIES>, outcome: &mut Outcome) -> Vec<(String, Vec<f64>)> {
-        let (must, aim) = if self.name == READER { place.reader_target } else { TARGET };
+    /// Adds the ratios of the producers and the reader. Returns the ratios of ApiVersions' p99 in each case.
+    fn ratios(&self, place: &Place, measured: &Measured<QUANTITIES>, outcome: &mut Outcome) -> Vec<(String, Vec<f64>)> {
         let mut api_ratios = Vec::new();
-        for (peer, class) in [(Peer::Ours, ""), (Peer::OursUnsynced, "-interval")] {
-            if !self.peers.contains(&peer) {
+        for peer in [Peer::Ours, Peer::OursUnsynced] {
+            if measured.of(peer, JOB_RATE).values.is_empty() {
                 continue;
             }
-            let (name, start) =
-                (format!("{}-{}{class}", place.figure, self.name), format!("{}, {}", place.what, peer.class()));
-            for (node, (suffix, which)) in self.nodes.iter().enumerate() {
+            let start = format!("{}, {}", place.what, peer.class());
+            for (node, which) in self.nodes.iter().enumerate() {
                 let of = |quantity| measured.of(peer, position(node, quantity));
                 let what = format!("{start}: p99 beside {}{which}, relative to alone", self.what);
                 let ratios = of(BESIDE_P99).over(&of(ALONE_P99));
-                outcome.claim(Claim::at_most(&format!("{name}{suffix}"), &what, "×", ratios, must, aim));
+                outcome.ratio(&what, ratios);
                 let case = format!("{}{which}, {}", self.what, peer.class());
                 api_ratios.push((case, of(BESIDE_API_P99).over(&of(IDLE_API_P99))));
             }
@@ -211,7 +193,7 @@ impl Scenario {
                 let bandwidth = f64::from(Model::STANDARD.mb_per_second);
                 let shares = measured.of(peer, JOB_RATE).values.iter().map(|rate| rate / bandwidth).collect();
                 let what = format!("{start}: that reader's share of the bandwidth");
-                outcome.claim(Claim::at_least(&format!("{name}-share"), &what, "×", shares, 0.5, 0.5));
+                outcome.ratio(&what, shares);
             }
         }
         api_ratios

@@ -1,7 +1,5 @@
 //! One node on a network disk: the share of the bandwidth that producers get, and the latency at a moderate rate.
 
-mod java;
-
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -9,12 +7,12 @@ use chronik_load::{BatchShape, ProduceLoad, Rhythm, Until};
 
 use super::streams::{LARGE_RECORDS, percentiles_ms};
 use super::throughput::{self, BusiestThreads, RATE, until_on_disk};
-use crate::figure::{Claim, Figure, Outcome, turns};
+use crate::figure::{Figure, Outcome, turns};
+use crate::java::JavaProgram;
 use crate::lab::Lab;
 use crate::netdisk::Model;
 use crate::peer::Peer;
 use crate::topic::{RECORD_BYTES, Topic, batches};
-use java::JavaProducers;
 
 pub(crate) const FIGURE: Figure = Figure {
     name: "network-disk",
@@ -34,16 +32,14 @@ const INTERVAL: &[Peer] = &[Peer::OursUnsynced, Peer::BaselineUnsynced, Peer::Ka
 const BOTH: &[Peer] = &[Peer::Ours, Peer::OursUnsynced, Peer::Baseline, Peer::BaselineUnsynced, Peer::Kafka];
 
 struct Load {
-    /// The name for `--only`, and the suffix of its claim.
+    /// The name for `--only`.
     name: &'static str,
     what: &'static str,
-    /// The claim is about the first.
+    /// The share of the bandwidth is that of the first.
     peers: &'static [Peer],
     /// Absent for Java's producers, which form their batches themselves.
     batch_records: Option<usize>,
     partitions: usize,
-    /// Limit and aim of the share of the bandwidth.
-    target: (f64, f64),
 }
 
 const LOADS: [Load; 4] = [
@@ -53,23 +49,14 @@ const LOADS: [Load; 4] = [
         peers: SYNCED,
         batch_records: Some(LARGE_RECORDS),
         partitions: 4,
-        target: (0.8, 0.9),
     },
-    Load {
-        name: "medium",
-        what: "100 KiB on 16 partitions",
-        peers: SYNCED,
-        batch_records: Some(100),
-        partitions: 16,
-        target: (0.62, 0.8),
-    },
+    Load { name: "medium", what: "100 KiB on 16 partitions", peers: SYNCED, batch_records: Some(100), partitions: 16 },
     Load {
         name: "interval",
         what: "16 KiB on 64 partitions",
         peers: INTERVAL,
         batch_records: Some(STEADY_RECORDS),
         partitions: 64,
-        target: (0.75, 0.9),
     },
     Load {
         name: "java",
@@ -77,7 +64,6 @@ const LOADS: [Load; 4] = [
         peers: SYNCED,
         batch_records: None,
         partitions: 32,
-        target: (0.6, 0.8),
     },
 ];
 
@@ -112,16 +98,23 @@ impl Load {
                 outcome.remark("Java's producers are left out, because Kafka's jars were not given.");
                 return Ok(());
             };
-            java = Some(JavaProducers::start(&jars, &lab.scratch("java"), PRODUCERS)?);
+            let source = include_str!("network_disk/Producers.java");
+            java = Some(JavaProgram::start(&jars, &lab.scratch("java"), source, &[PRODUCERS, RECORD_BYTES])?);
             outcome.remark("Java's producers have default settings and distinct keys, and share one virtual machine.");
         }
         let measured = turns(lab, self.peers, ROUNDS, |lab, peer, round| {
             let name = lab.topic_name(self.name);
             let broker = &*lab.broker(peer)?;
             Topic::temporary(broker, peer, &name, self.partitions, |topic| {
-                java.as_mut().map_or(Ok(()), |java| java.connect(broker.port, &name))?;
+                if let Some(java) = &mut java {
+                    java.ask::<0>(&format!("connect {} {name}", broker.address()))?;
+                }
                 let mut produce = |records: usize| match &mut java {
-                    Some(java) => java.produce(records),
+                    Some(java) => {
+                        let records = records.next_multiple_of(PRODUCERS);
+                        java.ask::<0>(&format!("produce {records}"))?;
+                        Ok((records * RECORD_BYTES) as u64)
+                    }
                     None => {
                         let size = self.batch_records.context("no batch size")?;
                         let load = ProduceLoad { producers: PRODUCERS, ..batches(size, records / size, 5) };
@@ -136,11 +129,11 @@ impl Load {
         })?;
         throughput::rows(outcome, self.what, &measured);
         outcome.remark(busiest.remark(self.what));
-        let (peer, (must, aim)) = (self.peers[0], self.target);
+        let peer = self.peers[0];
         let bandwidth = f64::from(Model::STANDARD.mb_per_second);
         let shares = measured.of(peer, RATE).values.iter().map(|rate| rate / bandwidth).collect();
         let what = format!("network disk, {}, {}: share of the bandwidth", peer.class(), self.what);
-        outcome.claim(Claim::at_least(&format!("network-disk-{}", self.name), &what, "×", shares, must, aim));
+        outcome.ratio(&what, shares);
         Ok(())
     }
 }
@@ -164,6 +157,6 @@ fn latency(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
     outcome.row("10 MB/s: p99", "ms", measured.row(1));
     let what = "network disk, sync = interval, 10 MB/s: p50 relative to Kafka";
     let ratio = measured.ratio(0, Peer::OursUnsynced, Peer::Kafka);
-    outcome.claim(Claim::at_most("network-disk-interval-p50", what, "×", ratio, 1.0, 0.6));
+    outcome.ratio(what, ratio);
     Ok(())
 }

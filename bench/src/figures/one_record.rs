@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::machine;
 use crate::peer::Peer;
@@ -81,14 +81,10 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     let (mut p50, mut p99) = (Vec::new(), Vec::new());
     for (peer, series) in peers.iter().zip(series) {
         if *peer == Peer::Ours {
-            outcome.claim(Claim::at_most(
-                "one-record",
+            outcome.ratio(
                 "one synced record at a time: p50 relative to a loopback round trip and a raw fdatasync together",
-                "×",
                 series.p50.over(&least),
-                1.6,
-                1.25,
-            ));
+            );
         }
         p50.push((peer.name(), series.p50));
         p99.push((peer.name(), series.p99));

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use chronik_load::{BatchShape, ProduceLoad, Target, Until};
 
 use super::restart::start_again;
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::process::Broker;
@@ -65,30 +65,6 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     checkpoint_mib.add(broker.resident_mib()? - before);
 
     let mut outcome = Outcome::default();
-    outcome.claim(Claim::at_most(
-        "start-10000",
-        "start to first acknowledged record, 10,000 partitions replayed from the write-ahead log",
-        "ms",
-        unsettled.values.clone(),
-        200.0,
-        60.0,
-    ));
-    outcome.claim(Claim::at_most(
-        "idle-partitions",
-        "10,000 idle partitions: added memory",
-        "MiB",
-        idle_mib.values.clone(),
-        60.0,
-        12.0,
-    ));
-    outcome.claim(Claim::at_most(
-        "idle-partitions-cpu",
-        "10,000 idle partitions: processor time",
-        "%",
-        vec![idle_percent],
-        0.1,
-        0.1,
-    ));
     let ours = Peer::Ours.name();
     let single = |value| {
         let mut samples = Samples::default();

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 
-use crate::figure::{Claim, Figure, Measured, Outcome, rounds};
+use crate::figure::{Figure, Measured, Outcome, rounds};
 use crate::lab::Lab;
 use crate::machine;
 use crate::meter::Meter;
@@ -41,36 +41,24 @@ fn synced(lab: &mut Lab) -> Result<Outcome> {
     let mut outcome = Outcome::default();
     let measured = measure(lab, &peers, ROUNDS, &mut outcome)?;
     let ours = &measured.of(Peer::Ours, CPU);
-    outcome.claim(Claim::at_most(
-        "produce-synced-floor",
+    outcome.ratio(
         "produce, 100 × 1 KiB batches, synced: CPU time per GB relative to the minimal broker with sync",
-        "×",
         ours.over(&measured.of(Peer::Floor, CPU)),
-        1.25,
-        1.1,
-    ));
-    outcome.claim(Claim::at_most(
-        "produce-synced-kafka",
+    );
+    outcome.ratio(
         "produce, 100 × 1 KiB batches, synced: CPU time per GB relative to Kafka, which does not sync by default",
-        "×",
         ours.over(&measured.of(Peer::Kafka, CPU)),
-        0.5,
-        0.25,
-    ));
+    );
     Ok(outcome)
 }
 
 fn unsynced(lab: &mut Lab) -> Result<Outcome> {
     let mut outcome = Outcome::default();
     let measured = measure(lab, &[Peer::OursUnsynced, Peer::FloorUnsynced], ROUNDS_UNSYNCED, &mut outcome)?;
-    outcome.claim(Claim::at_most(
-        "produce-unsynced-floor",
+    outcome.ratio(
         "produce, 100 × 1 KiB batches, not synced: CPU time per GB relative to the minimal broker without sync",
-        "×",
         measured.of(Peer::OursUnsynced, CPU).over(&measured.of(Peer::FloorUnsynced, CPU)),
-        1.8,
-        1.5,
-    ));
+    );
     Ok(outcome)
 }
 

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use chronik_client::records::{BatchBuilder, Compression};
 use rustix::process::Signal;
 
-use crate::figure::{Claim, Figure, Measured, Outcome, turns};
+use crate::figure::{Figure, Measured, Outcome, turns};
 use crate::lab::Lab;
 use crate::machine;
 use crate::network::Network;
@@ -64,13 +64,13 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     })
 }
 
-/// Adds the row of a quantity, and the claim that quorum commit needs at most a tenth more of it.
-fn compare<const N: usize>(outcome: &mut Outcome, measured: &Measured<N>, quantity: usize, names: [&str; 3]) {
-    let [name, what, unit] = names;
+/// Adds the row of a quantity, and the ratio of the two kinds of commit.
+fn compare<const N: usize>(outcome: &mut Outcome, measured: &Measured<N>, quantity: usize, names: [&str; 2]) {
+    let [what, unit] = names;
     outcome.row(what, unit, measured.row(quantity));
     let ratio = measured.ratio(quantity, Peer::Quorum, Peer::InSync);
     let what = format!("quorum relative to in-sync commit, {what}");
-    outcome.claim(Claim::at_most(&format!("quorum-cost-{name}"), &what, "×", ratio, 1.1, 1.0));
+    outcome.ratio(&what, ratio);
 }
 
 fn produce(lab: &mut Lab, clusters: &Clusters, outcome: &mut Outcome) -> Result<()> {
@@ -88,7 +88,7 @@ fn produce(lab: &mut Lab, clusters: &Clusters, outcome: &mut Outcome) -> Result<
         machine::settle();
         Ok([spent / gigabytes, gigabytes * 1e3 / produced.seconds])
     })?;
-    compare(outcome, &measured, 0, ["cpu", "produce: processor time of all nodes", "CPU-s/GB"]);
+    compare(outcome, &measured, 0, ["produce: processor time of all nodes", "CPU-s/GB"]);
     outcome.row("produce: throughput", "MB/s", measured.row(1));
     Ok(())
 }
@@ -97,8 +97,8 @@ fn produce(lab: &mut Lab, clusters: &Clusters, outcome: &mut Outcome) -> Result<
 fn failovers(lab: &mut Lab, mut clusters: Clusters, outcome: &mut Outcome) -> Result<()> {
     let peers = Vec::from_iter(clusters.keys().copied());
     let ends = [
-        (Signal::KILL, KILL_ROUNDS, ["failover-killed", "failover after kill -9", "ms"]),
-        (Signal::STOP, ROUNDS, ["failover-silent", "failover from a silent leader", "ms"]),
+        (Signal::KILL, KILL_ROUNDS, ["failover after kill -9", "ms"]),
+        (Signal::STOP, ROUNDS, ["failover from a silent leader", "ms"]),
     ];
     for (signal, rounds, names) in ends {
         let measured = turns(lab, &peers, rounds, |lab, peer, _| {
@@ -174,7 +174,7 @@ fn idle(lab: &mut Lab, clusters: &Clusters, outcome: &mut Outcome) -> Result<()>
     // Only afterwards, because a scrape of so many partitions takes memory.
     topics.iter_mut().try_for_each(Replicated::wait_for_replicas)?;
     let measured = Measured::new(&Vec::from_iter(clusters.keys().copied()), samples);
-    compare(outcome, &measured, 0, ["idle-cpu", "10,000 idle partitions: processor time per node", "% of a core"]);
-    compare(outcome, &measured, 1, ["idle-memory", "10,000 idle partitions: resident memory per node", "MiB"]);
+    compare(outcome, &measured, 0, ["10,000 idle partitions: processor time per node", "% of a core"]);
+    compare(outcome, &measured, 1, ["10,000 idle partitions: resident memory per node", "MiB"]);
     Ok(())
 }

@@ -58,9 +58,9 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     for (protocol, measured) in protocols {
         outcome.row(&format!("protocol `{protocol}`: time per rebalance"), "ms", measured.row(0));
         outcome.row(&format!("protocol `{protocol}`: broker"), "CPU-ms", measured.row(1));
-        for (quantity, name, what) in [(0, "time", "time"), (1, "cpu", "CPU time")] {
-            let what = format!("rebalance of 100 members, protocol `{protocol}`: {what}");
-            outcome.claim(measured.half_of_kafka(quantity, &format!("rebalance-{protocol}-{name}"), &what));
+        for (quantity, what) in [(0, "time"), (1, "CPU time")] {
+            let what = format!("rebalance of 100 members, protocol `{protocol}`: {what} relative to Kafka");
+            outcome.ratio(&what, measured.ratio(quantity, Peer::Ours, Peer::Kafka));
         }
     }
     outcome.remark(

@@ -11,7 +11,7 @@ use chronik_wire::ErrorCode;
 use chronik_wire::messages::{ProduceRequest, ProduceResponse};
 use serde_json::json;
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::http::{self, Client};
 use crate::lab::Lab;
 use crate::peer::Peer;
@@ -116,7 +116,7 @@ fn starts(lab: &Lab, nodes: &mut [Node; 3], outcome: &mut Outcome) -> Result<()>
         }
     }
     let what = "start to first acknowledged record with 100,000 schema versions, relative to none";
-    outcome.claim(Claim::at_most("schemas-start", what, "×", to_record[2].over(&to_record[0]), 1.1, 1.03));
+    outcome.ratio(what, to_record[2].over(&to_record[0]));
     let names = || nodes.iter().map(Node::name);
     outcome.row("start to first acknowledged record", "ms", names().zip(to_record).collect());
     outcome.row("start to first schema", "ms", names().zip(to_schema).collect());
@@ -143,7 +143,7 @@ fn lookups(lab: &Lab, nodes: &[&Node], outcome: &mut Outcome) -> Result<()> {
         }
     }
     let what = "a lookup by id among 100,000 schema versions: time relative to 100";
-    outcome.claim(Claim::at_most("schemas-lookup", what, "×", rates[0].over(&rates[1]), 1.1, 1.03));
+    outcome.ratio(what, rates[0].over(&rates[1]));
     outcome.row(
         "lookups by id",
         "1/s",
@@ -195,14 +195,7 @@ fn validation(lab: &mut Lab, node: &Node, record_bytes: usize, outcome: &mut Out
     let [without, with] = samples;
     let what =
         format!("records of {record_bytes} bytes with validation of their schema id: CPU per GB relative to none");
-    outcome.claim(Claim::at_most(
-        &format!("schemas-validation-{record_bytes}"),
-        &what,
-        "×",
-        with.over(&without),
-        1.1,
-        1.03,
-    ));
+    outcome.ratio(&what, with.over(&without));
     let what = format!("broker, records of {record_bytes} bytes");
     outcome.row(&what, "CPU-s per GB", vec![("no validation", without), ("validation", with)]);
     topics.into_iter().try_for_each(Topic::delete)

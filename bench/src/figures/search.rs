@@ -14,7 +14,7 @@ use self::node::Node;
 use self::records::{Kind, Records};
 use self::victoria::VictoriaLogs;
 use super::baseline;
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::process::Broker;
@@ -68,17 +68,9 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     })?;
     let [ours, theirs] = [indexing, ingestion].map(|seconds| once(seconds / data_gb));
     let what = "search: processor time of indexing relative to VictoriaLogs' ingestion";
-    outcome.claim(Claim::at_most("search-indexing", what, "×", ours.over(&theirs), 0.3, 0.15));
+    outcome.ratio(what, ours.over(&theirs));
     outcome.row("indexing, or ingestion", "CPU-s/GB", vec![(CHRONIK, ours), (VICTORIA, theirs)]);
     let [ours, theirs] = [index_bytes, victoria.process.disk_bytes()].map(|bytes| once(bytes as f64 / 1e7 / data_gb));
-    outcome.claim(Claim::at_most(
-        "search-index-size",
-        "search: size of the index, in percent of the data",
-        "%",
-        ours.values.clone(),
-        10.0,
-        5.0,
-    ));
     outcome.row("size of the index, or of all files", "% of the data", vec![(CHRONIK, ours), (VICTORIA, theirs)]);
 
     lookups(lab, &node, &victoria, &orders, scan_ms, &mut outcome)?;
@@ -97,14 +89,12 @@ fn never_searched(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
     if lab.programs.baseline.is_none() {
         return Ok(());
     }
-    let quantities = [
-        ("search-start", "start", "ms", baseline::start_times(lab)?),
-        ("search-idle-memory", "idle memory", "MiB", baseline::idle_memories(lab)?),
-    ];
-    for (name, what, unit, measured) in quantities {
+    let quantities =
+        [("start", "ms", baseline::start_times(lab)?), ("idle memory", "MiB", baseline::idle_memories(lab)?)];
+    for (what, unit, measured) in quantities {
         outcome.row(&format!("never searched: {what}"), unit, measured.row(0));
         let what = format!("search: {what} of a node that is never searched, relative to the earlier program");
-        outcome.claim(Claim::at_most(name, &what, "×", measured.ratio(0, Peer::Ours, Peer::Baseline), 1.05, 1.0));
+        outcome.ratio(&what, measured.ratio(0, Peer::Ours, Peer::Baseline));
     }
     Ok(())
 }
@@ -124,7 +114,7 @@ fn scans(lab: &Lab, node: &Node, orders: &Records, data_gb: f64, outcome: &mut O
         }
     }
     let what = "search: processor time of a scan relative to kcat and grep";
-    outcome.claim(Claim::at_most("search-scan", what, "×", ours.over(&kcat), 0.15, 0.06));
+    outcome.ratio(what, ours.over(&kcat));
     outcome.row("a rare id by a scan: processor time", "CPU-s/GB", vec![(CHRONIK, ours), ("kcat and grep", kcat)]);
     outcome.row("a rare id by a scan", "ms", vec![(CHRONIK, time.clone())]);
     Ok(median(&time.values))
@@ -147,22 +137,8 @@ fn lookups(
         |round| victoria.newest(&id(round), PAGE_HITS),
     )?;
     let against_scan = ours.values.iter().map(|time_ms| time_ms / scan_ms).collect();
-    outcome.claim(Claim::at_most(
-        "search-id-scan",
-        "search: a rare id by the index, relative to a scan",
-        "×",
-        against_scan,
-        0.01,
-        0.002,
-    ));
-    outcome.claim(Claim::at_most(
-        "search-id",
-        "search: that id relative to VictoriaLogs",
-        "×",
-        ours.over(&theirs),
-        1.0,
-        0.25,
-    ));
+    outcome.ratio("search: a rare id by the index, relative to a scan", against_scan);
+    outcome.ratio("search: that id relative to VictoriaLogs", ours.over(&theirs));
     outcome.row("a rare id by the index", "ms", vec![(CHRONIK, ours), (VICTORIA, theirs)]);
 
     let rounds = lab.rounds(ROUNDS_SCAN);
@@ -173,7 +149,7 @@ fn lookups(
     let [ours, theirs] =
         in_turns(rounds, None, |_| node.api.search(FREQUENT_WORD, 0), |_| victoria.count(FREQUENT_WORD))?;
     let what = "search: exact count of a frequent word relative to VictoriaLogs";
-    outcome.claim(Claim::at_most("search-count", what, "×", ours.over(&theirs), 10.0, 1.0));
+    outcome.ratio(what, ours.over(&theirs));
     outcome.row("the exact count of a frequent word", "ms", vec![(CHRONIK, ours), (VICTORIA, theirs)]);
     Ok(())
 }
@@ -229,11 +205,11 @@ fn producers(lab: &mut Lab, node: &Node, outcome: &mut Outcome) -> Result<()> {
             p99s[work].add(produced.latency.percentile_us(99.0) / 1e3);
         }
     }
-    for (work, name, what) in [(1, "indexing", "while indexing"), (2, "scan", "during a scan")] {
+    for (work, what) in [(1, "while indexing"), (2, "during a scan")] {
         let (rate, p99) = (rates[work].over(&rates[0]), p99s[work].over(&p99s[0]));
         let text = |quantity| format!("search: a producer's {quantity} {what}, relative to alone");
-        outcome.claim(Claim::at_least(&format!("search-producer-{name}"), &text("throughput"), "×", rate, 0.97, 1.0));
-        outcome.claim(Claim::at_most(&format!("search-producer-{name}-p99"), &text("p99"), "×", p99, 1.25, 1.1));
+        outcome.ratio(&text("throughput"), rate);
+        outcome.ratio(&text("p99"), p99);
     }
     let columns =
         |samples: [Samples; 3]| ["alone", "while indexing", "during a scan"].into_iter().zip(samples).collect();

@@ -10,7 +10,7 @@ use chronik_security::Protocol;
 use tokio::task::JoinSet;
 
 use super::fetch::{PIECE_DEFAULT, metered};
-use crate::figure::{Claim, Figure, Measured, Outcome, rounds};
+use crate::figure::{Figure, Measured, Outcome, rounds};
 use crate::lab::Lab;
 use crate::machine;
 use crate::peer::Peer;
@@ -59,7 +59,7 @@ fn tls(lab: &mut Lab) -> Result<Outcome> {
         outcome.row(&format!("{name} over TLS: throughput"), "MB/s", measured.row(cpu + 1));
         let what = format!("{name} over TLS: CPU time per GB relative to Kafka");
         let ratios = measured.ratio(cpu, Peer::Ours, Peer::Kafka);
-        outcome.claim(Claim::at_most(&format!("tls-{name}"), &what, "×", ratios, 0.5, 0.25));
+        outcome.ratio(&what, ratios);
     }
     Ok(outcome)
 }
@@ -75,7 +75,10 @@ fn logins(lab: &mut Lab) -> Result<Outcome> {
         outcome.row(&format!("{name}: logins"), "per second", measured.row(rate));
         outcome.row(&format!("{name}: broker"), "CPU-µs per login", measured.row(rate + 1));
     }
-    outcome.claim(measured.half_of_kafka(3, "logins", "a SCRAM login with its TLS handshake: CPU time"));
+    outcome.ratio(
+        "a SCRAM login with its TLS handshake: CPU time relative to Kafka",
+        measured.ratio(3, Peer::Ours, Peer::Kafka),
+    );
     Ok(outcome)
 }
 

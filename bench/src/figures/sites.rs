@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use chronik_load::{BatchShape, ProduceLoad, Rhythm, Until};
 
 use super::streams::{LARGE_RECORDS, megabytes_per_second, percentiles_ms};
-use crate::figure::{Claim, Figure, Measured, Outcome};
+use crate::figure::{Figure, Measured, Outcome};
 use crate::lab::Lab;
 use crate::machine;
 use crate::network::{Network, Path};
@@ -37,7 +37,6 @@ const STREAM_TIME: Duration = Duration::from_secs(3);
 /// TCP needs about ten round trips to open its window.
 const STREAM_WARM_UP: Duration = Duration::from_secs(2);
 const ROUNDS: usize = 3;
-const WANTED_MB_PER_SECOND: f64 = 100.0;
 /// Linux limits a send buffer to 4 MiB by default, which is less than 30 MB/s at 140 ms.
 const TCP_BUFFER_BYTES: usize = 64 << 20;
 /// With its defaults, a follower of Kafka fetches 1 MiB per round trip through a buffer of 64 KiB.
@@ -97,15 +96,7 @@ fn measure(lab: &mut Lab, network: &Network) -> Result<Outcome> {
 
     let ratio = measured.of(Peer::Quorum, P50).values.iter().map(|p50| p50 / short_ms).collect();
     let what = "sites 20 and 140 ms away: commit p50 relative to the nearer round trip";
-    outcome.claim(Claim::at_most("sites-commit", what, "×", ratio, 1.25, 1.1));
-    // The link carries each record twice.
-    let must = WANTED_MB_PER_SECOND.min(link / 2.0).min(without_delay).floor();
-    let (what, rates) = ("one partition over 140 ms", measured.of(Peer::Quorum, RATE).values);
-    outcome.claim(Claim::at_least("sites-throughput", what, "MB/s", rates, must, WANTED_MB_PER_SECOND));
-    outcome.remark(
-        "The limit of the throughput is 100 MB/s, or that of the machine if it is lower: the rate without delay, or half of \
-         that of TCP alone, as the leader sends to two followers.",
-    );
+    outcome.ratio(what, ratio);
     outcome.remark(format!(
         "Chronik runs with the system's default TCP buffers. For TCP alone, which is one connection, and for Kafka they may \
          grow to 64 MiB (`tcp_wmem`, `tcp_rmem`), and Kafka has `{}`. The in-sync commit and Kafka have one round.",

@@ -9,7 +9,7 @@ use chronik_load::{BatchShape, ProduceLoad, Produced, Rhythm, Until};
 use rustix::process::Signal;
 
 use super::streams::percentiles_ms;
-use crate::figure::{Claim, Figure, Measured, Outcome};
+use crate::figure::{Figure, Measured, Outcome};
 use crate::lab::Lab;
 use crate::network::{Network, Path};
 use crate::peer::Peer;
@@ -43,13 +43,13 @@ enum Fault {
     Network(Path),
 }
 
-/// The states of the follower, each with its name in a claim and its text. The others are divided by the first.
-const STATES: [(&str, &str, Fault); 5] = [
-    ("healthy", "all healthy", Fault::Network(Path::DIRECT)),
-    ("pausing", "a follower pauses for 200 ms of each second", Fault::Pauses),
-    ("stopped", "a follower is stopped", Fault::Stop),
-    ("loss", "a follower loses 10 % of its packets", Fault::Network(Path { loss: 0.1, ..Path::DIRECT })),
-    ("far", "a follower is 500 ms away", Fault::Network(Path::with_round_trip_ms(500))),
+/// The states of the follower, each with its text. The others are divided by the first.
+const STATES: [(&str, Fault); 5] = [
+    ("all healthy", Fault::Network(Path::DIRECT)),
+    ("a follower pauses for 200 ms of each second", Fault::Pauses),
+    ("a follower is stopped", Fault::Stop),
+    ("a follower loses 10 % of its packets", Fault::Network(Path { loss: 0.1, ..Path::DIRECT })),
+    ("a follower is 500 ms away", Fault::Network(Path::with_round_trip_ms(500))),
 ];
 
 /// p50 and p99, by state.
@@ -62,14 +62,14 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     let measure = |peer: &Peer| Network::with(|network| measure(lab, network, *peer)).context(peer.name());
     let latencies = peers.iter().map(measure).collect::<Result<Vec<_>>>()?;
     let in_state = |state: usize| Measured::new(&peers, latencies.iter().map(|all| all[state].clone()).collect());
-    for (state, (name, what, _)) in STATES.iter().enumerate() {
+    for (state, (what, _)) in STATES.iter().enumerate() {
         let measured = in_state(state);
         outcome.row(&format!("{what}: p50"), "ms", measured.row(0));
         outcome.row(&format!("{what}: p99"), "ms", measured.row(1));
         if state > 0 {
             let ratio = measured.of(Peer::Quorum, 1).over(&in_state(0).of(Peer::Quorum, 1));
             let what = format!("quorum commit, {what}: p99 relative to all healthy");
-            outcome.claim(Claim::at_most(&format!("slow-follower-{name}"), &what, "×", ratio, 2.0, 1.25));
+            outcome.ratio(&what, ratio);
         }
     }
     outcome.remark(
@@ -96,7 +96,7 @@ fn measure(lab: &mut Lab, network: &Network, peer: Peer) -> Result<Latencies> {
         .produce(&ProduceLoad { until: Until::Time(lab.time(TIME / 2)), ..load.clone() })?;
     let mut latencies = Latencies::default();
     for _ in 0..if peer == Peer::Quorum { lab.rounds(ROUNDS) } else { 1 } {
-        for ((_, what, fault), samples) in STATES.iter().zip(&mut latencies) {
+        for ((what, fault), samples) in STATES.iter().zip(&mut latencies) {
             let [metadata_leader, leader, slow] = trio.metadata_leader_first()?;
             let name = lab.topic_name("slow");
             let mut topic = Replicated::on(&trio, peer, &name, [leader, metadata_leader, slow])?;

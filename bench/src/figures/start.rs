@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::sample::Samples;
@@ -30,10 +30,6 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
             if start > 0 {
                 milliseconds.add(taken);
             }
-        }
-        if peer == Peer::Ours {
-            let what = "start to first acknowledged record, empty data directory";
-            outcome.claim(Claim::at_most("start-empty", what, "ms", milliseconds.values.clone(), 50.0, 20.0));
         }
         columns.push((peer.name(), milliseconds));
     }

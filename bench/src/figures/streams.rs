@@ -8,7 +8,7 @@ use chronik_load::{BatchShape, ProduceLoad, Produced, Rhythm, Until};
 use super::baseline;
 use super::throughput::{BusiestThreads, ThreadMeter};
 use crate::disk::Disk;
-use crate::figure::{Claim, Figure, Measured, Outcome, turns};
+use crate::figure::{Figure, Measured, Outcome, turns};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::topic::{RECORD_BYTES, Topic};
@@ -61,7 +61,7 @@ const BUSIEST: usize = 5;
 
 /// A load at full speed. A run ends when it has reached both `time` and `bytes`.
 struct Stream {
-    /// The prefix of its claims and topics.
+    /// The prefix of its topics.
     name: &'static str,
     what: &'static str,
     records: usize,
@@ -73,10 +73,6 @@ struct Stream {
     cached_bytes: usize,
     /// The wait after such a run. A virtual machine returns the freed page cache to its host, which slows the disk.
     pause: Duration,
-    /// Limit and aim of the synced throughput relative to Kafka.
-    synced_target: (f64, f64),
-    /// Whether its p99 has limits.
-    limits_p99: bool,
 }
 
 const LARGE_STREAM: Stream = Stream {
@@ -89,8 +85,6 @@ const LARGE_STREAM: Stream = Stream {
     bytes: 10_000_000_000,
     cached_bytes: 10 << 30,
     pause: Duration::from_secs(40),
-    synced_target: (0.8, 1.0),
-    limits_p99: true,
 };
 const MEDIUM_STREAM: Stream = Stream {
     name: "medium-batches",
@@ -102,8 +96,6 @@ const MEDIUM_STREAM: Stream = Stream {
     bytes: 0,
     cached_bytes: 1_536 << 20,
     pause: Duration::from_secs(4),
-    synced_target: (0.9, 1.2),
-    limits_p99: true,
 };
 const LOCAL_DISK_STREAM: Stream = Stream {
     name: "local-disk",
@@ -112,8 +104,6 @@ const LOCAL_DISK_STREAM: Stream = Stream {
     partitions: 16,
     time: Duration::from_secs(5),
     pause: Duration::from_secs(20),
-    synced_target: (0.7, 1.0),
-    limits_p99: false,
     ..LARGE_STREAM
 };
 
@@ -156,7 +146,7 @@ impl Stream {
         outcome.row("bytes written to the device per produced byte", "×", measured.row(WRITTEN));
         outcome.row("busiest thread of the broker", "CPU-s/GB", measured.row(BUSIEST));
         outcome.remark(busiest.remark(what));
-        self.claims(&measured, &mut outcome);
+        self.ratios(&measured, &mut outcome);
         outcome.remark(
             "Throughput and processor time count up to the last acknowledgement. The bytes written to the device also \
              include the write-back after it.",
@@ -164,22 +154,18 @@ impl Stream {
         Ok(outcome)
     }
 
-    fn claims(&self, measured: &Measured<6>, outcome: &mut Outcome) {
-        let Stream { name, what, .. } = self;
+    fn ratios(&self, measured: &Measured<6>, outcome: &mut Outcome) {
+        let what = self.what;
         let text = format!("{what}, synced: throughput relative to the raw disk");
         let share = measured.ratio(RATE, Peer::Ours, Peer::RawDisk);
-        outcome.claim(Claim::at_least(&format!("{name}-raw"), &text, "×", share, 0.6, 0.8));
-        let classes = [(Peer::Ours, "synced", self.synced_target), (Peer::OursUnsynced, "interval", (1.0, 1.2))];
-        for (peer, class, (must, aim)) in classes {
-            let name = format!("{name}-{class}");
+        outcome.ratio(&text, share);
+        for peer in [Peer::Ours, Peer::OursUnsynced] {
             let class = peer.class();
             let ratio = |quantity| measured.ratio(quantity, peer, Peer::Kafka);
             let text = format!("{what}, {class}: throughput relative to Kafka");
-            outcome.claim(Claim::at_least(&name, &text, "×", ratio(RATE), must, aim));
-            if self.limits_p99 {
-                let text = format!("{what}, {class}: p99 relative to Kafka");
-                outcome.claim(Claim::at_most(&format!("{name}-p99"), &text, "×", ratio(P99), 1.0, 0.5));
-            }
+            outcome.ratio(&text, ratio(RATE));
+            let text = format!("{what}, {class}: p99 relative to Kafka");
+            outcome.ratio(&text, ratio(P99));
         }
     }
 
@@ -230,7 +216,7 @@ fn small_beside_large(lab: &mut Lab) -> Result<Outcome> {
     outcome.row("throughput of the large batches", "MB/s", measured.row(RATE));
     let what = format!("{what}: p99 relative to the earlier program");
     let ratio = measured.ratio(P99, Peer::Ours, Peer::Baseline);
-    outcome.claim(Claim::at_most("small-beside-large", &what, "×", ratio, 0.5, 0.25));
+    outcome.ratio(&what, ratio);
     outcome.remark(baseline::remark(lab)?);
     Ok(outcome)
 }

@@ -9,7 +9,7 @@ use super::baseline::PROGRAMS;
 use super::network_disk::{ROUNDS, STEADY_TIME, records_per_run, steady_load};
 use super::streams::percentiles_ms;
 use super::throughput::{self, BusiestThreads, RATE, until_on_disk};
-use crate::figure::{Claim, Figure, Measured, Outcome, turns};
+use crate::figure::{Figure, Measured, Outcome, turns};
 use crate::lab::Lab;
 use crate::netdisk::Model;
 use crate::peer::Peer;
@@ -46,11 +46,11 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
             let until = Until::Time(lab.time(STEADY_TIME / 2));
             let load = ProduceLoad::new(BatchShape::plain(1, RECORD_BYTES), until);
             let load = ProduceLoad { in_flight: 1, warm_up: lab.time(STEADY_TIME / 8), ..load };
-            systems.latency(lab, &mut outcome, ("one-record", "one record at a time"), &load, (1.4, 1.15))?;
+            systems.latency(lab, &mut outcome, "one record at a time", &load)?;
         }
         if lab.selects("latency") {
             let load = steady_load(lab);
-            systems.latency(lab, &mut outcome, ("latency", "10 MB/s"), &load, (2.0, 1.4))?;
+            systems.latency(lab, &mut outcome, "10 MB/s", &load)?;
         }
         if lab.selects("throughput") { systems.throughput(lab, &mut outcome) } else { Ok(()) }
     })?;
@@ -88,20 +88,13 @@ impl Systems {
         })
     }
 
-    fn latency(
-        &self,
-        lab: &mut Lab,
-        outcome: &mut Outcome,
-        (name, what): (&str, &str),
-        load: &ProduceLoad,
-        (must, aim): (f64, f64),
-    ) -> Result<()> {
+    fn latency(&self, lab: &mut Lab, outcome: &mut Outcome, what: &str, load: &ProduceLoad) -> Result<()> {
         let measured = self.in_turns(lab, 1, |_, _, topic| Ok(percentiles_ms(&topic.produce(load)?)))?;
         outcome.row(&format!("{what}: p50"), "ms", measured.row(0));
         outcome.row(&format!("{what}: p99"), "ms", measured.row(1));
         let what = format!("three nodes on network disks, {what}: p50 relative to one node");
         let ratio = measured.ratio(0, Peer::OursThree, Peer::Ours);
-        outcome.claim(Claim::at_most(&format!("three-disks-{name}"), &what, "×", ratio, must, aim));
+        outcome.ratio(&what, ratio);
         Ok(())
     }
 
@@ -118,7 +111,7 @@ impl Systems {
         outcome.remark(busiest.remark(what));
         let what = "three nodes on network disks: throughput relative to one node";
         let ratio = measured.ratio(RATE, Peer::OursThree, Peer::Ours);
-        outcome.claim(Claim::at_least("three-disks-throughput", what, "×", ratio, 0.85, 0.95));
+        outcome.ratio(what, ratio);
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use chronik_load::{Cluster, ConsumeLoad, Target, Until};
 use super::compaction::{PRODUCER_TOPIC, observe};
 use super::fetch::PIECE_DEFAULT;
 use crate::disk::{Disk, unlinked_bytes};
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::process::Broker;
@@ -152,7 +152,7 @@ impl Run<'_> {
         });
         let share = 100.0 * (1.0 - copied.unwrap_or(0.0) / self.records as f64);
         let what = "tiering: share of a new replica that comes from the leader";
-        self.outcome.claim(Claim::at_most("tiering-replica", what, "%", vec![share], 10.0, 5.0));
+        self.outcome.derived(what, "%", vec![share]);
         Ok(())
     }
 
@@ -171,7 +171,7 @@ impl Run<'_> {
             ours.add(self.consume_tiered(target, 1)?);
         }
         let what = "tiering: sequential read relative to a plain client of the store";
-        self.outcome.claim(Claim::at_least("tiering-read", what, "×", ours.over(&plain), 0.8, 1.0));
+        self.outcome.ratio(what, ours.over(&plain));
         self.outcome.row("sequential read", "MB/s", vec![(Peer::Ours.name(), ours), (PLAIN, plain)]);
         Ok(())
     }
@@ -190,7 +190,7 @@ impl Run<'_> {
             self.outcome.row(&format!("peak resident memory {when}"), "MiB", vec![(Peer::Ours.name(), sample(mib))]);
         }
         let (what, added) = ("tiering: additional resident memory", vec![uploading_mib.max(reading_mib) - idle_mib]);
-        self.outcome.claim(Claim::at_most("tiering-memory", what, "MiB", added, 64.0, 48.0));
+        self.outcome.derived(what, "MiB", added);
         self.outcome.remark(format!(
             "Memory is measured on new nodes, with 1/{MEMORY_DIVISOR} of that size, no producer, and {READERS} consumers."
         ));

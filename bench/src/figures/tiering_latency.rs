@@ -10,7 +10,7 @@ use chronik_wire::message;
 use chronik_wire::messages::ListOffsetsRequest;
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 
-use crate::figure::{Claim, Figure, Outcome};
+use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
 use crate::process::{Broker, free_port, server};
@@ -61,7 +61,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     }
     let mut outcome = Outcome { chronik_version: Some(node.chronik_version()?), ..Outcome::default() };
     let what = "tiering: read of 200 partitions relative to one, with a store that is 50 ms away";
-    outcome.claim(Claim::at_least("tiering-many-partitions", what, "×", rates[1].over(&rates[0]), 0.8, 1.0));
+    outcome.ratio(what, rates[1].over(&rates[0]));
     for ((count, rate), gets) in PARTITIONS.into_iter().zip(rates).zip(requests) {
         outcome.row(&format!("partitions: {count}, read"), "MB/s", vec![(Peer::Ours.name(), rate)]);
         outcome.row(&format!("partitions: {count}, requests"), "GETs", vec![(Peer::Ours.name(), gets)]);

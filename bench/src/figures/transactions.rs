@@ -8,7 +8,7 @@ use chronik_client::records::{BatchBuilder, Compression};
 use chronik_wire::message;
 use chronik_wire::messages::{EndTxnRequest, InitProducerIdRequest, ProduceRequest};
 
-use crate::figure::{Claim, Figure, Measured, Outcome, rounds, turns};
+use crate::figure::{Figure, Measured, Outcome, rounds, turns};
 use crate::lab::Lab;
 use crate::machine;
 use crate::peer::Peer;
@@ -49,16 +49,13 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     outcome.row("small transactions, 16 producers: broker", "CPU-µs/commit", commits.row(2));
     outcome.row("large transactions: broker", "CPU-s/GB", bytes.row(0));
     outcome.row("large transactions: throughput", "MB/s", bytes.row(1));
-    outcome.claim(bytes.half_of_kafka(0, "transactions-bytes", "large transactions: CPU time per GB"));
-    outcome.claim(commits.half_of_kafka(2, "transactions-commit", "small transactions: CPU time per commit"));
-    outcome.claim(Claim::at_least(
-        "transactions-rate",
+    outcome.ratio("large transactions: CPU time per GB relative to Kafka", bytes.ratio(0, Peer::Ours, Peer::Kafka));
+    outcome
+        .ratio("small transactions: CPU time per commit relative to Kafka", commits.ratio(2, Peer::Ours, Peer::Kafka));
+    outcome.ratio(
         "small transactions, 16 producers, synced: commits per second relative to Kafka, which does not sync",
-        "×",
         commits.ratio(1, Peer::Ours, Peer::Kafka),
-        1.0,
-        2.0,
-    ));
+    );
     outcome.remark(
         "Kafka first gets 30 s of small transactions. It runs with `add.partitions.to.txn.retry.backoff.ms=1`, because \
          the default delays a transaction by 20 ms if the markers of the previous one are not yet written. After each run \

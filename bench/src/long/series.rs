@@ -6,13 +6,13 @@ use std::time::Instant;
 
 use anyhow::Result;
 use chronik_load::{Consumed, Produced};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::machine;
 use crate::process::Broker;
 
 /// Everything, as it goes to `long-series.json`.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Serialize)]
 pub(super) struct Series {
     /// Records per second that the machine took as fast as it could, before the run.
     capacity: f64,
@@ -23,7 +23,7 @@ pub(super) struct Series {
 }
 
 /// Ten seconds of load.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Slice {
     /// When it began, in seconds of the run.
     pub(super) second: f64,
@@ -42,7 +42,7 @@ pub(super) struct Slice {
 }
 
 /// The broker at one moment.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Second {
     pub(super) second: f64,
     pub(super) resident_mib: f64,
@@ -55,7 +55,7 @@ pub(super) struct Second {
 }
 
 /// One reading from the earliest record to what was the last when it began.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Pass {
     pub(super) second: f64,
     pub(super) seconds: f64,

@@ -1,7 +1,7 @@
-//! A figure on the terminal, and the numbers and table cells of the pages.
+//! A figure on the terminal, and the numbers of the pages.
 
-use crate::figure::{Better, Claim, Outcome, Row};
-use crate::sample::{Middle, Samples};
+use crate::figure::Outcome;
+use crate::sample::Middle;
 
 pub(crate) fn print(outcome: &Outcome) {
     for row in &outcome.rows {
@@ -11,42 +11,9 @@ pub(crate) fn print(outcome: &Outcome) {
             println!("    {:<26} {}", column.system, spread(&middle));
         }
     }
-    for claim in &outcome.claims {
-        println!(
-            "  {}: {} {} (limit {}, aim {}): {}",
-            claim.what,
-            spread(&claim.middle()),
-            claim.unit,
-            bound(claim, claim.must),
-            bound(claim, claim.aim),
-            claim.verdict().word()
-        );
-    }
     for remark in &outcome.remarks {
         println!("  {remark}");
     }
-}
-
-/// Returns a limit or an aim of the claim with its sign, such as `≤ 2`.
-pub(super) fn bound(claim: &Claim, value: f64) -> String {
-    format!("{} {value}", if claim.better == Better::Less { "≤" } else { "≥" })
-}
-
-/// Returns the systems of the rows, in the order in which they first appear.
-pub(super) fn systems<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<&'a str> {
-    let mut systems = Vec::new();
-    for column in rows.into_iter().flat_map(|row| &row.columns) {
-        if !systems.contains(&column.system.as_str()) {
-            systems.push(column.system.as_str());
-        }
-    }
-    systems
-}
-
-/// Returns a cell of the row for each system; it is empty if the system was not measured.
-pub(super) fn cells(row: &Row, systems: &[&str], format: fn(&Samples) -> String) -> Vec<String> {
-    let column = |system: &str| row.columns.iter().find(|column| column.system == system);
-    systems.iter().map(|system| column(system).map(|column| format(&column.samples)).unwrap_or_default()).collect()
 }
 
 /// A median with its interval, in three digits.
