@@ -110,6 +110,8 @@ fn run_node(
         }
         observer.begin_leaving();
         tokio::select! {
+            // A signal only ends a handover that waits. Without one, the signal is left for the next step.
+            biased;
             () = crate::leave::leave(&node) => {}
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
