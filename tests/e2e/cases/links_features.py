@@ -135,6 +135,7 @@ def commands_need_a_right_and_are_audited(cx):
     def as_user(user, *arguments, **options):
         return west.link(*arguments, "--client-config", login_file(west, user), bootstrap=west.security.bootstrap("SASL_SSL"), **options)
 
+    eventually(lambda: as_user("alice", "status", code=None).code == commands.DONE, "the link has read the groups")
     equal([row["name"] for row in json.loads(as_user("alice", "status", "-o", "json").out)["topics"]], ["orders"])
     as_user("alice", "failover", "orders", "--yes", code=DENIED)
     as_user("admin", "failover", "orders", "--yes", "--dry-run")

@@ -37,6 +37,16 @@ pub(super) async fn run(arguments: &StatusArguments, cluster: &Cluster) -> Resul
 fn is_complete(status: &LinksStatus) -> bool {
     status.links.iter().all(|link| status.is_retired(&link.name) || (link.state != "STARTING" && link.notes.is_empty()))
         && !status.topics.iter().any(|mirror| is_unexamined(mirror) || mirror.has_group_conflicts())
+        && !status.topics.iter().any(|mirror| has_unread_groups(status, mirror))
+}
+
+/// Each round for groups leaves remarks on its mirrors, if only empty ones.
+fn has_unread_groups(status: &LinksStatus, mirror: &MirrorStatus) -> bool {
+    let link = status.links.iter().find(|link| link.name == mirror.topic.source.link);
+    link.and_then(|link| link.scope.as_ref()).is_some_and(|scope| scope.has_groups)
+        && mirror.topic.phase() == Phase::Copying
+        && mirror.trouble.is_none()
+        && mirror.topic.remarks.is_none()
 }
 
 fn is_unexamined(mirror: &MirrorStatus) -> bool {
@@ -155,6 +165,9 @@ fn topic_findings(status: &LinksStatus, mirror: &MirrorStatus) -> String {
     if is_unexamined(mirror) {
         lines.push("the lag is unknown: a partition has no leader here that has heard from the source".to_owned());
     }
+    if has_unread_groups(status, mirror) {
+        lines.push("the offsets of its groups have not been copied yet; the next round copies them".to_owned());
+    }
     if let Some(remarks) = &topic.remarks {
         let when = if is_mirror(topic.phase()) { "" } else { " at the opening" };
         for (kind, texts) in
@@ -178,7 +191,7 @@ fn section(kind: &str, name: &str, lines: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use chronik_client::links::{LinkReport, LinkState, PartitionState, SourceTopic, TopicState};
+    use chronik_client::links::{LinkReport, LinkScope, LinkState, PartitionState, Remarks, SourceTopic, TopicState};
     use chronik_operations::links::merge;
 
     use super::*;
@@ -195,6 +208,20 @@ mod tests {
         };
         assert!(is_well(true, &[], Some(7)));
         assert!(!is_well(false, &[], Some(7)) && !is_well(true, &["no quotas"], Some(7)) && !is_well(true, &[], None));
+    }
+
+    #[test]
+    fn a_mirror_is_not_well_before_its_groups_were_read() {
+        let is_well = |has_groups, remarks| {
+            let scope = Some(LinkScope { has_groups, ..LinkScope::default() });
+            let links = vec![LinkState { has_round: true, scope, ..LinkState::default() }];
+            let partitions = vec![PartitionState { source_end_offset: Some(7), ..PartitionState::default() }];
+            let phase = Phase::Copying.into();
+            let topic = TopicState { phase, partition_count: 1, partitions, remarks, ..TopicState::default() };
+            is_complete(&merge(vec![LinkReport { links, topics: vec![topic], ..LinkReport::default() }], vec![]))
+        };
+        assert!(!is_well(true, None));
+        assert!(is_well(true, Some(Remarks::default())) && is_well(false, None));
     }
 
     #[test]
