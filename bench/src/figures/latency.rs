@@ -160,7 +160,11 @@ fn both_ends(lab: &mut Lab) -> Result<Outcome> {
 }
 
 fn open_loop(lab: &Lab, rate: f64) -> ProduceLoad {
-    let time = if lab.small { Duration::from_millis(200) } else { Duration::from_secs_f64((RECORDS / rate).clamp(SECONDS.0, SECONDS.1)) };
+    let time = if lab.small {
+        Duration::from_millis(200)
+    } else {
+        Duration::from_secs_f64((RECORDS / rate).clamp(SECONDS.0, SECONDS.1))
+    };
     ProduceLoad {
         in_flight: usize::MAX,
         rhythm: Rhythm::Rate(rate),
