@@ -5,7 +5,6 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `prefix`
 //! - `answers`, `body`, `console`, `cookies`, `slots`, `surface`
 //! - `problem`
 //! - `browser`
@@ -26,7 +25,6 @@ mod console;
 mod cookies;
 mod dispatch;
 mod port;
-mod prefix;
 mod problem;
 mod routes;
 mod server;

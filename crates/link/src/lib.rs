@@ -11,7 +11,6 @@
 //! - `clients`
 //! - `link`
 //! - `access`, `copy`, `offsets`
-//! - `identity`
 //! - `fetcher`
 //! - `supervisor`, `sync`
 //! - `promotion`
@@ -23,7 +22,6 @@ mod clients;
 mod commands;
 mod copy;
 mod fetcher;
-mod identity;
 mod link;
 mod observation;
 mod offsets;

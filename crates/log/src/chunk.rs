@@ -10,10 +10,9 @@ use std::ptr::NonNull;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-use chronik_platform::{PageSize, platform};
 use chronik_state::ids::TimestampMs;
 use parking_lot::Mutex;
-use rustix::mm::{MapFlags, ProtFlags, mmap_anonymous, munmap};
+use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 
 use crate::disk::BLOCK_BYTES;
 use crate::large_copy;
@@ -54,7 +53,7 @@ impl Memory {
         let start = map(length);
         // Where the system gives large pages to everybody, the first byte would cost two megabytes.
         // SAFETY: the range is a mapping of our own, and the advice changes nothing of what is in it.
-        unsafe { platform().advise_page_size(start, length, PageSize::Small) };
+        let _ = unsafe { madvise(start.as_ptr().cast(), length, Advice::LinuxNoHugepage) };
         Memory { start, length, in_large_pages: false }
     }
 
@@ -76,7 +75,7 @@ impl Memory {
         unmap(mapped, before);
         unmap(end, LARGE_PAGE_BYTES - before);
         // SAFETY: the range is a mapping of our own, and the advice changes nothing of what is in it.
-        unsafe { platform().advise_page_size(start, length, PageSize::Large) };
+        let _ = unsafe { madvise(start.as_ptr().cast(), length, Advice::LinuxHugepage) };
         Memory { start, length, in_large_pages: true }
     }
 }

@@ -7,7 +7,8 @@ pub fn random_id() -> [u8; 16] {
         return id;
     }
     let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).expect("the system has a source of randomness");
+    let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
+    assert_eq!(filled, Ok(bytes.len()), "the system's source of randomness answers small requests whole");
     bytes
 }
 

@@ -25,7 +25,7 @@ SETTINGS = {}
 SUBSET = [
     "AclCommandTest.testProducerConsumerCliWithAdminAPI",
     "AlterUserScramCredentialsRequestTest.*",
-    "AuthorizerIntegrationTest.testAuthorizationWithTopic*Existing",
+    "AuthorizerIntegrationTest.testAuthorizationWithTopicNotExisting",
     "AuthorizerIntegrationTest.testProduceWith*",
     "ClientQuotasRequestTest.*",
 ]

@@ -24,7 +24,6 @@ for name in (
     "commits",
     "list-transitions",
     "admin",
-    "version",
     "delete-records",
     "errors",
     "regex",

@@ -4,7 +4,6 @@
 
 mod plan;
 mod records;
-mod retired;
 mod topics;
 
 use chronik_client::Cluster;

@@ -215,11 +215,10 @@ pub(crate) fn filling(at: &At, shape: &Shape, properties: &Properties) -> Result
     Ok(ProduceLoad::new(shape.batch(properties)?, Until::Records(records)))
 }
 
-/// Keeps the name of a listener, which the connection checks against its protocol.
 fn address(text: &str) -> Result<String, String> {
-    let address = text.split_once("://").map_or(text, |(_, address)| address);
-    Address::parse(address.trim(), false).map_err(|mismatch| format!("{}: {}", mismatch.what, mismatch.fix))?;
-    Ok(text.trim().to_owned())
+    let address =
+        Address::parse(text.trim(), false).map_err(|mismatch| format!("{}: {}", mismatch.what, mismatch.fix))?;
+    Ok(address.to_string())
 }
 
 fn time(text: &str) -> Result<Duration, String> {

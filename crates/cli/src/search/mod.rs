@@ -6,9 +6,9 @@ mod follow;
 mod hits;
 mod offsets;
 mod output;
-pub(crate) mod pages;
+mod pages;
 mod summary;
-pub(crate) mod syntax;
+mod syntax;
 
 use self::arguments::SearchArguments;
 use self::output::Output;

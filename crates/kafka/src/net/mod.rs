@@ -2,7 +2,6 @@
 
 mod advertised_check;
 mod buffer;
-mod end_of_stream;
 mod examiner;
 mod connection;
 mod listener;

@@ -5,4 +5,3 @@ pub(crate) mod input;
 pub(crate) mod place;
 pub(crate) mod reader;
 pub(crate) mod text;
-pub(crate) mod warnings;

@@ -1,8 +1,7 @@
-//! The APIs for SASL, SCRAM credentials, ACLs and delegation tokens.
+//! The APIs for SASL, SCRAM credentials and ACLs.
 
 pub(crate) mod acls;
 pub(crate) mod alter_user_scram_credentials;
-pub(crate) mod delegation_tokens;
 pub(crate) mod describe_user_scram_credentials;
 pub(crate) mod sasl;
 mod stored_users;
