@@ -1,4 +1,5 @@
-# An image with the server only. It runs as an unprivileged user and stores its data in /var/lib/chronik.
+# The server as an image. It runs as an unprivileged user and stores its data in /var/lib/chronik. It also has the paths of
+# Kafka's images, so that it can take their place (docs/operate/development.md).
 #
 #   docker build -t chronik --build-arg SOURCE_COMMIT=$(git rev-parse HEAD) .
 #   docker run -p 9092:9092 -v chronik-data:/var/lib/chronik chronik
@@ -16,16 +17,18 @@ ARG SOURCE_COMMIT
 RUN cargo build --release --locked --package chronik-cli
 
 FROM debian:bookworm-slim
-# For HTTPS to an object store or a token issuer.
-RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+# Certificates for HTTPS to an object store or a token issuer, and nc for health checks.
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates netcat-openbsd && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 9092 --home-dir /var/lib/chronik chronik \
     && install --directory --owner chronik --group chronik --mode 0700 /var/lib/chronik
 COPY --from=build /src/target/release/chronik-server /usr/bin/chronik-server
+COPY packaging/image /tmp/image
+RUN bash /tmp/image/install.sh chronik && rm -r /tmp/image
 COPY LICENSE /usr/share/doc/chronik/LICENSE
 ENV CHRONIK_DATA_DIR=/var/lib/chronik
 USER chronik
 VOLUME /var/lib/chronik
 EXPOSE 9092 6092
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["chronik-server"]
+ENTRYPOINT ["chronik-entrypoint"]
 CMD ["start"]

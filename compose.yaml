@@ -1,9 +1,9 @@
 # One node: `docker compose up`.
 #
-# Clients in other containers of this network connect to chronik:9092, and clients on a Linux host to localhost:9092. If the host
-# cannot route to the container (Docker Desktop, rootless engines), set the address under which the host reaches it:
+# Clients on the host connect to localhost:9092, and clients in other containers of this network to chronik:9092. For clients on
+# other machines, give the name and the port under which they reach the host:
 #
-#   CHRONIK_ADVERTISE=localhost:9092 docker compose up
+#   CHRONIK_ADVERTISE=host.example.com:9092 docker compose up
 
 services:
   chronik:
@@ -13,13 +13,19 @@ services:
     pull_policy: never
     command: ["start"]
     ports:
-      - "9092:9092"
+      # The host has a listener of its own, because it may have no route to containers (Docker Desktop, rootless engines).
+      - "9092:19092"
       # HTTP: health checks, metrics and cluster status.
       - "6092:6092"
     environment:
-      # Taken from the shell that runs `docker compose`, if they are set there.
-      - CHRONIK_ADVERTISE
+      - KAFKA_LISTENERS=PLAINTEXT://:9092,HOST://:19092
+      - KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://chronik:9092,HOST://${CHRONIK_ADVERTISE:-localhost:9092}
+      - KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT
+      # Taken from the shell that runs `docker compose`, if it is set there.
       - CHRONIK_LOG_LEVEL
+    healthcheck:
+      test: ["CMD", "chronik-server", "topic", "list", "--bootstrap-server", "localhost:9092"]
+      interval: 5s
     volumes:
       - chronik-data:/var/lib/chronik
     stop_grace_period: 60s

@@ -44,3 +44,34 @@ jobs:
         with:
           name: failed-cases
           path: target/xtask/failed
+
+  # The rest of the gate needs Linux: namespaces, loop devices and /proc.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.13"
+      - name: Install Rust
+        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - name: Build the program
+        run: cargo build --locked
+      - name: Run the unit tests of the system calls and the storage
+        run: |
+          ulimit -Sn 10240
+          cargo test --locked --no-fail-fast -p chronik-platform -p chronik-disk -p chronik-log -p chronik-runtime
+      - name: Run the end-to-end cases of the portable side
+        run: |
+          python -m pip install --requirement tests/requirements.txt
+          E2E_SERVER="$PWD/target/debug/chronik-server" python tests/e2e/run.py --gate --only portable:: --keep target/failed
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failed-cases-macos
+          path: target/failed

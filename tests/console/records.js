@@ -14,7 +14,7 @@ const MARKUP = '<img src="x" onerror="alert(1)"><b id="injected">bold</b>';
 export async function oddRecords(ui) {
   await ui.visit("records?topic=odd&q=injected&record=odd:0:0", "Neighbours");
   const shown = await ui.dialog.getByRole("group", { name: "Value" }).innerText();
-  const [markup, escaped] = [JSON.stringify(MARKUP), String.raw`"\u00e9\n😀 injected"`];
+  const [markup, escaped] = [JSON.stringify(MARKUP), '"é\n    😀 injected"'];
   assert.equal(shown, `{\n  "id": 9223372036854775807,\n  "price": 1.10,\n  ${markup}: ${markup},\n  "note": ${escaped},\n  "tags": []\n}`);
   assert.deepEqual(await ui.dialog.getByRole("group", { name: "Value" }).locator("mark").allInnerTexts(), ["injected", "injected"]);
   assert.equal(

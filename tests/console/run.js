@@ -4,13 +4,16 @@
 import assert from "node:assert/strict";
 import { Console, HOST, launch } from "./browser.js";
 import * as changes from "./changes.js";
+import * as legible from "./legible.js";
 import * as links from "./links.js";
 import * as logins from "./logins.js";
 import * as pages from "./pages.js";
+import * as proxy from "./proxy.js";
 import * as records from "./records.js";
+import * as resend from "./resend.js";
 
 /** @type {Record<string, (ui: Console, ...rest: string[]) => Promise<void>>} */
-const SCENARIOS = { ...changes, ...links, ...logins, ...pages, ...records };
+const SCENARIOS = { ...changes, ...legible, ...links, ...logins, ...pages, ...proxy, ...records, ...resend };
 
 const [names, port, ...rest] = process.argv.slice(2);
 const browser = await launch();

@@ -33,7 +33,7 @@ CPU_FILE = "cpu-seconds"
 # In the directory of a skipped case: the commit of the released program that it needs.
 MISSING_FILE = "missing-program"
 # Most cases wait longer than they compute. The range of ports suffices for six clusters.
-JOBS = min(len(os.sched_getaffinity(0)) + 1, 6)
+JOBS = min((len(os.sched_getaffinity(0)) if sys.platform == "linux" else os.cpu_count()) + 1, 6)
 
 
 def main():

@@ -32,6 +32,7 @@ var cases = map[string]func(ctx context.Context, e *env) error{
 	"read-compacted":   readCompacted,
 	"kafka-go-read":    kafkaGoRead,
 	"logins":           logins,
+	"version":          version,
 	"regex":            regex,
 	"produce-until":    produceUntil,
 	"list-transitions": groupStates,

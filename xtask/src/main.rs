@@ -7,6 +7,7 @@ mod console;
 mod differ;
 mod fuzz;
 mod lint;
+mod macos;
 mod opensearch;
 mod package;
 mod prepare;
@@ -86,6 +87,9 @@ cargo xtask <command>
         rustfmt, clippy, ruff, and Prettier, Biome and tsc for the console, with every finding an error, but for the files in
         xtask/lint.txt. --record writes that list anew.
 
+  macos
+        Type-checks the program for aarch64-apple-darwin; part of `test --all`. Gets the target with rustup, or else with micromamba.
+
   package [--binary PATH] [--out DIR]
         A tar archive, a Debian package and an RPM of the server, in target/packages.
         --binary PATH   pack this server instead of building the shipped one
@@ -110,6 +114,7 @@ fn main() -> ExitCode {
         Some("stores") => test::stores(&arguments[1..]),
         Some("faults") => test::faults(&arguments[1..]),
         Some("lint") => lint::run(&arguments[1..]),
+        Some("macos") => macos::check(),
         Some("package") => package::run(&arguments[1..]),
         Some("tidy") => tidy::command(&arguments[1..]),
         Some("help" | "--help" | "-h") | None => {

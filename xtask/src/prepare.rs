@@ -37,6 +37,7 @@ pub(crate) fn tool(name: &str, server: &Path) -> Result<Option<(&'static str, Os
             Ok(Some((CONSOLE_TOOLS, console_tools()?.into())))
         }
         "helm" => Ok(Some(("E2E_HELM", helm()?.into()))),
+        "old-kafka" => Ok(Some(("E2E_OLD_KAFKA", old_kafka()?.into()))),
         "registries" => Ok(registries()?.map(|programs| (REGISTRIES, programs.into()))),
         "packages" => {
             let packages = cache().join("packages");
@@ -101,6 +102,22 @@ pub(crate) fn kafka_jars() -> Result<PathBuf> {
         run("fetching Apache Kafka", &mut maven)
     })?;
     Ok(directory)
+}
+
+/// Fetches the versions of Apache Kafka that run with ZooKeeper. Returns the directory that has one of jars for each.
+fn old_kafka() -> Result<PathBuf> {
+    let (pom, versions) = (root().join("tests/kafka/old.pom.xml"), cache().join("old-kafka"));
+    for version in ["2.4.1", "2.8.2", "3.4.1"] {
+        let directory = versions.join(version);
+        when_changed(&directory, std::slice::from_ref(&pom), || {
+            let mut maven = Command::new("mvn");
+            maven.args(["--batch-mode", "--quiet", "--file"]).arg(&pom).arg(format!("-Dkafka.version={version}"));
+            maven.arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies");
+            maven.arg(format!("-DoutputDirectory={}", directory.display()));
+            run(&format!("fetching Apache Kafka {version}"), &mut maven)
+        })?;
+    }
+    Ok(versions)
 }
 
 /// Fetches Apicurio Registry, which the schema registry is measured beside. Returns the jar that runs it.

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::prepare::{self, Environment};
 use crate::process::{self, cache, cargo, root};
-use crate::{conformance, lint, tidy, toolchain};
+use crate::{conformance, lint, macos, tidy, toolchain};
 
 /// What the command line asks for.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -188,6 +188,7 @@ fn run_parts(options: &Options, parts: &Parts, mut environment: Environment, sum
         process::run("unit tests", cargo_test().envs(seeds).env(PROPERTY_SEED, property_seed))?;
         if options.has_breadth() {
             compare_schemas()?;
+            macos::check()?;
         }
     }
     if parts.cases {

@@ -30,6 +30,7 @@ const TOOLS: &[Tool] = &[
         needed_for: "the end-to-end case of three machines",
         debian_package: "iproute2",
     },
+    Tool { program: "ps", probe: &["-A"], needed_for: "the portable side of `start --dev`", debian_package: "procps" },
     Tool {
         program: "javac",
         probe: &["-version"],

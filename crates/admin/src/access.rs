@@ -80,7 +80,7 @@ impl Access {
             return Ok(());
         }
         // A browser would keep the credentials in a foreign page's link, and send them with the console's requests.
-        browser::check_origin(&head.method, &head.headers, false)?;
+        browser::check_origin(&self.config, &head.method, &head.headers, false)?;
         // Before any challenge, so that a browser does not send the password.
         if !self.allows_login(peer) {
             return Err(Problem::needs_tls(

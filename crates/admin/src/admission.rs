@@ -29,7 +29,7 @@ pub(crate) struct Admission {
     pub(crate) has_session: bool,
     /// Only open routes serve an anonymous caller.
     pub(crate) requires_login: bool,
-    /// The scheme, host and port in the browser's address bar.
+    /// The scheme, host and port in the browser's address bar, and the path of a proxy.
     pub(crate) origin: String,
     access: Arc<Access>,
     peer: Arc<Peer>,

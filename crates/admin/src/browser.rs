@@ -6,6 +6,7 @@ use chronik_node::{Advertise, Config};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderValue, ORIGIN};
 use hyper::{HeaderMap, Method, StatusCode};
 
+use crate::prefix;
 use crate::problem::Problem;
 
 const FETCH_SITE: &str = "sec-fetch-site";
@@ -13,15 +14,20 @@ const FETCH_SITE: &str = "sec-fetch-site";
 const PRIVATE_DOMAINS: [&str; 4] = [".localhost", ".local", ".internal", ".svc"];
 
 /// Refuses a request that a page of another origin has caused. `is_link_target` lets such a page link to the path.
-pub(crate) fn check_origin(method: &Method, headers: &HeaderMap, is_link_target: bool) -> Result<(), Problem> {
+pub(crate) fn check_origin(
+    config: &Config,
+    method: &Method,
+    headers: &HeaderMap,
+    is_link_target: bool,
+) -> Result<(), Problem> {
     let is_safe = method == Method::GET || method == Method::HEAD;
     let is_own = match (headers.get(FETCH_SITE), headers.get(ORIGIN)) {
         _ if is_safe && is_link_target => true,
         // `none` is an address that the user has typed. Even the duration of a search would tell a foreign page its result.
         (Some(site), _) => site == "same-origin" || (is_safe && site == "none"),
-        (None, Some(_)) => names_own_host(headers, "origin"),
+        (None, Some(_)) => names_own_host(config, headers, "origin"),
         // Over plain HTTP a browser sends neither header with a GET. A page can remove `Referer`, but cannot forge it.
-        (None, None) => !is_safe || !looks_like_browser(headers) || names_own_host(headers, "referer"),
+        (None, None) => !is_safe || !looks_like_browser(headers) || names_own_host(config, headers, "referer"),
     };
     is_own.then_some(()).ok_or_else(|| {
         Problem::new(StatusCode::FORBIDDEN, "FOREIGN_ORIGIN", "a page of another origin has sent this request")
@@ -29,7 +35,12 @@ pub(crate) fn check_origin(method: &Method, headers: &HeaderMap, is_link_target:
     })
 }
 
-fn names_own_host(headers: &HeaderMap, name: &str) -> bool {
+fn names_own_host(config: &Config, headers: &HeaderMap, name: &str) -> bool {
+    // A proxy may have replaced `Host` by the address of the node.
+    let urls = text(headers, name).zip(config.security.http.public_url.as_deref());
+    if urls.is_some_and(|(url, public)| prefix::split(url).0 == prefix::split(public).0) {
+        return true;
+    }
     let authority = text(headers, name).and_then(|url| url.split_once("://")?.1.split('/').next());
     authority.zip(text(headers, HOST.as_str())).is_some_and(|(own, host)| own.eq_ignore_ascii_case(host))
 }
@@ -82,9 +93,9 @@ pub(crate) fn is_proxied(headers: &HeaderMap) -> bool {
     ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip"].into_iter().any(|name| headers.contains_key(name))
 }
 
-/// Returns the scheme, host and port in the browser's address bar.
+/// Returns the scheme, host and port in the browser's address bar, and the path of a proxy.
 pub(crate) fn origin(config: &Config, headers: &HeaderMap, has_tls: bool) -> String {
-    let authority = text(headers, HOST.as_str()).unwrap_or("localhost");
+    let authority = text(headers, HOST.as_str()).filter(|host| !host.contains('/')).unwrap_or("localhost");
     let is_public =
         is_proxied(headers) || public_authority(config).is_some_and(|own| own.eq_ignore_ascii_case(authority));
     let public = config.security.http.public_url.clone().filter(|_| is_public);
@@ -116,7 +127,7 @@ pub(crate) fn protect(headers: &mut HeaderMap) {
 }
 
 fn public_authority(config: &Config) -> Option<&str> {
-    Some(config.security.http.public_url.as_ref()?.split_once("://")?.1)
+    Some(prefix::split(config.security.http.public_url.as_ref()?).0.split_once("://")?.1)
 }
 
 /// Returns the name or IP address in lower case, without port and brackets. A dot at the end of a name that has no other one

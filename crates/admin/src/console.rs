@@ -47,11 +47,13 @@ static FILES: &[(&str, &[u8])] = files![
     "pages/login.js",
     "pages/records/bar.js",
     "pages/records/detail.js",
+    "pages/records/edit.js",
     "pages/records/hits.js",
     "pages/records/page.js",
     "pages/records/produce.js",
     "pages/records/query.js",
     "pages/records/record.js",
+    "pages/records/resend.js",
     "pages/records/search.js",
     "pages/records/summary.js",
     "pages/records/tail.js",
@@ -87,9 +89,9 @@ static FILES: &[(&str, &[u8])] = files![
 /// Answers a GET or HEAD of `/console` or a path below it. Returns none if the console has no such file.
 pub(crate) fn respond(path: &str, headers: &HeaderMap) -> Option<Response<Full<Bytes>>> {
     let name = match path.strip_prefix("/console")? {
-        // The page names its files relative to the folder.
+        // The page names its files relative to the folder. A relative address keeps the path of a proxy.
         "" => {
-            let redirect = Response::builder().status(StatusCode::FOUND).header(header::LOCATION, "/console/");
+            let redirect = Response::builder().status(StatusCode::FOUND).header(header::LOCATION, "console/");
             return redirect.body(Full::default()).ok();
         }
         "/" => "index.html",

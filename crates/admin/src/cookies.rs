@@ -32,6 +32,8 @@ pub(crate) struct Cookies<'a> {
     /// The nodes that share the keys. It is part of the name, since a browser shares cookies among the ports of a host.
     scope: String,
     is_secure: bool,
+    /// Keeps the cookies from the other programs behind a proxy.
+    path: String,
 }
 
 /// The content of [`Cookie::Session`].
@@ -51,7 +53,8 @@ impl<'a> Cookies<'a> {
             keys.push(OWN_KEY.get_or_init(SealingKey::random).clone());
             scope += &format!(" {}", gateway.config().node_id);
         }
-        Cookies { gateway, keys, scope, is_secure: origin.starts_with("https:") }
+        let path = format!("{}/", crate::prefix::split(origin).1);
+        Cookies { gateway, keys, scope, path, is_secure: origin.starts_with("https:") }
     }
 
     /// Limits `identity` to the life of a session, and returns the value of `Set-Cookie`.
@@ -103,13 +106,20 @@ impl<'a> Cookies<'a> {
         // The identity provider's redirect comes from another site.
         let same_site = if matches!(cookie, Cookie::Login) { "Lax" } else { "Strict" };
         let (name, secure) = (self.name(cookie), if self.is_secure { "; Secure" } else { "" });
-        let text = format!("{name}={value}; Path=/; Max-Age={life_seconds}; HttpOnly; SameSite={same_site}{secure}");
+        let path = &self.path;
+        let text =
+            format!("{name}={value}; Path={path}; Max-Age={life_seconds}; HttpOnly; SameSite={same_site}{secure}");
         HeaderValue::try_from(text).expect("the name and the value are ASCII")
     }
 
     fn name(&self, cookie: Cookie) -> String {
         let [first, second, third, fourth, ..] = sha256(self.scope.as_bytes());
-        let prefix = if self.is_secure { "__Host-" } else { "" };
+        let prefix = match (self.is_secure, self.path.as_str()) {
+            (true, "/") => "__Host-",
+            // Browsers refuse `__Host-` with another path.
+            (true, _) => "__Secure-",
+            (false, _) => "",
+        };
         format!("{prefix}chronik_{}_{:08x}", cookie.kind(), u32::from_be_bytes([first, second, third, fourth]))
     }
 

@@ -24,7 +24,7 @@ use crate::problem::Dialect;
 use crate::routes::{self, Shelf};
 use crate::slots::{Slot, Slots};
 use crate::worker::{self, Call, Worker};
-use crate::{Surface, browser, console};
+use crate::{Surface, browser, console, prefix};
 
 /// The time for a probe or a scrape, until the client has taken the response.
 const PROBE_WITHIN: Duration = Duration::from_secs(15);
@@ -90,12 +90,13 @@ impl Connection {
 
     async fn route(&self, request: Request<Incoming>, progress: &mut Progress) -> Answer {
         let Site { surface, access, observer, shelf, .. } = &*self.site;
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        let removed_prefix = self.remove_prefix(&mut head);
         let (path, http) = (head.uri.path(), &access.config.security.http);
         let has_api = http.api != Some(false) && !(*surface == Surface::Whole && routes::PATHS.contains(&path));
         let offers_basic = !browser::is_from_console(&head.headers);
         if has_api && *surface == Surface::Whole && !http.hides_console && is_for_console(&head) {
-            let page = self.serve_console(&head, progress).await;
+            let page = self.serve_console(&head, removed_prefix, progress).await;
             return page.unwrap_or_else(|problem| problem.answer(Dialect::Native, offers_basic));
         }
         let Some((found, dialect)) = has_api.then(|| api::find(*surface, &head.method, path)).flatten() else {
@@ -109,6 +110,7 @@ impl Connection {
             Found::Route(route, parameters) => {
                 let admission = self.admit(&head, route.effect, !body.is_end_stream(), dialect, progress).await;
                 match admission {
+                    Ok(_) if http.refuses_search && api::is_search(route) => Err(Problem::search_disabled()),
                     Ok(admission) => {
                         let is_unread = Arc::clone(&self.has_unread_body);
                         self.site.worker.run(Call { route, parameters, head, body, is_unread, admission }).await
@@ -122,8 +124,31 @@ impl Connection {
         result.unwrap_or_else(|problem| problem.answer(dialect, offers_basic))
     }
 
+    /// Removes the path of `public_url` from a request that still has it, and returns it.
+    fn remove_prefix(&self, head: &mut Parts) -> Option<&str> {
+        let (_, path) = prefix::split(self.site.access.config.security.http.public_url.as_ref()?);
+        head.uri = prefix::removed(&head.uri, path, browser::accepts_html(&head.headers))?;
+        Some(path)
+    }
+
+    /// Returns the address of the console for a browser that has asked for `/`.
+    fn console_location(&self, headers: &HeaderMap, removed_prefix: Option<&str>) -> String {
+        let config = &self.site.access.config;
+        let origin = browser::origin(config, headers, self.peer.has_tls);
+        match removed_prefix.unwrap_or(prefix::split(&origin).1) {
+            // A proxy may have removed a path without saying so.
+            "" if browser::is_proxied(headers) || config.security.http.public_url.is_some() => "console/".to_owned(),
+            path => format!("{path}/console/"),
+        }
+    }
+
     /// The files show nothing of the cluster, so they are served without a login, and while the node starts.
-    async fn serve_console(&self, head: &Parts, progress: &mut Progress) -> Result<Answer, Problem> {
+    async fn serve_console(
+        &self,
+        head: &Parts,
+        removed_prefix: Option<&str>,
+        progress: &mut Progress,
+    ) -> Result<Answer, Problem> {
         self.site.access.check_tls(&self.peer)?;
         self.check_host(&head.headers)?;
         if head.method != Method::GET && head.method != Method::HEAD {
@@ -131,7 +156,7 @@ impl Connection {
         }
         self.keep(progress)?;
         if head.uri.path() == "/" {
-            return Ok(response::redirect("/console/"));
+            return Ok(response::redirect(&self.console_location(&head.headers, removed_prefix)));
         }
         let missing = || Problem::not_found("the console has no such file").fix("open /console/");
         let (head, file) = console::respond(head.uri.path(), &head.headers).ok_or_else(missing)?.into_parts();
@@ -149,7 +174,7 @@ impl Connection {
     ) -> Result<Admission, Problem> {
         let (Site { access, observer, .. }, headers) = (&*self.site, &head.headers);
         access.check_tls(&self.peer)?;
-        browser::check_origin(&head.method, headers, effect == Effect::Open)?;
+        browser::check_origin(&access.config, &head.method, headers, effect == Effect::Open)?;
         if !headers.contains_key(AUTHORIZATION) && !headers.contains_key(COOKIE) {
             self.check_host(headers)?;
         }

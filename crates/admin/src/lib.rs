@@ -5,6 +5,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
+//! - `prefix`
 //! - `answers`, `body`, `console`, `cookies`, `slots`, `surface`
 //! - `problem`
 //! - `browser`
@@ -25,6 +26,7 @@ mod console;
 mod cookies;
 mod dispatch;
 mod port;
+mod prefix;
 mod problem;
 mod routes;
 mod server;

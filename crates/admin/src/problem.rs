@@ -75,6 +75,13 @@ impl Problem {
             .fix("use a Kafka client, or remove `read_only` from [http]")
     }
 
+    /// `http.search` is false.
+    pub fn search_disabled() -> Problem {
+        Problem::new(StatusCode::FORBIDDEN, "SEARCH_DISABLED", "search is disabled on this node").fix(
+            "use a Kafka client, or start the node without --disable-search and without `search = false` in [http]",
+        )
+    }
+
     /// Converts the error in a Kafka response. The code of the problem is Kafka's name for it.
     pub fn of_kafka(code: i16, message: Option<&str>) -> Problem {
         let name = ErrorCode::from_code(code).map_or("UNKNOWN_SERVER_ERROR", ErrorCode::name);

@@ -78,6 +78,9 @@ fn check(head: &Parts, has_body: bool, surface: Surface) -> Option<Problem> {
     let (is_there, fix) = match surface {
         Surface::Whole => (PATHS.contains(&path), format!("use one of {}", PATHS.join(", "))),
         Surface::Metrics => (path == "/metrics", "use /metrics: this port serves no other page".to_owned()),
+        Surface::Search => {
+            (false, "use the HTTP port: this port serves only searches, and only while the API is on".to_owned())
+        }
         Surface::SchemaRegistry => (false, "remove `api = false` from [http]".to_owned()),
     };
     if !is_there {

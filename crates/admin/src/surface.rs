@@ -9,4 +9,6 @@ pub enum Surface {
     Metrics,
     /// The paths of the schema registry, and nothing else.
     SchemaRegistry,
+    /// The routes of search and the Elasticsearch subset, and nothing else.
+    Search,
 }

@@ -2,8 +2,8 @@
 
 use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_client::messages::{IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
-use chronik_client::{Cluster, To, Topics, Versions, message};
-use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG};
+use chronik_client::{ApiKey, Cluster, To, Topics, Versions, message};
+use chronik_state::link::{INHERITED_CONFIGS, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG, modernize_configs};
 use chronik_state::metadata::configs::TOPIC_CONFIGS;
 use chronik_tier::backup::{Configs, Settings};
 
@@ -11,11 +11,13 @@ use crate::error::Error;
 use crate::progress::Observer;
 pub(super) use chronik_operations::configs::TOPIC;
 use chronik_operations::configs::{self, BROKER, CLIENT_METRICS, GROUP};
+use chronik_operations::if_served;
+use chronik_operations::old_kafka::serves;
 
 use super::requests::{check, patiently};
 
 /// With other values of these, a restored topic would delete records that the original kept.
-const RETENTION: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+pub(super) const RETENTION: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
 /// New values of a resource's configs. `None` deletes one.
 pub(super) type Change<'a> = (&'a str, Vec<(&'a str, Option<&'a str>)>);
@@ -24,18 +26,25 @@ pub(super) type Change<'a> = (&'a str, Vec<(&'a str, Option<&'a str>)>);
 pub(super) struct Described {
     /// The configs that are set on the resource itself.
     pub(super) own: Configs,
-    /// The values of [`RETENTION`] that are in effect.
-    pub(super) retention: Configs,
+    /// The values of [`INHERITED_CONFIGS`] that are in effect.
+    pub(super) effective: Configs,
+    /// Those of them that a backup saves: [`RETENTION`], and all for another broker, whose defaults and files differ from ours.
+    pub(super) saved: Configs,
 }
 
 /// Describes resources in the order of `names`. A broker has to be described alone.
 pub(super) async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str]) -> Result<Vec<Described>, Error> {
     let kept = |described: Result<configs::Described, _>| {
-        let configs::Described { mut own, mut effective } = described?;
+        let described: configs::Described = described?;
+        let is_foreign = !described.is_of_chronik();
+        let configs::Described { mut own, mut effective } = described;
+        modernize_configs(&mut own, &mut effective);
         // A restored mirror is an ordinary topic.
         own.retain(|name, _| ![MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG].contains(&name.as_str()));
-        effective.retain(|name, _| RETENTION.contains(&name.as_str()));
-        Ok::<_, Error>(Described { own, retention: effective })
+        effective.retain(|name, _| INHERITED_CONFIGS.contains(&name.as_str()));
+        let mut saved = effective.clone();
+        saved.retain(|name, _| is_foreign || RETENTION.contains(&name.as_str()));
+        Ok::<_, Error>(Described { own, effective, saved })
     };
     configs::describe(cluster, resource_type, names).await?.into_iter().map(kept).collect()
 }
@@ -66,14 +75,16 @@ pub(super) async fn alter(cluster: &Cluster, resource_type: i8, changes: &[Chang
 
 /// Returns all dynamic configs except those of topics.
 pub(super) async fn read_settings(cluster: &Cluster) -> Result<Vec<Settings>, Error> {
-    let request = message!(ListConfigResourcesRequest { resource_types: vec![BROKER, CLIENT_METRICS, GROUP] });
-    let listed = cluster.ask(To::Any, &request, Versions::new(1, 1), |_| 0).await?;
+    // Kafka 3.7 to 4.0 list only the subscriptions to client metrics, and earlier versions have none.
+    let lists_all = serves(cluster, ApiKey::ListConfigResources, Versions::new(1, 1)).await?;
+    let resource_types = if lists_all { vec![CLIENT_METRICS, GROUP] } else { Vec::new() };
+    let (request, version) = (message!(ListConfigResourcesRequest { resource_types }), i16::from(lists_all));
+    let listed = cluster.ask(To::Any, &request, Versions::new(version, version), |_| 0).await;
+    let listed = if_served(listed)?.unwrap_or_default();
     check("list the resources that have configs", listed.error_code, None)?;
-    // A leader lists its read-only followers, but does not advertise them.
-    let brokers = cluster.metadata(Topics::None).await?.brokers;
-    let resources = listed.config_resources.iter().map(|found| (found.resource_type, found.resource_name.as_str()));
-    let resources =
-        resources.filter(|(kind, name)| *kind != BROKER || name.parse().is_ok_and(|id| brokers.contains_key(&id)));
+    let brokers: Vec<String> = cluster.metadata(Topics::None).await?.brokers.keys().map(i32::to_string).collect();
+    let others = listed.config_resources.iter().map(|found| (found.resource_type, found.resource_name.as_str()));
+    let resources = brokers.iter().map(|id| (BROKER, id.as_str())).chain(others);
     let mut settings = Vec::new();
     for (resource_type, name) in [(BROKER, "")].into_iter().chain(resources) {
         let described =

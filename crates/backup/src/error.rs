@@ -37,6 +37,8 @@ pub enum Error {
     UnreadableBatch { partition: String, offset: i64, reason: String },
     #[error("{partition} was truncated during the backup")]
     Truncated { partition: String },
+    #[error("{partition} was truncated during the backup, or its topic was deleted and created again")]
+    Replaced { partition: String },
     #[error("two topics would be restored as `{0}`")]
     SameName(String),
     #[error("topic `{0}` is not among the restored topics")]

@@ -39,7 +39,7 @@ pub(crate) struct DevArguments {
 /// What decides how a node runs.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct NodeArguments {
-    /// Configuration file [env: CHRONIK_CONFIG]
+    /// Configuration file: TOML, or Kafka's server.properties [env: CHRONIK_CONFIG]
     #[arg(short, long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Directory for all data of the node [env: CHRONIK_DATA_DIR] [default: ./data]
@@ -55,7 +55,7 @@ pub(crate) struct NodeArguments {
     /// Log level: error, warn, info, debug or trace [env: CHRONIK_LOG_LEVEL] [default: info]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
-    /// Acknowledge that other machines can connect without authentication [env: CHRONIK_SECURITY_INSECURE]
+    /// Acknowledge that other machines can connect without authentication [env: CHRONIK_SECURITY__INSECURE]
     #[arg(long)]
     pub(crate) insecure: bool,
     /// Treat an unknown CHRONIK_* variable as an error instead of a warning
@@ -110,6 +110,12 @@ pub(crate) struct OldFlags {
     pub(crate) wal_receiver: Option<String>,
     #[arg(long, global = true, hide = true)]
     pub(crate) file_metadata: bool,
+    #[arg(long, global = true, hide = true)]
+    pub(crate) disable_search: bool,
+    #[arg(long, global = true, hide = true)]
+    pub(crate) enable_backup: bool,
+    #[arg(long, global = true, hide = true)]
+    pub(crate) enable_dynamic_config: bool,
     #[arg(long, global = true, hide = true, value_name = "VERSION")]
     pub(crate) version_compat: Option<String>,
 }
@@ -134,6 +140,9 @@ impl OldFlags {
             ("--wal-followers", &self.wal_followers),
             ("--wal-receiver", &self.wal_receiver),
             ("--file-metadata", &self.file_metadata.then(String::new)),
+            ("--disable-search", &self.disable_search.then(String::new)),
+            ("--enable-backup", &self.enable_backup.then(String::new)),
+            ("--enable-dynamic-config", &self.enable_dynamic_config.then(String::new)),
             ("--version-compat", &self.version_compat),
         ];
         flags.into_iter().filter_map(|(flag, value)| Some((flag, value.clone()?))).collect()
@@ -144,7 +153,7 @@ impl NodeArguments {
     /// Returns these arguments and the flags of earlier releases as the input of `chronik_config`.
     pub(crate) fn to_flags(&self, old: &OldFlags) -> Flags {
         let NodeArguments { config, data_dir, bind, advertise, log_level, insecure, strict } = self.clone();
-        Flags { config, data_dir, bind, advertise, log_level, insecure, strict, legacy: old.given() }
+        Flags { config, data_dir, bind, advertise, log_level, insecure, strict, legacy: old.given(), added_with: None }
     }
 
     /// Takes from `before` what is not set here.

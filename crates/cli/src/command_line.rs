@@ -20,6 +20,7 @@ use crate::link::arguments::LinkCommand;
 use crate::produce::arguments::ProduceArguments;
 use crate::quota::arguments::QuotaCommand;
 use crate::repair::RepairArguments;
+use crate::resend::arguments::ResendArguments;
 use crate::schema::arguments::SchemaCommand;
 use crate::search::arguments::SearchArguments;
 use crate::setting::arguments::SettingCommand;
@@ -73,6 +74,8 @@ pub(crate) enum Command {
     Consume(Box<ConsumeArguments>),
     /// Find records by words and fields, count them, or follow them as they arrive
     Search(Box<SearchArguments>),
+    /// Send a record again, or all hits of a search: to a topic, or dead letters to their origin
+    Resend(Box<ResendArguments>),
     /// List, print, register, check, delete and import the schemas of the registry
     #[command(subcommand, visible_alias = "schemas")]
     Schema(Box<SchemaCommand>),
@@ -81,7 +84,7 @@ pub(crate) enum Command {
     User(UserCommand),
     /// Create, renew and revoke TLS certificates for nodes and clients, with a private authority
     Certs(CertsArguments),
-    /// Check or show the configuration, or list its environment variables
+    /// Check, show or import the configuration, or list its environment variables
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Move the write-ahead log of a node into segments now, write a checkpoint, and free its files. A running node does this while it
@@ -139,6 +142,7 @@ impl Command {
             Command::Cluster(ClusterArguments { command: Some(command), .. }) => command.complete(before),
             Command::Produce(arguments) => arguments.connection.complete(before),
             Command::Consume(arguments) => arguments.connection.complete(before),
+            Command::Resend(arguments) => arguments.connection.complete(before),
             Command::Search(arguments) => arguments.connection.complete(before),
             Command::User(command) => command.complete(before),
             Command::Acl(command) => command.complete(before),
@@ -181,6 +185,8 @@ pub(crate) enum ConfigCommand {
         #[command(flatten)]
         node: NodeArguments,
     },
+    /// Print Kafka's server.properties and KAFKA_* variables as a TOML file
+    Import(crate::config_import::ImportArguments),
     /// List all environment variables of the server
     Env {
         #[command(flatten)]

@@ -5,11 +5,12 @@ use chronik_config::{LoadedConfig, Problem, process_variables};
 use crate::arguments::{NodeArguments, OldFlags};
 use crate::connection::link::{source_settings, source_warnings};
 use crate::exit::Exit;
-use crate::{print, version};
+use crate::{added_node, print, version};
 
 /// Loads the configuration of this process, and prints its warnings and errors on standard error.
 pub(crate) fn load(node: &NodeArguments, old: &OldFlags) -> Result<LoadedConfig, Exit> {
-    match read(node, old, &process_variables()) {
+    let variables = process_variables();
+    match read(node, old, &variables).or_else(|problems| added_node::load(node.to_flags(old), &variables, problems)) {
         Ok(loaded) => {
             print::problems(&loaded.warnings);
             Ok(loaded)

@@ -1,9 +1,11 @@
 //! The meaning of SIGHUP to this process: its terminal has closed, or its configuration is to be read again.
 
 use std::env;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::process;
+
+pub(crate) use chronik_platform::is_hangup_ignored as is_ignored;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hangup {
@@ -29,14 +31,6 @@ impl Hangup {
             (false, ..) => Hangup::Stops,
         }
     }
-}
-
-/// Whether this process was started with SIGHUP ignored, as `nohup` does.
-pub(crate) fn is_ignored() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    // A mask in which SIGHUP, the first signal, is the lowest bit.
-    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
 }
 
 /// Whether it reads from or writes to a terminal, or belongs to one that it does not use.

@@ -9,14 +9,16 @@
 //! - `connection`
 //! - `broker_error`, `confirm`, `files`, `follow`, `http_client`, `listing`, `nearest`, `outcome`, `store`
 //! - `evidence`, `members_note`, `refuse`, `schema_client`, `start_failure`, `version`
+//! - `added_node`
 //! - `configuration`
-//! - `acl`, `backup`, `certs`, `compact`, `config_check`, `consume`, `produce`, `schema`, `setting`, `user`
+//! - `acl`, `backup`, `certs`, `compact`, `config_check`, `config_import`, `consume`, `produce`, `schema`, `setting`, `user`
 //! - `bench`, `partitions`, `repair`, `search`, `topic`
-//! - `cluster`, `group`, `link`, `transaction`
-//! - `complete`, `quota`, `start`
+//! - `cluster`, `group`, `link`, `resend`, `transaction`
+//! - `complete`, `kafka_tools`, `quota`, `start`
 //! - `command_line`
 
 mod acl;
+mod added_node;
 mod arguments;
 mod backup;
 mod bench;
@@ -27,6 +29,7 @@ mod command_line;
 mod compact;
 mod complete;
 mod config_check;
+mod config_import;
 mod configuration;
 mod confirm;
 mod connection;
@@ -40,6 +43,7 @@ mod group;
 mod hangup;
 mod http_client;
 mod interrupt;
+mod kafka_tools;
 mod link;
 mod listing;
 mod members_note;
@@ -52,6 +56,7 @@ mod quota;
 mod record_text;
 mod refuse;
 mod repair;
+mod resend;
 mod schema;
 mod schema_client;
 mod search;
@@ -83,6 +88,9 @@ pub fn command_line() -> clap::Command {
 
 /// Does what the arguments of this process ask for.
 pub fn main() -> ExitCode {
+    if let Some(exit) = kafka_tools::run() {
+        return exit.into();
+    }
     let Arguments { command, old, .. } = command_line::parse();
     let exit = match command {
         Command::Start(arguments) if arguments.dev.dev => start::dev::run(&arguments, &old),
@@ -105,6 +113,7 @@ pub fn main() -> ExitCode {
         Command::Group(command) => group::run(&command, &old),
         Command::Quota(command) => quota::run(&command, &old),
         Command::Search(arguments) => search::run(&arguments, &old),
+        Command::Resend(arguments) => resend::run(&arguments, &old),
         Command::Schema(command) => schema::run(&command, &old),
         Command::Setting(command) => setting::run(&command, &old),
         Command::Transaction(command) => transaction::run(&command, &old),
@@ -153,6 +162,7 @@ fn config_command(command: ConfigCommand, old: &OldFlags) -> Exit {
             Ok(loaded) => print::settings(&loaded.settings, origin, output.output),
             Err(exit) => exit,
         },
+        ConfigCommand::Import(arguments) => config_import::run(&arguments),
         ConfigCommand::Env { output } => print::variables(output.output),
     }
 }

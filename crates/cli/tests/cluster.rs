@@ -1,6 +1,8 @@
 //! The configuration of a node of a cluster: what it comes to, and what is refused.
 
 mod common;
+#[path = "cluster/causes.rs"]
+mod causes;
 #[path = "cluster/discovery.rs"]
 mod discovery;
 #[path = "cluster/members.rs"]
@@ -118,7 +120,7 @@ fn what_the_list_says_of_the_node_itself_is_below_everything_else() {
     let shown = shown(&workplace.run(&arguments, &[("CHRONIK_NODE__ADDRESSES__RAFT", "127.0.0.1:6")]));
     assert_eq!(
         shown["node"]["addresses"],
-        json!({ "kafka": "127.0.0.1:21010", "metrics": null, "raft": "127.0.0.1:6", "schema_registry": null, "http": "127.0.0.1:6092", "search": "127.0.0.1:6092", "wal": "127.0.0.1:5" })
+        json!({ "kafka": "127.0.0.1:21010", "metrics": null, "raft": "127.0.0.1:6", "schema_registry": null, "search_api": null, "http": "127.0.0.1:6092", "search": "127.0.0.1:6092", "wal": "127.0.0.1:5" })
     );
     assert_eq!(shown["node"]["advertise"]["kafka"], "localhost:21010");
 }
@@ -170,13 +172,20 @@ fn a_list_in_a_variable_that_cannot_be_read() {
 
 #[test]
 fn a_node_that_is_not_among_the_peers() {
+    // The check asks the peers. These close each connection.
+    let closing = |id| {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
+        let kafka = listener.local_addr().expect("bound");
+        std::thread::spawn(move || listener.incoming().for_each(drop));
+        format!("[[peers]]\nid = {id}\nkafka = \"{kafka}\"\nraft = \"n{id}.example:1\"\n")
+    };
     refused(
-        &three("node_id = 4"),
+        &format!("node_id = 4\n{}", [1, 2, 3].map(closing).concat()),
         &["error[CHK0203]: node_id 4 not found in peers list
   --> chronik.toml:1: 4
 why   your config has node_id = 4, but the peers list only contains [1, 2, 3]
 fix   add a [[peers]] entry with id = 4, or correct node_id
-"],
+", "no peer could be asked", "chronik-server cluster add-node 4 --kafka"],
     );
 }
 

@@ -331,10 +331,6 @@ fn old_names_that_cannot_be_honoured_stop_the_start() {
         &["--raft-addr", "x:1"],
         &["error[CHK0201]: `node.addresses.raft` applies only to", "command line: --raft-addr"],
     );
-    start(
-        &["--admin-port", "1", "--search-port", "2"],
-        &["error[CHK0110]: --admin-port and --search-port both set `node.addresses.http`"],
-    );
     start(&["--advertised-port", "1"], &["an advertised port needs a host", "--advertise HOST:PORT"]);
     start(
         &["--kafka-port", "1", "--bind", "127.0.0.1:2"],
@@ -374,13 +370,14 @@ fn every_help_ends_with_the_exit_codes() {
         (&["--help"][..], all),
         (&["help"], all),
         (&["start", "--help"], &[0, 1, 2, 3]),
-        (&["config", "--help"], &[0, 1, 2, 3, 4, 5]),
+        (&["config", "--help"], &[0, 1, 2, 3, 4, 5, 7]),
         (&["config", "show", "--help"], &[0, 2, 3]),
         (&["cluster", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 130]),
         (&["cluster", "status", "--help"], &[0, 1, 2, 3, 4, 5, 10, 130]),
         (&["topic", "create", "--help"], &[0, 1, 2, 3, 4, 5, 8, 9, 10, 130]),
         (&["link", "promote", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 130]),
         (&["topic", "set", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 130]),
+        (&["resend", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 130]),
         (&["search", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 10, 11, 130]),
         (&["help", "version"], &[0, 2]),
         (&["completions", "-h"], &[0, 2]),
@@ -530,7 +527,7 @@ fn the_http_port_keeps_its_released_names() {
         );
     }
     let table = workplace.run(&["config", "show", "-c", "chronik.toml"], &[]).stdout;
-    assert!(table.contains("node.addresses.http") && !table.contains("search"), "{table}");
+    assert!(table.contains("node.addresses.http") && !table.contains("node.addresses.search "), "{table}");
     let run = workplace
         .run(&["config", "check"], &[("CHRONIK_NODE__ADDRESSES__HTTP", "localhost:1"), (former, "localhost:2")]);
     run.says(3, &["CHRONIK_NODE__ADDRESSES__HTTP and CHRONIK_NODE__ADDRESSES__SEARCH both set `node.addresses.http`"]);

@@ -116,7 +116,6 @@ fn a_kafka_name_that_is_called_otherwise_here_is_translated() {
         ("controller.quorum.election.timeout.ms", "set `election_timeout_ms` in [raft]"),
         ("controller.quorum.voters", "list the nodes as [[peers]]"),
         ("controller.quorum.bootstrap.servers", "list the nodes as [[peers]]"),
-        ("compression.type", "set it on topics, or as a default for all topics with chronik-server setting set --cluster"),
     ];
     let lines: String = names.iter().map(|(name, _)| format!("\"{name}\" = 1\n")).collect();
     let run = Workplace::with_file(&format!("[kafka]\n{lines}")).run(CHECK, &[]);

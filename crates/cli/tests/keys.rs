@@ -181,6 +181,9 @@ fn what_kafka_calls_by_name_is_told_to_clients_as_it_was_set() {
         ("controller.quota.window.num", "100"),
         ("controller.quota.window.size.seconds", "100"),
         ("chronik.commit", "quorum"),
+        ("compression.type", "lz4"),
+        ("log.local.retention.ms", "60000"),
+        ("log.local.retention.bytes", "5000000"),
     ];
     // The keys of compaction, transactions and the new groups are set to their defaults: the source shows that they arrive.
     let families = ["group.consumer.", "group.share.", "group.streams.", "log.clean", "offsets.topic.segment", "share.", "transaction"];

@@ -95,10 +95,6 @@ fn a_list_that_says_too_little() {
         &["the Raft address of this node is not set", "--raft-addr HOST:PORT"],
     );
     check(
-        &["--node-id", "1", "--raft-addr", "0.0.0.0:5", "--peers", "2@x:1"],
-        &["error[CHK0111]: the address at which the other nodes reach this node is not set", "--advertise HOST"],
-    );
-    check(
         &["--node-id", "1", "--raft-addr", "127.0.0.1:1", "--peers", "2@x:1,2@y:1"],
         &["error[CHK0204]: duplicate node ID: 2"],
     );

@@ -158,3 +158,48 @@ fn version_compat_refuses_newer_data() {
         .run(&["start", "--bind", "127.0.0.1:0", "--version-compat", "0.7"], &[("CHRONIK_HTTP__ENABLED", "false")])
         .says(1, &["limits this node to level 5", "cluster downgrade --level 5"]);
 }
+
+#[test]
+fn the_list_of_peers_may_have_one_port_for_each_node() {
+    let show = |list: &str| Workplace::new().run(&SHOW, &[("CHRONIK_NODE_ID", "2"), ("CHRONIK_CLUSTER_PEERS", list)]);
+    let addresses = |run: &Run, table: &str| ["kafka", "wal", "raft"].map(|key| shown(run)["node"][table][key].clone());
+    let run = show("a:9092, b:9093");
+    assert_eq!(addresses(&run, "advertise"), ["b:9093", "b:9291", "b:5001"]);
+    run.says(0, &["warning[CHK0301]", "CHRONIK_CLUSTER_PEERS=1@a:9092:9291:5001,2@b:9093:9291:5001"]);
+    assert_eq!(addresses(&show("2@a:5002,7@b:5002"), "advertise"), ["a:9092", "a:9291", "a:5002"]);
+    let local = show("127.0.0.1:9092,127.0.0.2:9092");
+    assert_eq!(addresses(&local, "addresses"), ["127.0.0.2:9092", "127.0.0.2:9291", "127.0.0.2:5001"]);
+
+    let working = "1@a:9092:9291:5001,2@a:9093:9292:5002";
+    show("a:9092,a:9093").says(3, &["several nodes on one host", working]);
+    show(working).says(0, &[]);
+}
+
+#[test]
+fn the_search_port_has_the_host_of_the_admin_port() {
+    let workplace = Workplace::with_file("[node.addresses]\nhttp = \"127.0.0.2:1\"\n");
+    let ports = |flags: &[&str], variables: &[(&str, &str)]| {
+        let all = shown(&workplace.run(&[&SHOW[..], flags].concat(), variables));
+        ["http", "search_api"].map(|key| all["node"]["addresses"][key].as_str().unwrap_or("none").to_owned())
+    };
+    let variables = [("CHRONIK_ADMIN_PORT", "3000"), ("CHRONIK_SEARCH_PORT", "6080")];
+    assert_eq!(ports(&["--bind", "127.0.0.1"], &variables), ["127.0.0.1:3000", "127.0.0.1:6080"]);
+    assert_eq!(ports(&["-c", "chronik.toml"], &variables), ["127.0.0.2:3000", "127.0.0.2:6080"]);
+    assert_eq!(ports(&["--admin-port", "7", "--search-port", "7"], &[]), ["[::]:7", "none"]);
+}
+
+#[test]
+fn the_old_switches_name_their_replacements() {
+    let flags = ["--disable-search", "--enable-backup", "--enable-dynamic-config"];
+    let run = Workplace::new().run(&[&flags[..], &SHOW].concat(), &[]);
+    run.says(0, &["`search = false` in [http]", "none makes backups by itself", "chronik-server setting set"]);
+    assert_eq!(shown(&run)["http"]["search"], false);
+}
+
+#[test]
+fn each_variable_in_the_help_is_read() {
+    let [help, known] = [["start", "--help"], ["config", "env"]].map(|line| Workplace::new().run(&line, &[]).stdout);
+    for name in help.split([' ', '\n', ']']).filter(|word| word.starts_with("CHRONIK_") && !word.ends_with('*')) {
+        assert!(known.split_whitespace().any(|word| word == name), "{name}");
+    }
+}

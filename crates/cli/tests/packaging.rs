@@ -64,6 +64,7 @@ fn every_variable_that_is_shipped_or_documented_exists() {
         "packaging/compose-three-nodes.yaml",
         "README.md",
         "docs/operate/cluster.md",
+        "docs/operate/development.md",
         "docs/operate/members.md",
         "docs/operate/install.md",
         "docs/operate/single-node.md",
@@ -164,7 +165,7 @@ fn the_image_is_built_from_what_is_there_and_runs_the_binary() {
         "the image builds with the toolchain of the workspace"
     );
 
-    assert_eq!(of("ENTRYPOINT"), ["[\"chronik-server\"]"]);
+    assert_eq!(of("ENTRYPOINT"), ["[\"chronik-entrypoint\"]"]);
     assert_eq!(of("CMD"), ["[\"start\"]"]);
     assert_eq!(of("EXPOSE"), [format!("{} {}", default_port("kafka"), default_port("http"))]);
     assert_eq!(of("ENV"), [format!("CHRONIK_DATA_DIR={}", of("VOLUME")[0])]);
@@ -176,7 +177,7 @@ fn the_compose_file_agrees_with_the_image() {
     let compose = read("compose.yaml");
     let items = lines(&compose);
     for port in ["kafka", "http"].map(default_port) {
-        assert!(items.contains(&format!("- \"{port}:{port}\"")), "a port is published under its own number");
+        assert!(items.iter().any(|item| item.starts_with(&format!("- \"{port}:"))), "the host has the default port");
     }
     assert!(items.contains(&"command: [\"start\"]".to_owned()));
     let volume = lines(&read("Dockerfile"))

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 use chronik_runtime::config::{Advertise, Config, OneLeader, Part};
 
-use crate::problem::{Code, Problem};
+use crate::problem::{Code, Problem, Severity};
 use crate::schema::{self, ADVERTISE_KAFKA, Key, LISTEN_KAFKA};
 use crate::settings::{Origin, Settings, place_of};
 use crate::value::{Address, Value};
@@ -27,7 +27,8 @@ pub(crate) fn internal(
     problems: &mut Vec<Problem>,
     resolve: Resolve,
 ) -> Option<SocketAddr> {
-    let address = settings.address(key)?;
+    // A port stays without a host only if the address of this node is in error.
+    let address = settings.address(key).filter(|address| address.host.is_some() || !has_error(problems))?;
     if address.port == Some(0) {
         problems.push(
             Problem::error(Code::ListenAddress, format!("`{}` needs a fixed port: with {address} the system would choose one", key.path()))
@@ -38,6 +39,10 @@ pub(crate) fn internal(
         return None;
     }
     all(settings, key, problems, resolve).first().copied()
+}
+
+fn has_error(problems: &[Problem]) -> bool {
+    problems.iter().any(|problem| problem.severity == Severity::Error)
 }
 
 /// The socket addresses of a key; none when it is unset or in error.
@@ -103,7 +108,9 @@ pub(crate) fn advertise(settings: &mut Settings, problems: &mut Vec<Problem>, re
             "with port 0 the system chooses a port at start, so it cannot be advertised beforehand",
             "give the port: --advertise HOST:PORT, or listen on a fixed port",
         ));
-    } else if let Err(reason) = resolve(&host, port) {
+    } else if settings.translated.advertise_origin.as_ref() != Some(&origin)
+        && let Err(reason) = resolve(&host, port)
+    {
         problems.push(refuse(
             format!("{address} cannot be advertised: the host cannot be resolved"),
             &format!("clients would get a host name that does not resolve ({reason})"),

@@ -25,6 +25,10 @@ pub(crate) fn config(
 ) -> Option<ClusterConfig> {
     let reported = problems.len();
     let site = datacenters::site(settings, problems);
+    if let Some(problem) = discovery::missing_mode(settings) {
+        problems.push(problem);
+        return None;
+    }
     if !settings.is_cluster() {
         problems.extend(only_in_cluster(settings, problems.len() > reported));
         problems.extend(node_id_alone(settings));
@@ -33,6 +37,7 @@ pub(crate) fn config(
     }
     problems.extend(settings.peers.iter().flat_map(|listed| peers::check(listed, settings)));
     problems.extend(discovery::check_keys(settings));
+    problems.extend(discovery::wrong_ports(settings));
     problems.extend(replicas(settings, first_nodes(settings)));
     problems.extend(intervals(settings));
     problems.extend(other_than_listed(settings));
@@ -78,6 +83,7 @@ pub(crate) fn config(
         restore_copies_after_ms: settings.delay_ms(&schema::RESTORE_COPIES_AFTER),
         move_bytes_per_second: settings.bytes(&schema::MOVE_THROTTLE),
         finalize_after_ms: settings.delay_ms(&schema::FINALIZE_AFTER),
+        own_entry: settings.own_entry,
         has_default_wal_port: settings.has_default_wal_port,
         shared_settings: shared::as_toml(settings),
         ..ClusterConfig::new(peers, wal_listen?, raft_listen?)
@@ -236,7 +242,8 @@ fn only_in_cluster(settings: &Settings, has_refused_sites: bool) -> Vec<Problem>
 fn node_id_alone(settings: &Settings) -> Option<Problem> {
     let entry = settings.entry(&schema::NODE_ID);
     let Origin::Variable(name) = &entry.origin else { return None };
-    if one_leader::is_configured(settings) {
+    // Kafka demands an ID of a single broker too.
+    if one_leader::is_configured(settings) || name.starts_with("KAFKA_") {
         return None;
     }
     Some(

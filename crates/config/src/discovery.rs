@@ -8,11 +8,12 @@ use chronik_runtime::config::{Config, Dns, HostPort};
 use chronik_security::Secret;
 
 use crate::addresses::is_wildcard;
+use crate::one_address::{KAFKA_PORT, RAFT_PORT};
 use crate::problem::{Code, Problem, Severity};
 use crate::schema::discovery::{
     CA_FILE, CERT_FILE, EXPECT, INSECURE, JOIN, KEY_FILE, PASSWORD_FILE, PREFIX, SERVICE, TOKEN_FILE, URL, USER,
 };
-use crate::schema::{DISCOVERY_MODE, Key};
+use crate::schema::{DISCOVERY_MODE, Key, LISTEN_HTTP, LISTEN_KAFKA, LISTEN_RAFT, LISTEN_WAL};
 use crate::secret_file::{exposed_secret, unusable_file};
 use crate::settings::{Origin, Settings, invalid, place_of, text};
 use crate::value::{Address, Value};
@@ -52,6 +53,41 @@ pub(crate) fn founders(settings: &Settings) -> Option<usize> {
         Some(Value::Integer(expect)) => usize::try_from(expect).ok(),
         _ => Some(join_list(settings).len()).filter(|count| *count > 1),
     }
+}
+
+/// Finds a key of discovery on a node that would run alone, because no mode reads that key.
+pub(crate) fn missing_mode(settings: &Settings) -> Option<Problem> {
+    let set = USES.iter().filter(|(key, _, is_required)| *is_required && settings.entry(key).value.is_some());
+    let (key, modes, _) = set.min_by_key(|(_, modes, _)| modes.len()).filter(|_| !settings.is_cluster())?;
+    Some(
+        Problem::error(Code::Cluster, format!("`{}` is set, but no `mode` that reads it", key.path()))
+            .at(place_of(&settings.entry(key).origin, "…"))
+            .why("without a mode of discovery and without peers, this would be a single node")
+            .fix(format!("set `mode` in [cluster.discovery] to \"{}\"", modes.join("\" or \""))),
+    )
+}
+
+/// Finds an entry of `join` with the port of another service. That is no error: other nodes may have other ports.
+pub(crate) fn wrong_ports(settings: &Settings) -> Option<Problem> {
+    let port_of = |key: &Key| settings.address(key)?.port;
+    // A detected port comes from the list itself.
+    let raft = port_of(&LISTEN_RAFT).filter(|_| !matches!(settings.entry(&LISTEN_RAFT).origin, Origin::Detected(_)));
+    let services = [
+        (Some(KAFKA_PORT), "Kafka clients"),
+        (port_of(&LISTEN_KAFKA), "Kafka clients"),
+        (port_of(&LISTEN_WAL), "records (`wal`)"),
+        (port_of(&LISTEN_HTTP), "HTTP"),
+    ];
+    join_list(settings).iter().filter(|address| address.port != raft).find_map(|address| {
+        let (_, service) = services.iter().find(|(port, _)| *port == address.port)?;
+        let meant = Address { port: raft.or(Some(RAFT_PORT)), ..address.clone() };
+        Some(
+            Problem::warning(Code::Contradiction, format!("{address} in `join` has the port for {service}"))
+                .at(place_of(&settings.entry(&JOIN).origin, &address.to_string()))
+                .why("nodes find each other only at their `raft` ports, so an empty node would wait for ever")
+                .fix(format!("list the `raft` address of each node, for example {meant}")),
+        )
+    })
 }
 
 /// Finds keys that the mode needs and lacks, and keys that it would ignore.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use chronik_units::suggest::closest;
 
+use crate::consequences::LAYOUT;
 use crate::flags::empty;
 use crate::foreign::{self, OLD_VARIABLES};
 use crate::layer::Layer;
@@ -19,15 +20,15 @@ pub const CLIENT_CONFIG_VARIABLE: &str = "CHRONIK_CLIENT_CONFIG";
 const PREFIX: &str = "CHRONIK_";
 
 /// Variables of this project's own tools, which a server that they start inherits.
-const OF_TOOLS: &[&str] = &[CLIENT_CONFIG_VARIABLE, "CHRONIK_VECTORS"];
+const OF_TOOLS: &[&str] = &[CLIENT_CONFIG_VARIABLE, chronik_platform::PLATFORM_VARIABLE, "CHRONIK_VECTORS"];
 
-/// Returns the `CHRONIK_*` variables and `RUST_LOG` of this process, sorted by name.
+/// Returns the `CHRONIK_*` variables, those of Kafka's images and `RUST_LOG` of this process, sorted by name.
 pub fn process_variables() -> Vec<(String, String)> {
     let mut variables: Vec<_> = std::env::vars_os()
         .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
         // Of a file of variables that was saved on Windows: its first name, and the end of every line.
         .map(|(name, value)| (name.trim_start_matches('\u{FEFF}').to_owned(), value.trim_end_matches('\r').to_owned()))
-        .filter(|(name, _)| name.starts_with(PREFIX) || name == "RUST_LOG")
+        .filter(|(name, _)| name.starts_with(PREFIX) || crate::kafka::is_variable(name) || name == "RUST_LOG")
         .collect();
     variables.sort();
     variables
@@ -61,6 +62,9 @@ fn variable(layer: &mut Layer, name: &str, value: &str, strict: bool) {
     if foreign::is_service_link(name, value) || OF_TOOLS.contains(&name) {
         return;
     }
+    if value.trim().is_empty() || is_quoted(value.trim()) {
+        layer.unread.extend(key.copied().or([CONFIG, peers::PEERS_VARIABLE].contains(&name).then_some(LAYOUT)));
+    }
     if value.trim().is_empty() {
         layer.problems.push(empty(Place::variable(name, value), key.copied(), &format!("unset {name}")));
     } else if is_quoted(value.trim()) {
@@ -88,11 +92,12 @@ fn is_quoted(value: &str) -> bool {
 
 fn set(layer: &mut Layer, key: &'static Key, name: &str, value: &str) {
     let port_optional = key.short_variable == Some(name);
-    match key.kind.parse(value, port_optional) {
+    match key.kind.parse(value, port_optional).map_err(|error| error.for_key(key.name)) {
         Ok(value) => {
             layer.assignments.push(Assignment { key, value, origin: Origin::Variable(name.to_owned()) });
         }
-        Err(mismatch) => layer.problems.push(
+        Err(mismatch) => layer.reject(
+            key,
             Problem::error(mismatch.reason.code(), format!("{name}: {}", mismatch.what))
                 .at(Place::variable(name, value))
                 .fix(mismatch.fix),

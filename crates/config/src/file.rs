@@ -14,6 +14,7 @@ use chronik_units::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::consequences::{self, LAYOUT};
 use crate::foreign;
 use crate::layer::Layer;
 use crate::listeners::LISTENERS_TABLE;
@@ -44,13 +45,13 @@ pub(crate) fn read(path: &Path) -> Layer {
         }
     };
     let problem = Problem::error(Code::Unreadable, format!("cannot read the configuration file {name}"));
-    Layer { problems: vec![problem.at(Place::Given(name)).why(why).fix(fix)], ..Layer::default() }
+    Layer { problems: vec![problem.at(Place::Given(name)).why(why).fix(fix)], unread: vec![LAYOUT], ..Layer::default() }
 }
 
 /// Reads the text of a file that is called `name` in what is said about it.
 pub(crate) fn parse(name: &str, text: &str) -> Layer {
     let (document, errors) = DeTable::parse_recoverable(text);
-    let mut reader = Reader { name, text, assignments: Vec::new(), peers: None, listeners: Vec::new(), links: Vec::new(), problems: Vec::new() };
+    let mut reader = Reader { name, text, assignments: Vec::new(), peers: None, listeners: Vec::new(), links: Vec::new(), unread: Vec::new(), problems: Vec::new() };
     // A line of nothing but brackets has thousands, of which the first say it all.
     for error in errors.iter().take(SYNTAX_ERRORS_MAX) {
         reader.syntax(error);
@@ -58,10 +59,12 @@ pub(crate) fn parse(name: &str, text: &str) -> Layer {
     // What a recovered parse says about keys would only repeat the syntax error in other words.
     if reader.problems.is_empty() {
         reader.table("", document.get_ref());
+    } else {
+        reader.unread.push(LAYOUT);
     }
     reader.problems.sort_by_key(|(offset, _)| *offset);
     let problems = reader.problems.into_iter().map(|(_, problem)| problem).collect();
-    Layer { assignments: reader.assignments, peers: reader.peers, listeners: reader.listeners, links: reader.links, problems, ..Layer::default() }
+    Layer { assignments: reader.assignments, peers: reader.peers, listeners: reader.listeners, links: reader.links, unread: reader.unread, problems, ..Layer::default() }
 }
 
 struct Reader<'a> {
@@ -72,6 +75,7 @@ struct Reader<'a> {
     peers: Option<Vec<Peer>>,
     listeners: Vec<Listener>,
     links: Vec<Link>,
+    unread: Vec<&'static Key>,
     /// With the offset in the file, to be told in its order.
     problems: Vec<(usize, Problem)>,
 }
@@ -163,6 +167,8 @@ impl Reader<'_> {
                 self.assignments.push(Assignment { key, value, origin });
             }
             Err(mismatch) => {
+                self.unread.push(key);
+                let mismatch = mismatch.for_key(key.name);
                 let problem =
                     Problem::error(mismatch.reason.code(), format!("`{}`: {}", key.toml_path(), mismatch.what))
                         .at(self.place(&span, ""))
@@ -193,6 +199,7 @@ impl Reader<'_> {
 
     fn unknown(&mut self, table: &str, name: &Spanned<toml::de::DeString<'_>>, value: &Spanned<DeValue<'_>>) {
         let written = name.get_ref().as_ref();
+        self.unread.extend(consequences::meant(table, written));
         let advice = advise(table, written, value.get_ref());
         let kind = match value.get_ref() {
             DeValue::Table(_) => "table",

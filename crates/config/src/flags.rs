@@ -8,6 +8,7 @@ use crate::old_names::{self, By};
 use crate::problem::{Code, Place, Problem};
 use crate::schema::{self, Key};
 use crate::settings::{Assignment, Origin};
+use crate::value::Address;
 
 /// The command-line flags that configure a node, as the user wrote them.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +29,8 @@ pub struct Flags {
     pub strict: bool,
     /// Flags of earlier releases with their values, such as `("--kafka-port", "9092")`. An unknown name causes a panic.
     pub legacy: Vec<(&'static str, String)>,
+    /// The `--kafka`, `--wal` and `--raft` with which `add-node` has added this node, if the list of peers lacks it.
+    pub added_with: Option<[Address; 3]>,
 }
 
 /// Reads the flags, old names and new.

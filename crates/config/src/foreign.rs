@@ -37,6 +37,8 @@ pub(crate) enum Part {
     WholeOrPort,
     /// No address: a released version, which stands for its level of `chronik.version`.
     Release,
+    /// No address: a flag without a value, which sets its key to false.
+    Off,
 }
 
 use Fate::{NamesFile, Needless, RaftPeers, Refused, Removed, Sets, SetsQuietly, Switch};
@@ -71,6 +73,12 @@ pub(crate) static OLD_FLAGS: &[OldName] = &[
         Removed("metadata is always stored in the write-ahead log, which makes it durable and lets Raft replicate it"),
     ),
     old("--version-compat", Sets("cluster.max_level", Part::Release, "`max_level` in [cluster] of the file (6 for version 0.8, 5 for 0.7, 0 for 0.1)")),
+    old("--disable-search", Sets("http.search", Part::Off, "`search = false` in [http] of the file")),
+    old(
+        "--enable-backup",
+        Needless("every node can be backed up, but none makes backups by itself: run `chronik-server backup create --store DIRECTORY` regularly"),
+    ),
+    old("--enable-dynamic-config", Needless("`chronik-server setting set` and Kafka's tools can always change settings at run time")),
     old("--metrics-port", Sets(LISTEN_METRICS, Part::Port, "`metrics` in [node.addresses] of the file")),
     old("--admin-port", Sets(LISTEN_HTTP, Part::Port, "`http` in [node.addresses] of the file")),
     old("--search-port", SetsQuietly(LISTEN_HTTP, Part::Port, "`http` in [node.addresses] of the file")),
@@ -191,7 +199,6 @@ pub(crate) static KAFKA_ELSEWHERE: &[(&str, &str)] = &[
     ("controller.quorum.election.timeout.ms", "set `election_timeout_ms` in [raft]"),
     ("controller.quorum.voters", "list the nodes as [[peers]]"),
     ("controller.quorum.bootstrap.servers", "list the nodes as [[peers]]"),
-    ("compression.type", "set it on topics, or as a default for all topics with chronik-server setting set --cluster"),
 ];
 
 /// What to do instead of a Kafka setting that has another name here.

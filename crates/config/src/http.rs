@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use chronik_runtime::config::http::SCHEMA_REGISTRY_PORT;
+use chronik_runtime::config::http::{SCHEMA_REGISTRY_PORT, SEARCH_PORT};
 
 use crate::addresses::{self, Resolve, port_conflict};
 use crate::problem::{Code, Problem};
@@ -21,6 +21,8 @@ pub struct HttpAddresses {
     pub metrics: Option<SocketAddr>,
     /// Serves only the schema registry.
     pub schema_registry: Option<SocketAddr>,
+    /// Serves only searches.
+    pub search: Option<SocketAddr>,
 }
 
 /// Reads the settings; `others` are the ports of the node that it has besides.
@@ -42,6 +44,11 @@ pub(crate) fn config(
             stay_within(others, settings, key);
         }
     }
+    let search_key = &schema::api::LISTEN_SEARCH;
+    if let Some((search, main)) = settings.address(search_key).zip(settings.address(&schema::LISTEN_HTTP)) {
+        let address = search.clone().over(main);
+        settings.replace_value(search_key, Value::Address(address));
+    }
     let mut http = HttpAddresses { is_explicit, ..HttpAddresses::default() };
     let metrics = addresses::all(settings, &schema::LISTEN_METRICS, problems, resolve).first().copied();
     http.metrics = metrics.filter(|address| is_free(("metrics", *address), others, settings, problems));
@@ -50,10 +57,14 @@ pub(crate) fn config(
     http.schema_registry = registry.filter(|address| is_free((SCHEMA_REGISTRY_PORT, *address), &taken, settings, problems));
     taken.extend(registry.map(|address| (SCHEMA_REGISTRY_PORT, address)));
     if is_enabled {
+        let search = addresses::all(settings, search_key, problems, resolve).first().copied();
+        http.search = search.filter(|address| is_free((SEARCH_PORT, *address), &taken, settings, problems));
+        taken.extend(search.map(|address| (SEARCH_PORT, address)));
         let whole = addresses::all(settings, &schema::LISTEN_HTTP, problems, resolve).first().copied();
         http.main = whole.filter(|address| is_free(("http", *address), &taken, settings, problems));
         if whole.is_some() && http.main.is_none() && !is_explicit {
             // Written out and read again, the default would be somebody's wish.
+            http.search = None;
             settings.replace_value(&schema::HTTP_ENABLED, Value::Boolean(false));
         }
     }
@@ -123,7 +134,7 @@ mod tests {
         assert_eq!(read("").0, HttpAddresses { main: by_default(), ..HttpAddresses::default() });
         assert_eq!(read("[http]\nenabled = false\n").0.main, None);
         let (http, problems) = read("[node.addresses]\nhttp = \"0.0.0.0:7000\"\nmetrics = \"0.0.0.0:13092\"\n");
-        assert_eq!(http, HttpAddresses { main: at(7000), is_explicit: true, metrics: at(13092), schema_registry: None });
+        assert_eq!(http, HttpAddresses { main: at(7000), is_explicit: true, metrics: at(13092), ..HttpAddresses::default() });
         assert!(problems.is_empty(), "{problems:?}");
     }
 

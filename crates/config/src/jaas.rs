@@ -1,24 +1,58 @@
-//! The value of `sasl.jaas.config`: `LoginModule required name="value" …;`.
+//! The value of `sasl.jaas.config`: `LoginModule required name="value" …;`, and files of such entries.
 
 use std::collections::BTreeMap;
 
 /// The name of the client property.
 pub const PROPERTY: &str = "sasl.jaas.config";
 
+/// One entry of a JAAS configuration.
+pub(crate) struct LoginModule {
+    pub(crate) class: String,
+    pub(crate) options: BTreeMap<String, String>,
+}
+
 /// Returns the options of the login module; none if the syntax is wrong. Unlike Java, it needs no final semicolon.
 pub fn options(text: &str) -> Option<BTreeMap<String, String>> {
-    let mut rest = after_comments(text);
-    let (_module, flag) = (word(&mut rest)?, word(&mut rest)?);
+    login_module(text).map(|module| module.options)
+}
+
+/// Like [`options`], with the class.
+pub(crate) fn login_module(mut text: &str) -> Option<LoginModule> {
+    let module = entry(&mut text)?;
+    text.is_empty().then_some(module)
+}
+
+/// Parses a JAAS file: `Name { entry; … }; …`. Returns none if the syntax is wrong.
+pub(crate) fn sections(text: &str) -> Option<BTreeMap<String, Vec<LoginModule>>> {
+    let (mut rest, mut sections) = (after_comments(text), BTreeMap::new());
+    while !rest.is_empty() {
+        let (name, body) = rest.split_at(rest.find(|letter: char| letter == '{' || letter.is_whitespace())?);
+        rest = after_comments(after_comments(body).strip_prefix('{')?);
+        let mut modules = Vec::new();
+        while !rest.starts_with('}') {
+            modules.push(entry(&mut rest)?);
+        }
+        sections.insert(name.to_owned(), modules);
+        rest = after_comments(after_comments(&rest[1..]).trim_start_matches(';'));
+    }
+    Some(sections)
+}
+
+/// Takes an entry with its semicolon.
+fn entry(rest: &mut &str) -> Option<LoginModule> {
+    *rest = after_comments(rest);
+    let (class, flag) = (word(rest)?, word(rest)?);
     ["required", "requisite", "sufficient", "optional"].contains(&flag.to_lowercase().as_str()).then_some(())?;
     let mut options = BTreeMap::new();
-    while !after_comments(rest.trim_start_matches(';')).is_empty() {
-        rest = after_comments(rest);
-        let name = word(&mut rest)?;
-        rest = rest.strip_prefix('=')?.trim_start();
-        options.insert(name, word(&mut rest)?);
-        rest = after_comments(rest);
+    *rest = after_comments(rest);
+    while !rest.is_empty() && !rest.starts_with(';') {
+        let name = word(rest)?;
+        *rest = rest.strip_prefix('=')?.trim_start();
+        options.insert(name, word(rest)?);
+        *rest = after_comments(rest);
     }
-    Some(options)
+    *rest = after_comments(rest.trim_start_matches(';'));
+    Some(LoginModule { class, options })
 }
 
 /// Returns the property for a SCRAM user.

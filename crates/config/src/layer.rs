@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::problem::{Code, Place, Problem};
-use crate::settings::{Assignment, Link, Listener, Peer, place_of};
+use crate::settings::{Assignment, Link, Listener, Peer, Translated, place_of};
 use crate::value::Value;
 use crate::{raft_peers, schema};
 
@@ -20,11 +20,20 @@ pub(crate) struct Layer {
     /// Where it says that the node is in no cluster.
     pub(crate) cluster_off: Option<Place>,
     pub(crate) problems: Vec<Problem>,
+    /// The keys that it sets in a form that could not be read.
+    pub(crate) unread: Vec<&'static schema::Key>,
+    pub(crate) translated: Translated,
     /// The file it names, if it names one.
     pub(crate) config: Option<PathBuf>,
 }
 
 impl Layer {
+    /// Reports a value of `key` that could not be read.
+    pub(crate) fn reject(&mut self, key: &'static schema::Key, problem: Problem) {
+        self.unread.push(key);
+        self.problems.push(problem);
+    }
+
     pub(crate) fn node_id(&self) -> Option<i64> {
         self.assignments.iter().rev().find_map(|assignment| match assignment.value {
             Value::Integer(id) if assignment.key.path() == schema::NODE_ID.path() => Some(id),

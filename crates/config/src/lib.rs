@@ -7,23 +7,27 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `foreign`, `identity`, `jaas`, `log_targets`, `look_alike`, `problem`, `properties`, `releases`
-//! - `secret_file`, `value`
+//! - `kafka_directory`, `secret_file`, `value`
 //! - `schema`
 //! - `settings`
-//! - `acl`, `addresses`, `node_security`, `one_address`, `one_host`, `store`
+//! - `acl`, `addresses`, `node_security`, `one_address`, `one_host`, `store`, `users`
+//! - `added_node`, `consequences`, `short_peers`
 //! - `discovery`, `http`, `one_leader`, `peers`, `security`
 //! - `datacenters`, `links`, `listeners`, `raft_peers`
 //! - `layer`, `shared`
 //! - `old_names`, `own_id`
 //! - `own_addresses`
 //! - `cluster`
-//! - `file`, `flags`, `node`
+//! - `file`, `flags`, `kafka`, `node`
 //! - `environment`
 //! - `load`
+//! - `import`
 
 mod acl;
+mod added_node;
 mod addresses;
 mod cluster;
+mod consequences;
 mod datacenters;
 mod discovery;
 mod environment;
@@ -32,7 +36,10 @@ mod flags;
 mod foreign;
 mod http;
 mod identity;
+mod import;
 pub mod jaas;
+mod kafka;
+mod kafka_directory;
 mod layer;
 mod links;
 mod listeners;
@@ -61,7 +68,9 @@ mod secret_file;
 mod security;
 mod settings;
 mod shared;
+mod short_peers;
 mod store;
+mod users;
 mod value;
 
 pub use acl::{acl_settings, reserved_user};
@@ -70,6 +79,7 @@ pub use environment::{CLIENT_CONFIG_VARIABLE, process_variables, variable_names}
 pub use file::encoding::{NotUtf8, decode_text};
 pub use flags::Flags;
 pub use http::HttpAddresses;
+pub use import::{Imported, import};
 pub use links::links_as_toml;
 pub use listeners::{LISTENERS_TABLE, listeners_as_toml};
 pub use load::{
@@ -82,4 +92,5 @@ pub use schema::links::LINKS_TABLE;
 pub use secret_file::{exposed_secret, unusable_file};
 pub use settings::{Entry, Link, Listener, Located, Origin, Peer, Settings};
 pub use shared::OWN_HOST;
+pub use users::configured_users;
 pub use value::{Address, Kind, Value, ValueError};

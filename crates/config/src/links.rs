@@ -7,7 +7,7 @@ use chronik_state::link::{LEVEL, Selection};
 use chronik_units::suggest::closest;
 
 use crate::addresses::is_wildcard;
-use crate::problem::{Code, Problem};
+use crate::problem::{Code, Problem, Severity};
 use crate::schema::datacenters::{REMOTES, REPLICATION_MODE};
 use crate::schema::links::{
     BOOTSTRAP, CLIENT_CONFIG, EXCLUDE, MAX_PARTITIONS, PREFIX, SKIP, SKIPPABLE, SYNC_INTERVAL, THROTTLE, TOPICS,
@@ -44,6 +44,32 @@ pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Vec<Li
         problems.extend(link.invalid_skips());
     }
     settings.links.iter().map(Link::typed).collect()
+}
+
+/// Returns the `remotes` of `async` that have no link, and warns of them.
+pub(crate) fn unlinked_sites(settings: &Settings, problems: &mut Vec<Problem>) -> Vec<String> {
+    let Some(Value::Names(mut sites)) = settings.entry(&REMOTES).value.clone() else { return Vec::new() };
+    sites.retain(|site| settings.links.iter().all(|link| link.name.value != *site));
+    // A link that could not be read is not missing.
+    let has_errors = problems.iter().any(|problem| problem.severity == Severity::Error);
+    if sites.is_empty() || has_errors || text(settings, &REPLICATION_MODE).as_deref() != Some("async") {
+        return Vec::new();
+    }
+    let what =
+        format!("`replication_mode = \"async\"` has no link for {}: nothing is copied from there", sites.join(", "));
+    let name = if sites[0].contains('.') { format!("{:?}", sites[0]) } else { sites[0].clone() };
+    problems.push(
+        Problem::warning(Code::Missing, what)
+            .at(place_of(&settings.entry(&REPLICATION_MODE).origin, "async"))
+            .why("with `async` each site is a cluster of its own, and gets a copy only through a link in its own files.\n\
+                  Nodes of several sites that list each other form one cluster, which does not place replicas by site")
+            .fix(format!(
+                "for a copy here, add [cluster.datacenters.links.{name}] with bootstrap = [\"HOST:9092\"]\n\
+                 for one cluster over three or more sites, set `replication_mode = \"sync\"`\n\
+                 a cluster that is only copied from needs no [cluster.datacenters]"
+            )),
+    );
+    sites
 }
 
 /// Returns the links as one TOML value, with their defaults.

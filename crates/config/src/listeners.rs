@@ -32,7 +32,7 @@ pub(crate) const FIELDS: [(&str, Kind); 14] = [
     ("connection_rate_max", Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" }),
 ];
 /// The metadata has the other addresses of a node under these names.
-const RESERVED: [&str; 3] = [DEFAULT_LISTENER, "WAL", "RAFT"];
+pub(crate) const RESERVED: [&str; 3] = [DEFAULT_LISTENER, "WAL", "RAFT"];
 
 impl Listener {
     fn address(&self, field: &str) -> Option<(&str, u16)> {

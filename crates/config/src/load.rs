@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use chronik_runtime::config::Config;
+use chronik_runtime::config::discovery::OwnEntry;
 use chronik_state::discovery::UNNUMBERED;
 use chronik_tier::{Location, StoreConfig};
 
@@ -15,7 +16,7 @@ use crate::schema::{self, KEYS};
 use crate::settings::{Assignment, Origin, Peer, Settings};
 use crate::value::{Address, Value, ValueError};
 use crate::{
-    addresses, datacenters, discovery, environment, file, http, links, listeners, node, node_security, one_address, one_leader, own_id, peers, raft_peers,
+    added_node, addresses, consequences, datacenters, discovery, environment, file, http, kafka, kafka_directory, links, listeners, node, node_security, one_address, one_leader, own_id, peers, raft_peers,
     security, store,
 };
 
@@ -55,7 +56,8 @@ pub fn load(
 ) -> Result<LoadedConfig, Vec<Problem>> {
     let (layers, file) = layers(flags, variables);
     let has_raft_peers = layers.iter().any(|layer| layer.raft_peers.is_some());
-    let (mut settings, mut problems) = lay_on_this_machine(layers);
+    let (mut settings, mut problems) = lay_on_this_machine(layers, flags.added_with.clone());
+    let of_layers = problems.len();
     let is_host_shared = has_raft_peers && crate::one_host::shares_host(&settings);
     settings.has_default_wal_port &= is_host_shared;
     crate::one_host::separate_data_directory(&mut settings, is_host_shared);
@@ -69,7 +71,10 @@ pub fn load(
     security::read_files(&mut broker, &settings, &mut problems);
     node_security::check_files(&broker, &mut problems);
     discovery::check_files(&broker, &mut problems);
+    problems.extend(kafka_directory::check(&broker.data_dir));
+    problems.extend(other_cluster_id(&settings, &broker.data_dir));
     let http = http::config(&mut settings, &addresses::listens(&broker), &mut problems, addresses::resolve);
+    consequences::remove(&mut problems, of_layers, &settings.unread);
     match problems.iter().any(|problem| problem.severity == Severity::Error) {
         true => Err(problems),
         false => Ok(LoadedConfig { settings, node: broker, http, warnings: problems, file }),
@@ -94,7 +99,7 @@ pub fn client_addresses(
     flags: &Flags,
     variables: &[(String, String)],
 ) -> Result<ClientAddresses, Vec<Problem>> {
-    let (settings, mut problems) = lay(layers(flags, variables).0);
+    let (settings, mut problems) = lay(command_layers(flags, variables));
     problems.extend(settings.peers.iter().flat_map(|listed| peers::check_list(listed)));
     if problems.iter().any(|problem| problem.severity == Severity::Error) {
         return Err(problems);
@@ -129,28 +134,59 @@ fn layers(flags: &Flags, variables: &[(String, String)]) -> (Vec<Layer>, Option<
     let from_flags = flags::read(flags);
     let environment = environment::read(variables, flags.strict);
     let file = from_flags.config.clone().or(environment.config.clone());
-    let from_file = file.as_deref().map(file::read).unwrap_or_default();
-    (vec![from_file, environment, from_flags], file)
+    let properties = file.as_deref().filter(|path| kafka::is_properties(path));
+    let from_file = file.as_deref().filter(|_| properties.is_none()).map(file::read).unwrap_or_default();
+    let mut layers = vec![from_file, environment, from_flags];
+    let of_kafka = kafka::read(properties, variables, &layers, flags.strict);
+    layers.insert(0, of_kafka);
+    (layers, file)
+}
+
+/// Like [`layers`], for a command that runs no node. Kafka's variables neither stop it nor make it warn.
+fn command_layers(flags: &Flags, variables: &[(String, String)]) -> Vec<Layer> {
+    let (mut found, _) = layers(flags, variables);
+    if found[0].problems.iter().any(|problem| problem.severity == Severity::Error) {
+        let own: Vec<_> = variables.iter().filter(|(name, _)| !kafka::is_variable(name)).cloned().collect();
+        found = layers(flags, &own).0;
+    }
+    found[0].problems.retain(|problem| problem.severity == Severity::Error);
+    found
+}
+
+/// Warns if the data directory has another cluster ID than Kafka's configuration.
+fn other_cluster_id(settings: &Settings, data_dir: &Path) -> Option<Problem> {
+    let given = settings.translated.cluster_id.as_ref()?;
+    let stored = crate::identity::read(data_dir).ok()??.cluster_id;
+    let what = format!("the data directory keeps its cluster ID {stored}, so {} has no effect", given.value);
+    (stored != given.value).then(|| Problem::warning(Code::KafkaSetting, what).at(given.place.clone()))
 }
 
 /// Like [`lay`], and adds what the data directory and the addresses of this machine say about a node with peers.
-fn lay_on_this_machine(mut layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
-    let Some(peers) = layers.iter().rev().find_map(|layer| layer.peers.as_deref()) else { return lay(layers) };
+fn lay_on_this_machine(mut layers: Vec<Layer>, added_with: Option<[Address; 3]>) -> (Settings, Vec<Problem>) {
+    let Some(mut peers) = layers.iter().rev().find_map(|layer| layer.peers.clone()) else { return lay(layers) };
     let directory = given(&layers, &schema::DATA_DIR).pop().map(Value::to_string);
     let directory = directory.as_deref().or(schema::DATA_DIR.default).unwrap_or_default();
     // The start reports a directory that cannot be read.
     let identity = crate::identity::read(Path::new(directory)).ok().flatten();
     let identity = identity.filter(|identity| identity.node_id != UNNUMBERED);
+    let stored_id = identity.as_ref().map(|identity| identity.node_id);
+    let id = layers.iter().rev().find_map(Layer::node_id).and_then(|id| i32::try_from(id).ok()).or(stored_id);
+    let added_with = added_with.or_else(|| added_node::stored_addresses(Path::new(directory)).filter(|_| id == stored_id));
+    let is_added = id.zip(added_with).is_some_and(|(id, addresses)| added_node::add(&mut peers, id, addresses));
     let has_errors = layers.iter().flat_map(|layer| &layer.problems).any(|problem| problem.severity == Severity::Error);
     let detects_node_id = given(&layers, &schema::NODE_ID).is_empty();
     if detects_node_id && !has_errors {
-        let detected = own_id::detect(peers, identity.as_ref().map(|identity| identity.node_id), &layers);
+        let detected = own_id::detect(&peers, stored_id, &layers);
         layers.push(match detected {
             Ok(assignment) => Layer { assignments: vec![assignment], ..Layer::default() },
             Err(problem) => Layer { problems: vec![problem], ..Layer::default() },
         });
     }
+    layers.push(Layer { peers: Some(peers), ..Layer::default() });
     let (mut settings, problems) = lay(layers);
+    if is_added {
+        settings.own_entry = OwnEntry::Added;
+    }
     let member = identity.filter(|identity| !identity.founded_alone && !identity.cluster_id.is_empty());
     settings.member_of = member.map(|identity| identity.cluster_id);
     settings.detects_node_id = detects_node_id;
@@ -163,6 +199,8 @@ pub(crate) fn lay(layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
     let mut problems = Vec::new();
     settings.peers = layers.iter().rev().find_map(|layer| layer.peers.clone());
     settings.listeners = layers.iter().flat_map(|layer| layer.listeners.clone()).collect();
+    // Kafka's layer is the lowest.
+    settings.translated = layers.first().map(|layer| layer.translated.clone()).unwrap_or_default();
     settings.links = layers.iter().flat_map(|layer| layer.links.clone()).collect();
     let node_id = layers.iter().rev().find_map(Layer::node_id);
     let raft_peers = layers.iter().rev().find_map(|layer| layer.raft_peers.clone());
@@ -178,11 +216,14 @@ pub(crate) fn lay(layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
         }
         problems.extend(layer.given_twice());
         problems.extend(layer.problems);
+        settings.unread.extend(layer.unread);
         layer.assignments.into_iter().for_each(|assignment| settings.lay(assignment));
     }
     one_address::complete(&mut settings);
     if let Some(raft_peers) = raft_peers {
-        problems.extend(raft_peers::complete(&mut settings, raft_peers));
+        let machine = Machine::this(&settings);
+        let detect = |hosts: &[&str]| own_addresses::towards(hosts, &machine);
+        problems.extend(raft_peers::complete(&mut settings, raft_peers, &detect));
     }
     one_leader::complete(&mut settings);
     (settings, problems)
@@ -211,6 +252,7 @@ pub struct CheckedText {
 /// Checks `text` as a configuration file, as `config check` does, but without DNS. For tests and fuzzers.
 pub fn check_text(text: &str) -> CheckedText {
     let (mut settings, mut problems) = lay(vec![file::parse("chronik.toml", text)]);
+    let of_layers = problems.len();
     let resolve: addresses::Resolve = |host, port| {
         let known = if host == "localhost" { Ok(IpAddr::from([127, 0, 0, 1])) } else { host.parse() };
         known.map(|ip| vec![SocketAddr::new(ip, port)]).map_err(|error| error.to_string())
@@ -220,6 +262,7 @@ pub fn check_text(text: &str) -> CheckedText {
     }
     let broker = node::config(&mut settings, &mut problems, resolve);
     http::config(&mut settings, &addresses::listens(&broker), &mut problems, resolve);
+    consequences::remove(&mut problems, of_layers, &settings.unread);
     let may_stand = |key: &&&schema::Key| {
         let is_detected = matches!(settings.entry(key).origin, Origin::Detected(_));
         let is_left_to_cluster = settings.discovers() && key.path() == schema::NODE_ID.path() && !broker.node_id_is_chosen;
@@ -261,7 +304,7 @@ pub fn load_store(
     flags: &Flags,
     location: Option<Location>,
 ) -> Result<StoreConfig, Vec<Problem>> {
-    let (settings, mut problems) = lay(layers(flags, &environment::process_variables()).0);
+    let (settings, mut problems) = lay(command_layers(flags, &environment::process_variables()));
     let config = store::config(&settings, location, &mut problems);
     if problems.iter().any(|problem| problem.severity == Severity::Error) {
         return Err(problems);

@@ -44,6 +44,7 @@ pub(crate) fn http(settings: &Settings, problems: &mut Vec<Problem>) -> HttpSecu
         has_open_probes: flag(&keys::OPEN_PROBES) == Some(true),
         api: flag(&api::API),
         hides_console: flag(&api::CONSOLE) == Some(false),
+        refuses_search: flag(&api::SEARCH) == Some(false),
         anonymous: flag(&api::ANONYMOUS),
         read_only: flag(&api::READ_ONLY) == Some(true),
         allowed_hosts: allowed_hosts(settings, problems),
@@ -64,15 +65,24 @@ fn allowed_hosts(settings: &Settings, problems: &mut Vec<Problem>) -> Vec<String
 }
 
 fn public_url(settings: &Settings, problems: &mut Vec<Problem>) -> Option<String> {
-    let url = text(settings, &api::PUBLIC_URL)?.trim_end_matches('/').to_ascii_lowercase();
+    let url = text(settings, &api::PUBLIC_URL)?;
+    let url = url.trim_end_matches('/');
+    let (origin, path) = url.split_at(url.match_indices('/').nth(2).map_or(url.len(), |(at, _)| at));
+    // The path becomes part of cookies and redirects.
+    let (origin, is_plain_path) =
+        (origin.to_ascii_lowercase(), path.split('/').skip(1).all(|name| is_host(name, "~:@")));
     // Browsers leave the default port out of their headers.
     for (scheme, default_port) in [("https://", ":443"), ("http://", ":80")] {
-        if url.strip_prefix(scheme).is_some_and(|authority| is_host(authority, ":[]")) {
-            return Some(url.strip_suffix(default_port).unwrap_or(&url).to_owned());
+        if is_plain_path && origin.strip_prefix(scheme).is_some_and(|authority| is_host(authority, ":[]")) {
+            return Some(origin.strip_suffix(default_port).unwrap_or(&origin).to_owned() + path);
         }
     }
-    let problem = invalid(settings, &api::PUBLIC_URL, "it is not an HTTP URL without a path");
-    problems.push(problem.fix("write it like https://kafka.example.com"));
+    let problem = invalid(
+        settings,
+        &api::PUBLIC_URL,
+        "it is not an HTTP URL, or its path has other characters than letters, digits and -._~:@",
+    );
+    problems.push(problem.fix("write it like https://kafka.example.com or https://example.com/kafka"));
     None
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::consequences::LAYOUT;
 use crate::foreign::{Fate, OldName, Part};
 use crate::layer::Layer;
 use crate::problem::{Code, Place, Problem};
@@ -30,11 +31,12 @@ pub(crate) fn apply(layer: &mut Layer, old: &OldName, by: By, value: &str) {
             match part_of(key, part, value) {
                 Ok(value) => {
                     layer.assignments.push(Assignment { key, value, origin: by.origin(name) });
+                    separate_search_port(&mut layer.assignments);
                     if matches!(old.fate, Fate::Sets(..)) {
                         layer.problems.push(still_works(name, place, &format!("{} {replacement} instead", by.verb())));
                     }
                 }
-                Err(problem) => layer.problems.push(Problem {
+                Err(problem) => layer.reject(key, Problem {
                     what: format!("{name}: {}", problem.what),
                     ..problem.at(place).fix(format!("{} {replacement} instead", by.verb()))
                 }),
@@ -49,7 +51,8 @@ pub(crate) fn apply(layer: &mut Layer, old: &OldName, by: By, value: &str) {
                 layer.raft_peers = Some(listed);
                 layer.problems.push(still_works(name, place, &format!("{} {replacement} instead", by.verb())));
             }
-            Err(what) => layer.problems.push(
+            Err(what) => layer.reject(
+                LAYOUT,
                 Problem::error(Code::Malformed, format!("{name}: {what}"))
                     .at(place)
                     .fix(format!("{} {replacement} instead", by.verb())),
@@ -82,6 +85,18 @@ pub(crate) fn apply(layer: &mut Layer, old: &OldName, by: By, value: &str) {
                 .why("the server stops here, because the setting would silently have no effect")
                 .fix(fix),
         ),
+    }
+}
+
+/// Alone, the old port for search is the HTTP port. Beside another port for administration, it serves only searches.
+fn separate_search_port(assignments: &mut Vec<Assignment>) {
+    let position = |names: [&str; 2]| assignments.iter().position(|it| names.contains(&it.origin.name().as_str()));
+    let admin = position(["--admin-port", "CHRONIK_ADMIN_PORT"]);
+    let Some((admin, search)) = admin.zip(position(["--search-port", "CHRONIK_SEARCH_PORT"])) else { return };
+    if assignments[admin].value == assignments[search].value {
+        assignments.remove(search);
+    } else {
+        assignments[search].key = &schema::api::LISTEN_SEARCH;
     }
 }
 
@@ -128,6 +143,9 @@ impl By {
 
 /// The value, or the part of an address, that an old name gives.
 fn part_of(key: &Key, part: Part, text: &str) -> Result<Value, Problem> {
+    if part == Part::Off {
+        return Ok(Value::Boolean(false));
+    }
     if part == Part::Release {
         let level = crate::releases::level_of(text).map_err(|what| Problem::error(Code::Malformed, what))?;
         return Ok(Value::Integer(level.into()));

@@ -47,7 +47,7 @@ impl Machine {
                 socket.connect(target).and_then(|()| socket.local_addr()).ok().map(|local| local.ip())
             },
             interfaces: interfaces.filter(|it| !it.is_loopback() && !it.is_link_local()).map(|it| it.ip()).collect(),
-            host_name: read(Path::new("/proc/sys/kernel/hostname")).unwrap_or_default(),
+            host_name: chronik_platform::host_name(),
             stored_host: read(&Path::new(settings.text(&DATA_DIR)).join(HOST_FILE)),
         }
     }
@@ -108,6 +108,28 @@ pub(crate) fn complete(settings: &mut Settings, machine: &Machine) -> Result<(),
         settings.lay_under(Assignment { key: &NODE_ID, value: Value::Integer(i64::from(ordinal) + 1), origin });
     }
     Ok(())
+}
+
+/// Returns the host of a node whose `--peers` are on `hosts`.
+pub(crate) fn towards(hosts: &[&str], machine: &Machine) -> Result<String, Problem> {
+    if let Some(host) = machine.stored_host.clone().filter(|host| machine.has(host)) {
+        return Ok(host);
+    }
+    let source = |host: &&str| {
+        // RFC 6761, which not every resolver knows.
+        let reserved = host.ends_with(".localhost").then_some(IpAddr::from([127, 0, 0, 1]));
+        reserved.or_else(|| machine.sources(host).first().copied())
+    };
+    let sources: Vec<IpAddr> = hosts.iter().filter_map(source).collect();
+    // Loopback is right only if it leads to all peers.
+    let loopback = sources.first().filter(|_| sources.len() == hosts.len());
+    match sources.iter().find(|source| !source.is_loopback()).or(loopback) {
+        Some(source) => Ok(source.to_string()),
+        None => only_interface(machine).map(|(host, ..)| host).map_err(|problem| {
+            let why = format!("the peers do not resolve or have no route, and {}", problem.why);
+            problem.why(why)
+        }),
+    }
 }
 
 /// Returns N of a host `NAME-N.…`.

@@ -6,6 +6,7 @@ use crate::addresses::is_wildcard;
 use crate::problem::{Code, Place, Problem};
 use crate::schema::{self, Key};
 use crate::settings::{Assignment, Entry, Located, Origin, Peer, Settings, place_of};
+use crate::short_peers;
 use crate::value::{self, Address, Kind, Value};
 
 /// The name of the list of peers in the file.
@@ -31,6 +32,9 @@ pub(crate) struct Field {
 
 /// Reads `host:kafka:wal:raft,…` and `id@host:…,…`; without an id, the place in the list is the number.
 pub(crate) fn of_variable(text: &str) -> (Vec<Peer>, Vec<Problem>) {
+    if let Some((peers, problem)) = short_peers::read(PEERS_VARIABLE, text) {
+        return (peers, vec![problem]);
+    }
     let place = Place::variable(PEERS_VARIABLE, text);
     let mut problems = Vec::new();
     let peers = value::listed(text).enumerate().map(|(index, node)| match of_node(node.trim(), index + 1) {
@@ -75,6 +79,9 @@ fn of_node(node: &str, position: usize) -> Result<(i32, [Address; 3]), String> {
         .ok()
         .filter(|id| *id >= 0)
         .ok_or_else(|| format!("`{id}` is not a node ID (0 or more)"))?;
+    if let Some((scheme, _)) = rest.split_once("://") {
+        return Err(format!("a node begins with `{scheme}://`, which is no part of an address"));
+    }
     let mut from_behind = rest.rsplitn(4, ':');
     let mut ports: [u16; 3] = [0; 3];
     for port in ports.iter_mut().rev() {
@@ -93,7 +100,7 @@ fn of_node(node: &str, position: usize) -> Result<(i32, [Address; 3]), String> {
 pub(crate) fn of_itself(peers: &[Peer], node_id: Option<i64>) -> Vec<Assignment> {
     let own = |peer: &&Peer| peer.id.as_ref().is_some_and(|id| Some(i64::from(id.value)) == node_id);
     let Some(peer) = peers.iter().find(own) else { return Vec::new() };
-    let mut assignments = peer.own.clone();
+    let mut assignments = Vec::new();
     for (service, listed) in peer.addresses.iter().enumerate() {
         let Some(Located { value, origin, .. }) = listed else { continue };
         let listen = Address { host: Some(ALL_ADDRESSES[service].to_owned()), port: value.port };
@@ -101,6 +108,7 @@ pub(crate) fn of_itself(peers: &[Peer], node_id: Option<i64>) -> Vec<Assignment>
             assignments.push(Assignment { key, value: Value::Address(address), origin: origin.clone() });
         }
     }
+    assignments.extend(peer.own.clone());
     assignments
 }
 

@@ -72,6 +72,8 @@ pub enum Code {
     ExposedSecret = 114,
     Missing = 115,
     SecretArgument = 116,
+    KafkaSetting = 117,
+    KafkaSettingRefused = 118,
     Cluster = 201,
     NodeNotListed = 203,
     DuplicateNode = 204,
@@ -94,6 +96,7 @@ pub enum Code {
     NoDataDirectory = 408,
     SystemLimit = 409,
     WalDirectory = 410,
+    KafkaDirectory = 411,
     Unreachable = 501,
     NoTopic = 502,
     Refused = 503,
@@ -133,6 +136,8 @@ impl Code {
         Code::ExposedSecret,
         Code::Missing,
         Code::SecretArgument,
+        Code::KafkaSetting,
+        Code::KafkaSettingRefused,
         Code::Cluster,
         Code::NodeNotListed,
         Code::DuplicateNode,
@@ -155,6 +160,7 @@ impl Code {
         Code::NoDataDirectory,
         Code::SystemLimit,
         Code::WalDirectory,
+        Code::KafkaDirectory,
         Code::Unreachable,
         Code::NoTopic,
         Code::Refused,
@@ -239,7 +245,7 @@ pub(crate) fn without_secret(assignment: &str) -> String {
 }
 
 /// Hides the user and the password of URLs. A password may hold any character, so the hidden part ends at the last `@`.
-fn without_login(assignment: &str) -> String {
+pub(crate) fn without_login(assignment: &str) -> String {
     let Some((login, rest)) = assignment.rsplit_once('@') else { return assignment.to_owned() };
     let is_url = |equals: &usize| login[..*equals].trim_end().to_ascii_lowercase().ends_with("url");
     let start = login.find("://").map(|scheme| scheme + 3).or_else(|| Some(login.find('=').filter(is_url)? + 1));

@@ -1,5 +1,26 @@
 //! The syntax of Java's properties files, in which Kafka's clients keep their settings.
 
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Reads a text file as [`to_utf8`] does. An error has the cause and the fix.
+pub(crate) fn read(path: &Path) -> Result<String, (String, &'static str)> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+        .map_err(|error| (error.to_string(), "check the path, and that this process may read the file"))?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(("the file is larger than 1 MiB".to_owned(), "check the path"));
+    }
+    if bytes.contains(&0) {
+        return Err(("the file is UTF-16 text, or no text at all".to_owned(), "save it as UTF-8"));
+    }
+    Ok(to_utf8(&bytes))
+}
+
 /// Returns the lines of a properties file, in ASCII: Java reads such files as ISO 8859-1.
 pub fn text(properties: &[(&str, &str)]) -> String {
     let escape = |unit: u16| match u8::try_from(unit) {

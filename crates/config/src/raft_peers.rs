@@ -1,6 +1,8 @@
 //! The nodes of a cluster as earlier servers were told of them: `--peers "2@host:port,…"`, the others only, and of each the one
 //! address that Raft needs. Nodes tell each other the rest when they meet for the first time, so that much is enough to start.
 
+use chronik_runtime::config::discovery::OwnEntry;
+
 use crate::addresses::is_wildcard;
 use crate::one_host::is_loopback;
 use crate::problem::{Code, Place, Problem};
@@ -11,6 +13,9 @@ use crate::{peers, schema};
 /// Where a node listens unless it says so: the conventional ports, taken for granted of nodes that were not met yet.
 const KAFKA_PORT: u16 = 9092;
 const WAL_PORT: u16 = 9291;
+
+/// Returns this node's host, given those of the others.
+type Detect<'a> = &'a dyn Fn(&[&str]) -> Result<String, Problem>;
 
 /// The others, and who said so.
 #[derive(Clone, Debug)]
@@ -37,7 +42,7 @@ pub(crate) fn parse(text: &str, place: Place, origin: Origin) -> Result<RaftPeer
 }
 
 /// Makes a whole list of it: this node as its settings have it, of the others what is usual.
-pub(crate) fn complete(settings: &mut Settings, listed: RaftPeers) -> Option<Problem> {
+pub(crate) fn complete(settings: &mut Settings, listed: RaftPeers, detect: Detect<'_>) -> Option<Problem> {
     let RaftPeers { others, place, origin } = listed;
     if let Some(known) = settings.peers.as_ref().and_then(|peers| peers.iter().find_map(|peer| peer.id.as_ref())) {
         let (a, b) = (known.origin.name(), origin.name());
@@ -59,22 +64,31 @@ pub(crate) fn complete(settings: &mut Settings, listed: RaftPeers) -> Option<Pro
         .filter(|(id, _)| Some(*id) != own_id)
         .map(|(id, raft)| other(*id, raft, &place, &origin))
         .collect();
+    let mut own_entry = OwnEntry::Configured;
     let problem = match own_id {
         // Which one this is, is asked for with the rest of the list.
         None => None,
         Some(id) => {
             let raft = others.iter().find(|(other, _)| *other == id).map(|(_, raft)| raft.clone());
-            let hosts: Option<Vec<&str>> =
-                others.iter().map(|(_, raft)| raft.host.as_deref().filter(|host| is_loopback(host))).collect();
-            match own(settings, id, raft, hosts.and_then(|hosts| hosts.first().copied()), &place, &origin) {
+            let raft = raft.or_else(|| settings.address(&schema::ADVERTISE_RAFT).cloned());
+            let hosts: Vec<&str> = others.iter().filter_map(|(_, raft)| raft.host.as_deref()).collect();
+            let find_host = || match hosts.first().filter(|_| hosts.iter().all(|host| is_loopback(host))) {
+                Some(host) => Ok((*host).to_owned()),
+                None => detect(&hosts).inspect(|_| own_entry = OwnEntry::Detected),
+            };
+            match own(settings, id, raft, find_host, &place, &origin) {
                 Ok(peer) => {
                     nodes.push(peer);
                     None
                 }
-                Err(problem) => Some(problem),
+                Err(problem) => {
+                    nodes.push(Peer { id: Some(Located { value: id, place, origin }), ..Peer::default() });
+                    Some(problem)
+                }
             }
         }
     };
+    settings.own_entry = own_entry;
     settings.has_default_wal_port =
         [&schema::LISTEN_WAL, &schema::ADVERTISE_WAL].iter().all(|key| settings.address(key).is_none());
     for assignment in peers::of_itself(&nodes, own_id.map(i64::from)) {
@@ -98,13 +112,12 @@ fn other(id: i32, raft: &Address, place: &Place, origin: &Origin) -> Peer {
     }
 }
 
-/// This node, under the name that clients are told, or the one it listens on, or else `loopback`: the host of peers that
-/// all run on this machine.
+/// This node, under the name that clients are told, or the one it listens on, or else that of `find_host`.
 fn own(
     settings: &Settings,
     id: i32,
     raft: Option<Address>,
-    loopback: Option<&str>,
+    find_host: impl FnOnce() -> Result<String, Problem>,
     place: &Place,
     origin: &Origin,
 ) -> Result<Peer, Problem> {
@@ -117,16 +130,11 @@ fn own(
             .why("the list contains only the other nodes, and they also connect to this one")
             .fix("set CHRONIK_NODE__ADDRESSES__RAFT=HOST:PORT, or give --raft-addr HOST:PORT"));
     };
-    let hosts = [raft.as_ref(), advertise, Some(listen), listen_raft]
+    let mut hosts = [raft.as_ref(), advertise, Some(listen), listen_raft]
         .into_iter()
         .flatten()
         .filter_map(|address| address.host.clone());
-    let Some(host) = hosts.chain(loopback.map(str::to_owned)).find(|host| !is_wildcard(host)) else {
-        return Err(Problem::error(Code::AdvertisedAddress, "the address at which the other nodes reach this node is not set")
-            .at(place.clone())
-            .why("this node listens on a wildcard address, and the other nodes cannot connect to a wildcard")
-            .fix("give the name or address of this machine: --advertise HOST"));
-    };
+    let host = hosts.find(|host| !is_wildcard(host)).map_or_else(find_host, Ok)?;
     let wal_port = settings.address(&schema::LISTEN_WAL).and_then(|address| address.port).unwrap_or(WAL_PORT);
     let kafka_port = advertise.and_then(|address| address.port).or(listen.port).unwrap_or(KAFKA_PORT);
     let at = |host: &str, port| {

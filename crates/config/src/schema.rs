@@ -108,6 +108,11 @@ pub(crate) const RACK: Key = Key {
             `client.rack` can read from a replica in its rack (KIP-36, KIP-392). Kafka's `broker.rack`.",
     ..key("", "rack")
 };
+pub(crate) const KAFKA_VARIABLES: Key = Key {
+    default: Some("true"),
+    about: "Whether the node reads the `KAFKA_*` variables of [Kafka's images](kafka-settings.md).",
+    ..key("", "kafka_variables")
+};
 pub(crate) const LISTEN_KAFKA: Key = Key {
     kind: Kind::Address,
     default: Some("[::]:9092"),
@@ -357,7 +362,8 @@ pub(crate) const FINALIZE_AFTER: Key = Key {
     kind: Kind::Delay,
     default: Some("never"),
     about: "Time for which all nodes must support a higher `chronik.version` before the cluster finalizes it. After \
-            that, nodes cannot return to the earlier release. The configuration of the metadata leader applies.",
+            that, a return to the earlier release needs a [downgrade](downgrade.md) of the level, with this key removed. \
+            The configuration of the metadata leader applies.",
     ..cluster_key("cluster", "finalize_after")
 };
 pub(crate) const MAX_LEVEL: Key = Key {
@@ -470,12 +476,14 @@ pub static KEYS: &[&Key] = &[
     &REPLICATION_FACTOR,
     &MIN_INSYNC_REPLICAS,
     &RACK,
+    &KAFKA_VARIABLES,
     &LISTEN_KAFKA,
     &LISTEN_WAL,
     &LISTEN_RAFT,
     &LISTEN_HTTP,
     &LISTEN_METRICS,
     &api::LISTEN_SCHEMA_REGISTRY,
+    &api::LISTEN_SEARCH,
     &ADVERTISE_KAFKA,
     &ADVERTISE_WAL,
     &ADVERTISE_RAFT,
@@ -556,6 +564,7 @@ pub static KEYS: &[&Key] = &[
     &security::SESSION_MAX,
     &security::ADMIN_USER,
     &security::ADMIN_PASSWORD_FILE,
+    &security::USERS_FILE,
     &security::JWKS,
     &security::ISSUER,
     &security::AUDIENCE,
@@ -569,6 +578,7 @@ pub static KEYS: &[&Key] = &[
     &nodes::OPEN_PROBES,
     &api::API,
     &api::CONSOLE,
+    &api::SEARCH,
     &api::ANONYMOUS,
     &api::READ_ONLY,
     &api::ALLOWED_HOSTS,
@@ -826,6 +836,18 @@ pub static KEYS: &[&Key] = &[
     &Key {
         about: "Share of uncompacted bytes, from 0 to 1, at which a partition is compacted. Topics override it with `min.cleanable.dirty.ratio`.",
         ..described("log.cleaner.min.cleanable.ratio", NO_UNIT)
+    },
+    &Key {
+        about: "Compression of stored batches; `producer` keeps that of each batch. Topics override it under the same name.",
+        ..described("compression.type", NO_UNIT)
+    },
+    &Key {
+        about: "Time for which a tiered partition keeps records on the local disk; -2 means its retention time. Topics override it with `local.retention.ms`.",
+        ..described("log.local.retention.ms", MS)
+    },
+    &Key {
+        about: "Maximum size of a tiered partition on the local disk; -2 means its retention size. Topics override it with `local.retention.bytes`.",
+        ..described("log.local.retention.bytes", BYTES)
     },
     &described("log.cleaner.enable", NO_UNIT),
     &described("log.cleaner.backoff.ms", MS),

@@ -39,6 +39,7 @@ impl TlsKeys<'_> {
             key_password_file: path(&keys::KEY_PASSWORD_FILE),
             keystore_password_file: path(&keys::KEYSTORE_PASSWORD_FILE),
             truststore_password_file: path(&keys::TRUSTSTORE_PASSWORD_FILE),
+            inline: self.settings.translated.secrets.clone(),
         })
     }
 
@@ -93,6 +94,7 @@ pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         session_max_ms: settings.delay_ms(&keys::SESSION_MAX),
         admin: None,
         admin_password_file: None,
+        users: Default::default(),
         ignores_stored_acls: crate::acl::is_disabled_explicitly(settings),
         has_audit_trail: is_true(&crate::schema::audit::ENABLED),
         oauth: oauth(settings, problems),
@@ -147,6 +149,15 @@ pub(crate) fn read_files(broker: &mut Config, settings: &Settings, problems: &mu
         broker.security.admin_password_file = Some(PathBuf::from(&path)).filter(|path| path.is_file());
         secrets.insert(PathBuf::from(path));
     }
+    match crate::users::configured_users(settings) {
+        Ok(users) => broker.security.users = users,
+        Err(problem) => problems.push(problem),
+    }
+    if text(settings, &keys::ADMIN_USER).is_some_and(|admin| broker.security.users.contains_key(&admin)) {
+        let problem = invalid(settings, &keys::USERS_FILE, "a user has the name of `sasl.admin_user`");
+        problems.push(problem.fix("remove that user, or rename the administrator"));
+    }
+    secrets.extend(text(settings, &keys::USERS_FILE).map(PathBuf::from));
     for listener in broker.listeners() {
         let Some(files) = listener.tls else { continue };
         let clients = if listener.protocol.has_tls() { listener.client_certificates } else { ClientCertificates::None };

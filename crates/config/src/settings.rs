@@ -2,10 +2,28 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::{Path, PathBuf};
+
+use chronik_runtime::config::discovery::OwnEntry;
+use chronik_security::{FileError, Secret};
 
 use crate::problem::{Code, Place, Problem};
 use crate::schema::{self, KEYS, Key};
 use crate::value::{Address, Value};
+
+/// Begins a path that stands for one of [`Translated::secrets`].
+pub(crate) const INLINE: &str = "inline:";
+
+/// The parts of Kafka's configuration that no key holds.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Translated {
+    /// Passwords and keys, by the paths that stand for them in the keys.
+    pub(crate) secrets: BTreeMap<PathBuf, Secret>,
+    /// The ID for a new single node.
+    pub(crate) cluster_id: Option<Located<String>>,
+    /// The source of the advertised address. As in Kafka, its host need not resolve on this machine.
+    pub(crate) advertise_origin: Option<Origin>,
+}
 
 /// A value that some layer gives to a key.
 #[derive(Clone, Debug)]
@@ -42,10 +60,15 @@ pub struct Settings {
     pub links: Vec<Link>,
     /// The ID of the cluster that the data directory has joined. Its members may differ from `peers`.
     pub member_of: Option<String>,
+    pub(crate) translated: Translated,
     /// Whether `node_id` was left to detection, which reports its own errors.
     pub(crate) detects_node_id: bool,
     /// The peers are listed by their Raft addresses, and no setting gives this node's port for records.
     pub(crate) has_default_wal_port: bool,
+    /// The source of this node's entry in `peers`.
+    pub(crate) own_entry: OwnEntry,
+    /// The keys that are set in a form that could not be read.
+    pub(crate) unread: Vec<&'static Key>,
 }
 
 /// A key's value and its origin.
@@ -70,8 +93,11 @@ impl Settings {
             listeners: Vec::new(),
             links: Vec::new(),
             member_of: None,
+            translated: Translated::default(),
             detects_node_id: false,
             has_default_wal_port: false,
+            own_entry: OwnEntry::Configured,
+            unread: Vec::new(),
         }
     }
 
@@ -112,6 +138,19 @@ impl Settings {
         &self.entries[&(key.table, key.name)]
     }
 
+    /// Returns the password in the file that a key names, or the one that Kafka's configuration has in its place.
+    ///
+    /// # Errors
+    /// Those of [`Secret::read`].
+    pub fn read_secret(&self, path: &Path) -> Result<Secret, FileError> {
+        self.inline_secret(path).cloned().map_or_else(|| Secret::read(path), Ok)
+    }
+
+    /// Returns the text that Kafka's configuration has in the place of the file at `path`.
+    pub fn inline_secret(&self, path: &Path) -> Option<&Secret> {
+        self.translated.secrets.get(path)
+    }
+
     pub(crate) fn replace_value(&mut self, key: &Key, value: Value) {
         self.entries.get_mut(&(key.table, key.name)).expect("every key has an entry").value = Some(value);
     }
@@ -124,6 +163,13 @@ impl Settings {
     /// Returns whether the node is in a cluster that elects its leaders.
     pub(crate) fn is_cluster(&self) -> bool {
         self.peers.is_some() || self.discovers()
+    }
+
+    /// Returns `node_id`, if it is set and the list of peers lacks it.
+    pub fn unlisted_id(&self) -> Option<i32> {
+        let is_set = self.entry(&schema::NODE_ID).origin != Origin::Default;
+        let is_unlisted = is_set && self.peers.is_some() && self.own_peer().is_none();
+        i32::try_from(self.integer(&schema::NODE_ID)).ok().filter(|_| is_unlisted)
     }
 
     /// What the list of peers says of this node.

@@ -7,10 +7,11 @@ use chronik_state::access::acl::ALL_PRINCIPALS;
 use chronik_units::quantity::{self, QuantityError, SIZE_UNITS, TIME_UNITS, bytes_text, duration_text};
 
 use crate::look_alike;
-use crate::problem::Code;
+use crate::problem::{Code, without_login};
 
 /// The value of a [`Kind::Delay`] that disables its action.
 const NEVER: &str = "never";
+const EXAMPLE_ADDRESS: &str = "broker.example.com:9092";
 /// The other values of a [`Kind::Delay`].
 const DELAY: Kind = Kind::Duration { min_ms: 1000, max_ms: 365 * 86_400_000 };
 
@@ -105,6 +106,22 @@ pub(crate) enum Reason {
     Unit,
     Range,
     Syntax,
+}
+
+impl ValueError {
+    /// Gives the example of an address the usual port of the key with this name.
+    pub fn for_key(self, name: &str) -> ValueError {
+        let example = match name {
+            "raft" | "raft_addr" | "join" => "node1.example.com:5001",
+            "wal" | "wal_addr" | "followers" | "receiver" => "node1.example.com:9291",
+            "http" | "search_api" => "127.0.0.1:6092",
+            "metrics" => "127.0.0.1:13092",
+            "schema_registry" => "127.0.0.1:8081",
+            "dns_server" => "10.96.0.10:53",
+            _ => return self,
+        };
+        ValueError { fix: self.fix.replace(EXAMPLE_ADDRESS, example), ..self }
+    }
 }
 
 impl Reason {
@@ -280,10 +297,15 @@ impl Address {
     pub fn parse(text: &str, port_optional: bool) -> Result<Address, ValueError> {
         let form = if port_optional { "host or host:port" } else { "host:port" };
         let complain = |what: String| {
-            Err(mismatch(Reason::Syntax, what, format!("write it as {form}, for example `broker.example.com:9092`")))
+            Err(mismatch(Reason::Syntax, what, format!("write it as {form}, for example `{EXAMPLE_ADDRESS}`")))
         };
-        if text.contains("://") {
-            return complain(format!("`{text}` is a URL, not an address"));
+        if let Some((scheme, _)) = text.split_once("://") {
+            let what = format!("`{}` is a URL, not an address", without_login(text));
+            let mut fix = format!("remove `{scheme}://`, and write it as {form}");
+            if ["SSL", "SASL_SSL", "SASL_PLAINTEXT"].contains(&scheme.to_ascii_uppercase().as_str()) {
+                fix += &format!("\nset {scheme} as `protocol` of the listener, or for a link as security.protocol in its `client_config`");
+            }
+            return Err(mismatch(Reason::Syntax, what, fix));
         }
         let (host, port) = match split_host(text) {
             Ok(parts) => parts,

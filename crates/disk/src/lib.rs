@@ -10,7 +10,9 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `calls`, `page_cache`, `scheduler`, `scope`, `workers`
+//! - `calls`, `scheduler`, `scope`, `workers`
+//! - `page_cache`, `posix`
+//! - `linux`, `portable`: the files of the two sides of `chronik-platform`
 //! - `real`, `scheduled`, `sectors`
 
 use std::any::Any;
@@ -19,8 +21,15 @@ use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
+use rustix::io::Errno;
+
 mod calls;
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(target_os = "linux")]
 mod page_cache;
+mod portable;
+mod posix;
 mod real;
 mod scheduled;
 mod scheduler;
@@ -30,7 +39,6 @@ mod workers;
 
 pub use calls::DiskCalls;
 pub use chronik_state::disk::schedule::IoClass;
-pub use page_cache::is_bad_sector;
 pub use real::RealDisk;
 pub use scheduled::ScheduledDisk;
 pub use scheduler::{ClassUsage, DiskUsage, Scheduler};
@@ -188,6 +196,9 @@ pub trait DiskFile: Send + Sync {
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;
 }
 
+/// The largest unit of the page cache, on machines with pages of 4 KiB.
+const FOLIO_BYTES_MAX: u64 = 2 << 20;
+
 /// Writes of whole blocks from this size on go past the page cache.
 const DIRECT_BYTES: usize = 64 << 10;
 
@@ -235,13 +246,21 @@ pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
+/// True if the device cannot read a sector.
+pub fn is_bad_sector(error: &io::Error) -> bool {
+    Errno::from_io_error(error) == Some(Errno::IO)
+}
+
 /// True if a name leads to no file, or to none that this process can open.
 pub fn cannot_be_opened(error: &io::Error) -> bool {
     use io::ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
-    use rustix::io::Errno;
     // ext4 and XFS report a corrupt inode or directory as EUCLEAN or EBADMSG.
+    #[cfg(target_os = "linux")]
+    if Errno::from_io_error(error) == Some(Errno::UCLEAN) {
+        return true;
+    }
     matches!(error.kind(), NotFound | PermissionDenied | IsADirectory | NotADirectory)
-        || matches!(Errno::from_io_error(error), Some(Errno::LOOP | Errno::UCLEAN | Errno::BADMSG))
+        || matches!(Errno::from_io_error(error), Some(Errno::LOOP | Errno::BADMSG))
 }
 
 /// Syncs the directory of a log, unless it was removed from outside: the log then finds its files missing.
@@ -252,7 +271,6 @@ pub fn sync_if_there(disk: &dyn Disk, directory: &Path) -> io::Result<()> {
 
 /// True if the process, or the system, has no file descriptor left. That passes when others are closed.
 pub fn lacks_descriptors(error: &io::Error) -> bool {
-    use rustix::io::Errno;
     matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
 }
 
@@ -264,9 +282,11 @@ mod tests {
 
     #[test]
     fn only_lasting_failures_to_open_are_damage() {
-        for errno in [Errno::NOENT, Errno::ACCESS, Errno::LOOP, Errno::UCLEAN, Errno::BADMSG] {
+        for errno in [Errno::NOENT, Errno::ACCESS, Errno::LOOP, Errno::BADMSG] {
             assert!(cannot_be_opened(&errno.into()), "{errno}");
         }
+        #[cfg(target_os = "linux")]
+        assert!(cannot_be_opened(&Errno::UCLEAN.into()));
         for errno in [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOSPC, Errno::INTR] {
             assert!(!cannot_be_opened(&errno.into()), "{errno}");
         }

@@ -13,19 +13,14 @@ use rustix::fs::{Advice, fadvise};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use rustix::mm::{Advice as MapAdvice, MapFlags, ProtFlags, madvise, mmap, munmap};
 
+use super::{FOLIO_BYTES_MAX, is_bad_sector};
+
 /// Linux reads ahead no more than the device's limit for one advice, and that is rarely below this.
 const ADVICE_BYTES: u64 = 128 << 10;
-/// The largest unit of the page cache, on machines with pages of 4 KiB.
-pub(super) const FOLIO_BYTES_MAX: u64 = 2 << 20;
 /// Direct writes leave single pages in the page cache, one at each of their ends. More pages are likely to have a reader.
 const STRAY_PAGES_MAX: u64 = 4;
 /// `cachestat` has this number on all architectures, from Linux 6.5 on.
 const SYS_CACHESTAT: libc::c_long = 451;
-
-/// True if the device cannot read a sector.
-pub fn is_bad_sector(error: &io::Error) -> bool {
-    Errno::from_io_error(error) == Some(Errno::IO)
-}
 
 /// Reads once, and waits for the disk if it has to.
 pub(super) fn read(file: &File, dirty: &DirtyPages, buffer: &mut [u8], position: u64) -> io::Result<usize> {

@@ -1,24 +1,11 @@
 //! The disk of this machine.
 
 use std::any::Any;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSlice};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
 
-use rustix::fs::{FallocateFlags, OFlags};
-use rustix::io::{ReadWriteFlags, pwritev2};
-
-use super::page_cache::{self, DirtyPages};
-use super::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, are_large_blocks, total_bytes, workers};
-
-/// The most buffers one vectored write takes (`IOV_MAX` on Linux).
-const BUFFERS_MAX: usize = 1024;
-
-/// A file without reserved space may take so much more than its length: its last block, and the list of its extents.
-const OVERHEAD_BYTES: u64 = 64 << 10;
+use super::{Disk, DiskSpace, FileHandle, OpenMode, portable, posix, workers};
 
 /// Files by way of the operating system.
 #[derive(Debug, Default, Clone, Copy)]
@@ -26,12 +13,11 @@ pub struct RealDisk;
 
 impl Disk for RealDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<FileHandle> {
-        Ok(match mode {
-            OpenMode::Read => Arc::new(BufferedFile::new(File::open(path)?)),
-            OpenMode::Existing => Arc::new(CachedFile::new(OpenOptions::new().read(true).write(true).open(path)?)),
-            OpenMode::Write => Arc::new(CachedFile::new(writable().open(path)?)),
-            OpenMode::Wal => open_wal(path)?,
-        })
+        #[cfg(target_os = "linux")]
+        if !chronik_platform::is_portable() {
+            return super::linux::open(path, mode);
+        }
+        portable::open(path, mode)
     }
 
     fn create_directory(&self, path: &Path) -> io::Result<()> {
@@ -59,7 +45,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_directory(&self, path: &Path) -> io::Result<()> {
-        File::open(path)?.sync_all()
+        Ok(portable::full_sync(&File::open(path)?)?)
     }
 
     fn for_each(
@@ -79,377 +65,48 @@ impl Disk for RealDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Any + Send + Sync>> {
-        let file = writable().open(path)?;
+        let file = posix::options(OpenMode::Write).open(path)?;
         rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive)?;
         Ok(Box::new(file))
     }
 }
 
-fn writable() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).create(true).truncate(false);
-    options
-}
-
-/// Past the page cache, or through it where the file system has no such way (tmpfs).
-fn open_wal(path: &Path) -> io::Result<FileHandle> {
-    let direct = OFlags::DIRECT.bits() as i32;
-    match writable().custom_flags(direct).open(path) {
-        Ok(file) => Ok(Arc::new(DirectFile { direct: BufferedFile::new(file), cached: OnceLock::new() })),
-        Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            Ok(Arc::new(BufferedFile::new(writable().open(path)?)))
-        }
-        Err(error) => Err(error),
-    }
-}
-
-/// One descriptor; also the half of a [`DirectFile`].
-struct BufferedFile {
-    file: File,
-    dirty: DirtyPages,
-}
-
-impl BufferedFile {
-    fn new(file: File) -> Self {
-        BufferedFile { file, dirty: DirtyPages::default() }
-    }
-}
-
-impl DiskFile for BufferedFile {
-    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let mut filled = 0;
-        while filled < buffer.len() {
-            match page_cache::read(&self.file, &self.dirty, &mut buffer[filled..], position + filled as u64) {
-                Ok(0) => break,
-                Ok(count) => filled += count,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(filled)
-    }
-
-    fn read_cached(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-        page_cache::read_cached(&self.file, buffer, position)
-    }
-
-    fn is_cached(&self, position: u64, bytes: u64) -> bool {
-        page_cache::is_cached(&self.file, position, bytes)
-    }
-
-    fn start_load(&self, position: u64, bytes: u64) {
-        page_cache::start_load(&self.file, &self.dirty, position, bytes);
-    }
-
-    fn await_load(&self, position: u64, bytes: u64) -> io::Result<()> {
-        page_cache::await_load(&self.file, &self.dirty, position, bytes)
-    }
-
-    fn dirty_bytes(&self) -> u64 {
-        self.dirty.bytes()
-    }
-
-    fn start_writeback(&self, bytes_max: u64) {
-        self.dirty.start_writeback(&self.file, bytes_max);
-    }
-
-    fn await_writeback(&self) {
-        self.dirty.await_writeback(&self.file);
-    }
-
-    fn evict_synced(&self) {
-        self.dirty.evict_synced(&self.file);
-    }
-
-    fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let written = write_all(&self.file, buffers, position, ReadWriteFlags::empty());
-        self.dirty.note_written(position, total_bytes(buffers));
-        written
-    }
-
-    fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        self.write_at(buffers, position)?;
-        self.sync()
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.dirty.sync(&self.file)
-    }
-
-    fn allocate(&self, length: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, length) {
-            Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
-            other => Ok(other?),
-        }
-    }
-
-    fn reserve(&self, length: u64) -> io::Result<()> {
-        Ok(rustix::fs::fallocate(&self.file, FallocateFlags::KEEP_SIZE, 0, length)?)
-    }
-
-    fn set_length(&self, length: u64) -> io::Result<()> {
-        self.file.set_len(length)
-    }
-
-    fn length(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
-    }
-
-    fn modified_ms(&self) -> io::Result<Option<i64>> {
-        let metadata = self.file.metadata()?;
-        Ok(Some(metadata.mtime() * 1_000 + metadata.mtime_nsec() / 1_000_000))
-    }
-
-    fn has_name(&self) -> io::Result<bool> {
-        Ok(self.file.metadata()?.nlink() > 0)
-    }
-
-    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
-        Some(self.file.as_fd())
-    }
-}
-
-/// Through the page cache, but for large writes behind the file's end: those go past it. What was just written is read
-/// from the log's memory, if it is read at all soon; a copy in the page cache would only push out what consumers read.
-struct CachedFile {
-    cached: BufferedFile,
-    /// The same file with O_DIRECT, opened for the first large write; none where there is no such way (tmpfs).
-    direct: OnceLock<Option<File>>,
-}
-
-impl CachedFile {
-    fn new(file: File) -> Self {
-        // The system's readahead would go to the disk outside of the scheduler's turns.
-        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Random);
-        CachedFile { cached: BufferedFile::new(file), direct: OnceLock::new() }
-    }
-
-    fn direct(&self) -> Option<&File> {
-        self.direct.get_or_init(|| reopen(&self.cached.file, OFlags::DIRECT)).as_ref()
-    }
-}
-
-/// Opens the same file once more, for writing with these flags.
-fn reopen(file: &File, flags: OFlags) -> Option<File> {
-    let same_file = format!("/proc/self/fd/{}", file.as_raw_fd());
-    OpenOptions::new().write(true).custom_flags(flags.bits() as i32).open(same_file).ok()
-}
-
-impl DiskFile for CachedFile {
-    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        self.cached.read_at(buffer, position)
-    }
-
-    fn read_cached(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-        self.cached.read_cached(buffer, position)
-    }
-
-    fn is_cached(&self, position: u64, bytes: u64) -> bool {
-        self.cached.is_cached(position, bytes)
-    }
-
-    fn start_load(&self, position: u64, bytes: u64) {
-        self.cached.start_load(position, bytes);
-    }
-
-    fn await_load(&self, position: u64, bytes: u64) -> io::Result<()> {
-        self.cached.await_load(position, bytes)
-    }
-
-    fn dirty_bytes(&self) -> u64 {
-        self.cached.dirty_bytes()
-    }
-
-    fn start_writeback(&self, bytes_max: u64) {
-        self.cached.start_writeback(bytes_max);
-    }
-
-    fn await_writeback(&self) {
-        self.cached.await_writeback();
-    }
-
-    fn evict_synced(&self) {
-        self.cached.evict_synced();
-    }
-
-    fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        self.cached.write_at(buffers, position)
-    }
-
-    fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        // No page of what lies behind the end can be cached: nobody has read or written there.
-        if are_large_blocks(buffers, position)
-            && position >= self.length()?
-            && let Some(direct) = self.direct()
-        {
-            return write_all(direct, buffers, position, ReadWriteFlags::empty());
-        }
-        self.cached.write_at(buffers, position)
-    }
-
-    fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        self.write_at(buffers, position)?;
-        self.sync()
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.cached.sync()
-    }
-
-    fn allocate(&self, length: u64) -> io::Result<()> {
-        self.cached.allocate(length)
-    }
-
-    fn reserve(&self, length: u64) -> io::Result<()> {
-        self.cached.reserve(length)
-    }
-
-    fn unreserve(&self) -> io::Result<()> {
-        let metadata = self.cached.file.metadata()?;
-        // Not for every file: this changes the time by which records without a timestamp age.
-        if metadata.blocks() * 512 > metadata.len() + OVERHEAD_BYTES { self.set_length(metadata.len()) } else { Ok(()) }
-    }
-
-    fn set_length(&self, length: u64) -> io::Result<()> {
-        self.cached.set_length(length)
-    }
-
-    fn length(&self) -> io::Result<u64> {
-        self.cached.length()
-    }
-
-    fn modified_ms(&self) -> io::Result<Option<i64>> {
-        self.cached.modified_ms()
-    }
-
-    fn has_name(&self) -> io::Result<bool> {
-        self.cached.has_name()
-    }
-
-    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
-        self.cached.descriptor()
-    }
-}
-
-/// Past the page cache.
-struct DirectFile {
-    direct: BufferedFile,
-    /// The same file without O_DIRECT. A sync of `direct` covers its writes and reports their failures.
-    cached: OnceLock<File>,
-}
-
-impl DiskFile for DirectFile {
-    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        self.direct.read_at(buffer, position)
-    }
-
-    fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        write_all(&self.direct.file, buffers, position, ReadWriteFlags::empty())
-    }
-
-    fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let open = || reopen(&self.direct.file, OFlags::empty()).map(|file| self.cached.get_or_init(|| file));
-        let file = self.cached.get().or_else(open).unwrap_or(&self.direct.file);
-        self.direct.dirty.note_written(position, total_bytes(buffers));
-        write_all(file, buffers, position, ReadWriteFlags::empty())
-    }
-
-    fn is_written(&self) -> bool {
-        // File systems report allocated space as a hole until it is written.
-        let hole = rustix::fs::seek(&self.direct.file, rustix::fs::SeekFrom::Hole(0));
-        hole.ok().zip(self.length().ok()).is_none_or(|(hole, length)| hole >= length - length / 16)
-    }
-
-    fn takes_overlapping_writes(&self) -> bool {
-        true
-    }
-
-    fn dirty_bytes(&self) -> u64 {
-        self.direct.dirty_bytes()
-    }
-
-    /// RWF_DSYNC with each write: what `fdatasync` would add to it, and no more. Not a descriptor with O_DSYNC: rustix 1.1
-    /// opens one with O_SYNC instead (`rustix::fs::OFlags::DSYNC`), which writes the inode with its new time as well,
-    /// whenever the clock has ticked.
-    fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        write_all(&self.direct.file, buffers, position, ReadWriteFlags::DSYNC)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.direct.sync()
-    }
-
-    fn allocate(&self, length: u64) -> io::Result<()> {
-        self.direct.allocate(length)
-    }
-
-    fn reserve(&self, length: u64) -> io::Result<()> {
-        self.direct.reserve(length)
-    }
-
-    fn set_length(&self, length: u64) -> io::Result<()> {
-        self.direct.set_length(length)
-    }
-
-    fn length(&self) -> io::Result<u64> {
-        self.direct.length()
-    }
-
-    fn has_name(&self) -> io::Result<bool> {
-        self.direct.has_name()
-    }
-
-    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
-        None
-    }
-}
-
-/// Writes all buffers, each vectored write with `flags`.
-fn write_all(file: &File, buffers: &[IoSlice<'_>], position: u64, flags: ReadWriteFlags) -> io::Result<()> {
-    let mut position = position;
-    for group in buffers.chunks(BUFFERS_MAX) {
-        position += write_group(file, group, position, flags)?;
-    }
-    Ok(())
-}
-
-/// Writes at most [`BUFFERS_MAX`] buffers, going on after short writes; returns how many bytes.
-fn write_group(file: &File, buffers: &[IoSlice<'_>], position: u64, flags: ReadWriteFlags) -> io::Result<u64> {
-    let total: usize = buffers.iter().map(|buffer| buffer.len()).sum();
-    let mut written = 0;
-    while written < total {
-        let result = if written == 0 {
-            pwritev2(file, buffers, position, flags)
-        } else {
-            pwritev2(file, &[IoSlice::new(rest_of_first(buffers, written))], position + written as u64, flags)
-        };
-        match result {
-            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-            Ok(count) => written += count,
-            Err(rustix::io::Errno::INTR) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    Ok(total as u64)
-}
-
-/// What is left of the buffer in which byte `written` of all of them lies.
-fn rest_of_first<'a>(buffers: &'a [IoSlice<'_>], written: usize) -> &'a [u8] {
-    let mut skip = written;
-    for buffer in buffers {
-        if skip < buffer.len() {
-            return &buffer[skip..];
-        }
-        skip -= buffer.len();
-    }
-    &[]
-}
-
 #[cfg(test)]
 mod tests {
+    use std::io::IoSlice;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
+
+    const SIDES: &[fn(&Path, OpenMode) -> io::Result<FileHandle>] = &[
+        portable::open,
+        #[cfg(target_os = "linux")]
+        crate::linux::open,
+    ];
+
+    #[test]
+    fn the_files_of_both_sides_keep_the_same_contract() {
+        let content: Vec<u8> = (0..9_000).map(|index| (index % 251) as u8).collect();
+        // More buffers than one call takes.
+        let buffers: Vec<_> = content.chunks(3).map(IoSlice::new).collect();
+        for open in SIDES {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("file");
+            assert!(open(&path, OpenMode::Read).is_err() && open(&path, OpenMode::Existing).is_err());
+            open(&path, OpenMode::Write).unwrap().write_durable(&buffers, 5).unwrap();
+            assert!(open(&path, OpenMode::Read).unwrap().write_at(&buffers, 0).is_err());
+            let (file, mut read) = (open(&path, OpenMode::Write).unwrap(), vec![0; 10_000]);
+            file.allocate(100).unwrap();
+            assert_eq!(file.read_at(&mut read, 5).unwrap(), content.len());
+            assert!(read.starts_with(&content));
+            file.allocate(1 << 20).unwrap();
+            assert_eq!(file.length().unwrap(), 1 << 20);
+            assert!(file.has_name().unwrap() && file.modified_ms().unwrap().is_some());
+            RealDisk.remove(&path).unwrap();
+            RealDisk.sync_directory(directory.path()).unwrap();
+            assert!(!file.has_name().unwrap());
+        }
+    }
 
     #[test]
     fn every_step_is_taken_once_and_an_error_comes_with_its_number() {

@@ -12,10 +12,11 @@ use std::sync::Arc;
 
 use chronik_state::disk::schedule::IoClass;
 
-use super::page_cache::FOLIO_BYTES_MAX;
 use super::scheduler::Scheduler;
 use super::scope::{Scope, is_cache_only};
-use super::{BLOCK_BYTES, Disk, DiskFile, DiskSpace, FileHandle, OpenMode, are_large_blocks, total_bytes};
+use super::{
+    BLOCK_BYTES, Disk, DiskFile, DiskSpace, FOLIO_BYTES_MAX, FileHandle, OpenMode, are_large_blocks, total_bytes,
+};
 
 /// A read up to this size is simply tried. A larger one that misses would start all its I/O outside of a turn.
 const SMALL_READ_BYTES: usize = 2 * BLOCK_BYTES;

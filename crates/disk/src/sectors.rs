@@ -6,8 +6,7 @@
 use std::io::{self, IoSlice};
 use std::ops::Range;
 
-use super::page_cache::is_bad_sector;
-use super::{BLOCK_BYTES, DiskFile, total_bytes};
+use super::{BLOCK_BYTES, DiskFile, is_bad_sector, total_bytes};
 
 /// Runs `change`, which writes `range` or cuts the file there. If an unreadable block at either end makes it fail,
 /// overwrites that block and runs `change` again. The file may grow to the end of that block.

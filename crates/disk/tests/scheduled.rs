@@ -16,6 +16,7 @@ fn bytes_of(disk: &ScheduledDisk, class: IoClass) -> u64 {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux starts a writeback without a sync")]
 fn a_write_in_pieces_gives_the_same_file_and_counts_for_its_class() {
     let (directory, disk) = (tempfile::tempdir().unwrap(), ScheduledDisk::new(Arc::new(RealDisk)));
     let blocks: Vec<_> = (0..BYTES / 4096).map(|number| Block([number as u8; 4096])).collect();

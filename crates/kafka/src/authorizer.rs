@@ -296,6 +296,7 @@ impl<'a> Access<'a> {
             Resource::Topic(_) => ErrorCode::TopicAuthorizationFailed,
             Resource::Group(_) => ErrorCode::GroupAuthorizationFailed,
             Resource::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
+            Resource::User(_) => ErrorCode::DelegationTokenAuthorizationFailed,
         })
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `audit`, `context`, `errors`, `fetch_sessions`, `links`, `log_limiter`, `reply`, `sockets`
+//! - `audit`, `context`, `errors`, `fetch_sessions`, `links`, `log_limiter`, `loggers`, `reply`, `sockets`
 //! - `authorizer`, `listeners`, `protections`
 //! - `authentication`, `quota`
 //! - `request`
@@ -24,6 +24,7 @@ pub mod fetch_sessions;
 pub mod links;
 pub mod listeners;
 pub mod log_limiter;
+pub mod loggers;
 pub mod net;
 pub mod protections;
 pub mod quota;

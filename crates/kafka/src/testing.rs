@@ -113,6 +113,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 listeners: Arc::clone(&listeners),
                 protections: Arc::new(ProtectionMonitor::new(config, live, &base.storage, metadata, &audit)),
                 schema_failure: Arc::new(|| None),
+                log_levels: Default::default(),
             },
             consume: ConsumeApis {
                 config: Arc::clone(config),

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use chronik_client::{Cluster, To};
+use chronik_client::{ApiKey, Cluster, To};
 use chronik_operations::OperationError;
 use chronik_operations::acls::{known_acl, read_enforced_acls};
+use chronik_operations::old_kafka::predates;
 use chronik_operations::quotas::{Quota, read_quotas};
 use chronik_state::access::acl::Permission;
 use chronik_state::access::quota::Alteration;
@@ -49,7 +50,15 @@ async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Cop
     let (broker, config, mut notes) = (Cluster::connect(settings?).await?, link.config(), Vec::new());
     let mut copied = copied_keys(&broker).await?;
     let acls = if config.has_acls { read_enforced_acls(&broker).await } else { Ok(None) };
-    let quotas = if config.has_quotas { read_quotas(&broker).await.map(Some) } else { Ok(None) };
+    let hides_quotas = config.has_quotas && predates(&broker, ApiKey::DescribeClientQuotas).await?;
+    if hides_quotas {
+        notes.push(
+            "quotas are not copied, because Kafka lists them only from 2.6 on; set them with chronik-server quota set, and \
+             give the link skip = [\"quotas\"]"
+                .to_owned(),
+        );
+    }
+    let quotas = if config.has_quotas && !hides_quotas { read_quotas(&broker).await.map(Some) } else { Ok(None) };
     copied.extend(copied_keys(&broker).await?);
     notes.extend([acls.as_ref().err(), quotas.as_ref().err()].into_iter().flatten().map(ToString::to_string));
     let acls_missing = acls.as_ref().err().map(ToString::to_string);

@@ -38,7 +38,6 @@ impl<'a> Batches<'a> {
             let checked = match parsed.and_then(BatchView::verify) {
                 // A broker cuts its response at the limit.
                 Err(BatchError::Truncated { .. }) => break,
-                Err(BatchError::Magic(magic @ 0..=1)) => Err(format!("it has the old message format v{magic}")),
                 Err(error) => Err(error.to_string()),
                 Ok(batch) if batch.bytes().len() > BATCH_BYTES_MAX => {
                     Err(format!("it has more than {BATCH_BYTES_MAX} bytes"))
@@ -58,6 +57,12 @@ impl<'a> Batches<'a> {
             }
         }
         read
+    }
+
+    /// Returns no batches, for a response whose first message cannot be converted.
+    pub(crate) fn unconverted(why: impl std::fmt::Display) -> Self {
+        let fault = Some(format!("a message of the source in format 0 or 1 cannot be copied: {why}"));
+        Batches { fault, has_bytes: true, ..Batches::default() }
     }
 
     /// Returns the size of all batches.
@@ -142,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_batch_is_no_fault_and_an_old_or_damaged_one_names_its_offset() {
+    fn a_cut_batch_is_no_fault_and_a_damaged_one_names_its_offset() {
         let whole = three_records();
         let fault = |second: &[u8]| {
             let bytes = [&whole, second].concat();
@@ -151,9 +156,8 @@ mod tests {
             read.fault
         };
         assert_eq!(fault(&whole[..whole.len() - 1]), None);
-        let (mut old, mut damaged) = (whole.clone(), whole.clone());
-        (old[16], damaged[70]) = (1, !whole[70]);
-        assert!(fault(&old).unwrap().ends_with("offset 3 cannot be copied: it has the old message format v1"));
+        let mut damaged = whole.clone();
+        damaged[70] = !whole[70];
         assert!(fault(&damaged).unwrap().contains("offset 3 cannot be copied: the record batch has checksum"));
     }
 

@@ -36,6 +36,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct PartitionCopy {
     pub(crate) partition: Arc<Partition>,
     pub(crate) source: Source,
+    /// See [`Source::has_derived_id`].
+    pub(crate) has_derived_id: bool,
+    /// The first bytes of the last batch that is known to be of the copied topic. In all formats they have its offset and checksum.
+    pub(crate) confirmed_batch: Cell<Option<[u8; 21]>>,
+    /// The source's log start in the last answer that is known to be of the copied topic; `None` after a failure.
+    pub(crate) confirmed_start: Cell<Option<Offset>>,
     pub(crate) observation: Arc<Mutex<Observation>>,
     /// The id and the epoch of the source's leader. Only the fetcher of that broker works on the copy.
     pub(crate) source_leader: Cell<Option<(i32, LeaderEpoch)>>,
@@ -70,6 +76,9 @@ impl PartitionCopy {
         PartitionCopy {
             partition,
             source: mirror.source.clone(),
+            has_derived_id: mirror.source.has_derived_id(),
+            confirmed_batch: Cell::default(),
+            confirmed_start: Cell::default(),
             observation: Arc::new(Mutex::new(Observation {
                 leader_epoch,
                 began_ms: now_ms(),
@@ -115,6 +124,12 @@ impl PartitionCopy {
             && self.stored(image).diverged_at.is_none()
     }
 
+    /// Returns whether the last copied batch had no leader epoch, as in the message formats 0 and 1.
+    pub(crate) fn lacks_epoch(&self, image: &Image) -> bool {
+        let log = self.log();
+        self.stored(image).last_mark(log.end_offset, log.last_epoch).is_some_and(|mark| mark.source_epoch < 0)
+    }
+
     /// Returns the report of a divergence, if the answer shows one.
     pub(crate) fn on_epoch_end(&self, image: &Image, asked: Asked, end: Option<EpochEnd>) -> Option<Report> {
         let offset = self.copier.borrow_mut().on_epoch_end(self.stored(image), self.log(), asked.source_epoch, end)?;
@@ -136,12 +151,16 @@ impl PartitionCopy {
     }
 
     pub(crate) fn on_disconnect(&self) {
+        self.confirmed_start.set(None);
+        self.confirmed_batch.set(None);
         self.copier.borrow_mut().on_disconnect();
         self.observation.lock().checked_epoch = None;
     }
 
     /// Notes a failure, and delays the next request.
     pub(crate) fn fail(&self, failure: Trouble) {
+        self.confirmed_start.set(None);
+        self.confirmed_batch.set(None);
         self.pause();
         self.observation.lock().failure = Some(failure);
     }

@@ -4,28 +4,30 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use chronik_client::records::{BatchError, modernize};
 use chronik_client::{ClusterError, NodeClient, OffsetQuery, Partition};
 use chronik_operations::epochs::{self, Question};
+use chronik_operations::old_kafka::{FETCH_BY_ID, FETCH_BY_NAME};
 use chronik_operations::{OperationError, check};
 use chronik_runtime::clock::now_ms;
 use chronik_state::link::{Report, Step};
+use chronik_state::partition::epochs::EpochEnd;
 use chronik_wire::links::Cause;
 use chronik_wire::messages::fetch_response::PartitionData;
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use chronik_wire::messages::{FetchResponse, ListOffsetsRequest};
-use chronik_wire::{ErrorCode, Versions, message};
+use chronik_wire::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
+use chronik_wire::{ApiKey, ErrorCode, Versions, message};
 use rustc_hash::FxHashMap;
 use tokio::time::{Instant, sleep};
 
 use crate::batches::Batches;
 use crate::copy::{Asked, PartitionCopy, SourceOffsets};
+use crate::identity::{self, Verdict, may_lack_epochs, records};
 use crate::link::{Link, source_trouble};
 use crate::observation::trouble;
-use crate::session::{Key, Position, Session};
+use crate::session::{Key, Names, Position, Session};
 use crate::window::Window;
 
-/// These versions name a topic by its id, so they never read another topic of the same name.
-pub(crate) const FETCH: Versions = Versions::new(13, 14);
 /// These versions carry the leader epoch.
 const LIST_OFFSETS: Versions = Versions::new(4, 7);
 /// The time for which the source holds a fetch without records.
@@ -40,6 +42,8 @@ const IDLE_PAUSE: Duration = Duration::from_millis(20);
 /// A copy, with its partition as the source's metadata describes it.
 pub(crate) type Assigned = (Rc<PartitionCopy>, Partition);
 type Work<'a> = (&'a Assigned, Asked);
+/// The records of an answer, in message format 2.
+type Converted = Result<bytes::Bytes, BatchError>;
 
 /// The work for one broker of the source.
 pub(crate) struct Fetcher {
@@ -52,8 +56,31 @@ pub(crate) struct Fetcher {
 struct Connection {
     node: NodeClient,
     session: Session,
+    /// `None` while the session fetches by topic ids.
+    names: Option<Names>,
     window: Window,
     unchanged_at: Instant,
+}
+
+impl Connection {
+    /// Changes to names if the broker or a topic lacks ids. A session cannot have both.
+    fn choose_naming(&mut self, fetches: &[Work<'_>]) {
+        let lacks_ids = self.node.version(ApiKey::Fetch, FETCH_BY_ID).is_err()
+            || fetches.iter().any(|((copy, _), _)| copy.has_derived_id);
+        if lacks_ids && self.names.is_none() {
+            (self.session, self.names) = (Session::default(), Some(Names::default()));
+        }
+    }
+
+    async fn ask(&mut self, request: &mut FetchRequest, fetches: &[Work<'_>]) -> Result<FetchResponse, ClusterError> {
+        let Some(names) = &mut self.names else { return self.node.ask(&*request, FETCH_BY_ID).await };
+        let topics: FxHashMap<&str, [u8; 16]> =
+            fetches.iter().map(|((copy, _), _)| (copy.source.topic.as_str(), copy.source.topic_id.0)).collect();
+        names.name(request, &topics);
+        let mut response = self.node.ask(&*request, FETCH_BY_NAME).await?;
+        Names::identify(&mut response, &topics);
+        Ok(response)
+    }
 }
 
 impl Fetcher {
@@ -81,7 +108,7 @@ impl Fetcher {
         let node =
             connected.map_err(|error| ClusterError::NoBroker { tried: vec![(self.address.clone(), error.into())] })?;
         let window = Window::new(self.link.config().throttle_bytes_per_second);
-        let mut connection = Connection { node, session: Session::default(), window, unchanged_at: began };
+        let mut connection = Connection { node, session: Session::default(), names: None, window, unchanged_at: began };
         loop {
             self.exchange(&mut connection).await?;
         }
@@ -92,6 +119,7 @@ impl Fetcher {
         let (assigned, image, now) = (self.assigned(), self.link.image(), (Instant::now(), now_ms()));
         let (mut checks, mut starts, mut fetches, mut reports, mut stopped) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new(), 0);
+        let mut older: Vec<&PartitionCopy> = Vec::new();
         for entry @ (copy, partition) in assigned.iter() {
             let Some(asked) = copy.next(&image, partition.leader_epoch, now) else { continue };
             match asked.step {
@@ -102,6 +130,8 @@ impl Fetcher {
                         "the source's leader has an older leader epoch than the copy",
                     ));
                     self.link.leaders_changed.notify_one();
+                    // The epochs of a topic that is created again begin at 0.
+                    older.extend(copy.has_derived_id.then_some(&**copy));
                 }
                 Step::Diverged(offset) => reports.push(copy.diverged(&image, offset)),
                 Step::CheckEpoch(_) => checks.push((entry, asked)),
@@ -110,6 +140,9 @@ impl Fetcher {
             }
         }
         drop(image);
+        for (copy, verdict) in older.iter().zip(identity::compare(&self.link, &older).await) {
+            reports.extend(self.on_verdict(copy, verdict));
+        }
         if !checks.is_empty() {
             reports.extend(self.check_epochs(&mut connection.node, &checks).await?);
         }
@@ -133,8 +166,16 @@ impl Fetcher {
         });
         let questions: Vec<_> = questions.collect();
         let response = node.ask(&epochs::request(&questions), epochs::VERSIONS).await?;
-        let (image, mut reports) = (self.link.image(), Vec::new());
-        for (((copy, _), asked), answer) in checks.iter().zip(epochs::answers(&questions, &response)) {
+        let mut reports = Vec::new();
+        let answers = questions.iter().zip(epochs::answers(&questions, &response));
+        for (((copy, _), asked), (question, mut answer)) in checks.iter().zip(answers) {
+            // A partition forgets its epochs while it has an old message format.
+            if matches!(answer, Ok(None)) && may_lack_epochs(node) {
+                let divergence = identity::compare(&self.link, &[&**copy]).await.remove(0);
+                let end = EpochEnd { epoch: question.epoch, end_offset: i64::MAX };
+                answer = divergence.map(|offset| offset.is_none().then_some(end));
+            }
+            let image = self.link.image();
             match answer {
                 Ok(end) if copy.expects(&image, *asked) => reports.extend(copy.on_epoch_end(&image, *asked, end)),
                 Ok(_) => {}
@@ -180,6 +221,7 @@ impl Fetcher {
         fetches: &[Work<'_>],
         wait_ms: i32,
     ) -> Result<(), OperationError> {
+        connection.choose_naming(fetches);
         let unanswered = fetches.iter().filter(|((copy, _), _)| copy.source_offsets.get().is_none());
         unanswered.for_each(|work| connection.session.ask_again_for(key(work)));
         let bytes_max = connection.window.bytes() as i32;
@@ -187,18 +229,21 @@ impl Fetcher {
             let Step::Fetch(offset) = asked.step else { unreachable!("the caller has sorted the steps") };
             (key(work), Position { offset, leader_epoch: asked.source_epoch, bytes_max })
         });
-        let (request, began) =
+        let (mut request, began) =
             (connection.session.request(&wanted.collect::<Vec<_>>(), bytes_max, wait_ms), Instant::now());
-        let response = connection.node.ask(&request, FETCH).await?;
+        let response = connection.ask(&mut request, fetches).await?;
         connection.session.on_response(if response.error_code == 0 { response.session_id } else { 0 });
         if response.error_code != 0 && request.session_id != 0 {
             sleep(IDLE_PAUSE).await;
             return Ok(());
         }
         check("fetch", response.error_code, None)?;
-        let answers = by_key(&response);
+        let mut answers = by_key(&response);
         let bytes = answers.values().map(|answer| records(answer).len()).sum();
         connection.window.on_response(bytes, began.elapsed());
+        if connection.names.is_some() || may_lack_epochs(&connection.node) {
+            self.confirm(connection, fetches, &mut answers).await?;
+        }
         let notes_unchanged = connection.unchanged_at.elapsed() >= UNCHANGED_EVERY;
         if notes_unchanged {
             connection.unchanged_at = Instant::now();
@@ -209,14 +254,42 @@ impl Fetcher {
         Ok(())
     }
 
+    /// Removes the answers that may come from another topic of the same name, or from a log that has diverged.
+    async fn confirm(
+        &self,
+        connection: &mut Connection,
+        fetches: &[Work<'_>],
+        answers: &mut FxHashMap<Key, &PartitionData>,
+    ) -> Result<(), OperationError> {
+        let answered = fetches.iter().filter_map(|work @ ((copy, _), _)| Some((&**copy, *answers.get(&key(work))?)));
+        let (answered, is_by_name, mut reports) = (answered.collect(), connection.names.is_some(), Vec::new());
+        for (copy, verdict) in identity::reject(&self.link, &mut connection.node, answered, is_by_name).await? {
+            answers.remove(&(copy.source.topic_id.0, copy.partition.id.partition));
+            // The partition must not count as unchanged.
+            copy.source_offsets.set(None);
+            copy.on_disconnect();
+            reports.extend(self.on_verdict(copy, verdict));
+        }
+        self.commit(&reports).await;
+        Ok(())
+    }
+
+    fn on_verdict(&self, copy: &PartitionCopy, verdict: Verdict) -> Option<Report> {
+        let offset = verdict.map_err(|error| self.refused(copy, error)).ok()??;
+        Some(copy.diverged(&self.link.image(), offset))
+    }
+
     /// Appends the records of a response. A partition without an answer has not changed since its last one.
     async fn take(&self, answered: Vec<(&Work<'_>, Option<&PartitionData>)>) {
+        let convert = |answer: &PartitionData| modernize(&answer.records.clone().unwrap_or_default());
+        let converted: Vec<Option<Converted>> = answered.iter().map(|(_, answer)| answer.map(convert)).collect();
         let (mut waiting, mut reports) = (Vec::new(), Vec::new());
-        for (((copy, _), asked), answer) in answered {
-            let Some(batches) = answer.map_or(Some(Batches::default()), |answer| self.read(copy, *asked, answer))
-            else {
-                continue;
+        for ((((copy, _), asked), answer), records) in answered.into_iter().zip(&converted) {
+            let batches = match answer.zip(records.as_ref()) {
+                Some((answer, records)) => self.read(copy, *asked, answer, records),
+                None => Some(Batches::default()),
             };
+            let Some(batches) = batches else { continue };
             if let Some(report) = self.append(copy, *asked, &batches).await {
                 reports.push(report);
                 waiting.push((copy, *asked, batches));
@@ -238,7 +311,13 @@ impl Fetcher {
     }
 
     /// Returns the batches of an answer; `None` after an error.
-    fn read<'a>(&self, copy: &PartitionCopy, asked: Asked, answer: &'a PartitionData) -> Option<Batches<'a>> {
+    fn read<'a>(
+        &self,
+        copy: &PartitionCopy,
+        asked: Asked,
+        answer: &PartitionData,
+        records: &'a Converted,
+    ) -> Option<Batches<'a>> {
         let Step::Fetch(offset) = asked.step else { return None };
         if answer.error_code == ErrorCode::OffsetOutOfRange.code() {
             copy.on_out_of_range();
@@ -253,7 +332,12 @@ impl Fetcher {
         copy.source_offsets.set(Some(SourceOffsets { log_start_offset, last_stable_offset, high_watermark }));
         let aborted =
             answer.aborted_transactions.iter().flatten().map(|aborted| (aborted.first_offset, aborted.producer_id));
-        Some(Batches::read(records(answer), offset, aborted.collect(), copy.partition.settings().max_unpacked_bytes))
+        Some(match records {
+            Ok(records) => {
+                Batches::read(records, offset, aborted.collect(), copy.partition.settings().max_unpacked_bytes)
+            }
+            Err(error) => Batches::unconverted(error),
+        })
     }
 
     async fn append(&self, copy: &PartitionCopy, asked: Asked, batches: &Batches<'_>) -> Option<Report> {
@@ -287,8 +371,4 @@ fn by_key(response: &FetchResponse) -> FxHashMap<Key, &PartitionData> {
             topic.partitions.iter().map(|answer| ((topic.topic_id.to_bytes(), answer.partition_index), answer))
         })
         .collect()
-}
-
-fn records(answer: &PartitionData) -> &[u8] {
-    answer.records.as_deref().unwrap_or_default()
 }

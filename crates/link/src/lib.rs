@@ -11,6 +11,7 @@
 //! - `clients`
 //! - `link`
 //! - `access`, `copy`, `offsets`
+//! - `identity`
 //! - `fetcher`
 //! - `supervisor`, `sync`
 //! - `promotion`
@@ -22,6 +23,7 @@ mod clients;
 mod commands;
 mod copy;
 mod fetcher;
+mod identity;
 mod link;
 mod observation;
 mod offsets;

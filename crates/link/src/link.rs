@@ -124,10 +124,9 @@ pub(crate) async fn or_stop(shutdown: Arc<Shutdown>, task: impl Future<Output = 
 /// Returns the trouble that a failed request to the source is shown as.
 pub(crate) fn source_trouble(error: impl Into<OperationError>) -> Trouble {
     match error.into() {
-        OperationError::Cluster(error) if matches!(error.cause(), ClusterError::Version { .. }) => trouble(
-            Cause::Unsupported,
-            format_args!("{error}; a source needs topic ids, as Kafka has them from 3.1 on"),
-        ),
+        OperationError::Cluster(error) if matches!(error.cause(), ClusterError::Version { .. }) => {
+            trouble(Cause::Unsupported, format_args!("{error}; a source has to be Kafka 2.4 or later"))
+        }
         error if error.is_denied() => trouble(Cause::Denied, error),
         OperationError::Cluster(error) => trouble(Cause::Unreachable, error.cause()),
         error => trouble(Cause::Unreachable, error),

@@ -90,6 +90,9 @@ pub(crate) async fn copy(
     remarks.values_mut().for_each(|remarks| remarks.group_conflicts.extend(unread.clone()));
     let (groups, mut view) = (join((&theirs, &source_ids), (&ours, &own_ids)), leaders_view(link).await?);
     view.retain(|log, _| image.links().partition(*log).diverged_at.is_none());
+    // Without an id, the offsets may be those of a later topic until the leader has compared the records.
+    let lacks_id = |log: &LogId| image.links().mirror(log.topic).is_some_and(|mirror| mirror.source.has_derived_id());
+    view.retain(|log, state| state.checked_epoch.is_some() || !lacks_id(log));
     inherit(written, &groups, topics);
     let renews = is_final || written.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
     let mut changed = Vec::new();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use chronik_client::{Cluster, OffsetQuery, To, Topic as SourceTopic, Topics};
 use chronik_operations::configs::{self, Described, TOPIC};
 use chronik_operations::epochs::{self, Question};
-use chronik_operations::{OperationError, check};
+use chronik_operations::{OperationError, check, old_kafka};
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use chronik_state::link::{
@@ -19,7 +19,7 @@ use chronik_state::metadata::{Controller, Decision};
 use chronik_wire::links::Remarks;
 use chronik_wire::messages::IncrementalAlterConfigsRequest;
 use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use chronik_wire::{ErrorCode, Versions, message};
+use chronik_wire::{ApiKey, ErrorCode, Versions, message};
 use tokio::time::sleep;
 
 use crate::link::Link;
@@ -28,8 +28,6 @@ use crate::status::{CopiedAccess, trouble_of};
 use crate::{offsets, sync};
 
 const ROUND_EVERY: Duration = Duration::from_millis(250);
-/// Only Chronik describes this config.
-const CHRONIK_CONFIG: &str = "chronik.sync";
 
 /// The promotions, by their topic and the time at which they began.
 type Promotions = BTreeMap<(TopicId, TimestampMs), Promotion>;
@@ -74,8 +72,8 @@ async fn round(
     let mut found = Vec::new();
     for (id, mirror) in mirrors {
         let topic =
-            metadata.topics.get(&mirror.source.topic).filter(|topic| topic.id.to_bytes() == mirror.source.topic_id.0);
-        match topic {
+            metadata.topics.get(&mirror.source.topic).filter(|topic| mirror.source.accepts_id(topic.id.to_bytes()));
+        match topic.filter(|_| metadata.cluster_id.as_ref() == Some(&mirror.source.cluster_id)) {
             Some(topic) => found.push((*id, *mirror, topic)),
             None => _ = obstacles.insert(*id, "the source does not list the topic".to_owned()),
         }
@@ -91,7 +89,7 @@ async fn round(
             epoch: partition.leader_epoch,
         })
     });
-    let mut ends = epochs::ask(&source, &questions.collect::<Vec<_>>()).await.into_iter();
+    let mut ends = log_ends(&source, &questions.collect::<Vec<_>>()).await?.into_iter();
     let (view, image, now_ms) = (offsets::leaders_view(link).await?, link.image(), steady_ms());
     let (mut complete, mut ready) = (BTreeMap::new(), Vec::new());
     for ((id, mirror, topic), fence) in found.into_iter().zip(fences) {
@@ -99,11 +97,8 @@ async fn round(
             .get(&topic.name)
             .map_or(0, |topic| topic.partitions.len())
             .max(image.topic_by_id(id).map_or(0, |topic| topic.partitions.len()));
-        let source_ends = topic
-            .partitions
-            .iter()
-            .zip(&mut ends)
-            .map(|(partition, end)| Some((partition.leader_epoch, end.ok()??.end_offset)));
+        let source_ends =
+            topic.partitions.iter().zip(&mut ends).map(|(partition, end)| Some((partition.leader_epoch, end?)));
         let mut source_ends: Vec<_> = source_ends.collect();
         source_ends.resize(count.max(source_ends.len()), None);
         let partitions = (0..).zip(source_ends).map(|(partition, source)| {
@@ -130,6 +125,20 @@ async fn round(
         finished.for_each(|(_, promotion)| promotion.on_offsets_copied());
     }
     Ok(())
+}
+
+/// Returns the log end offset for each question about a current epoch; `None` if the leader does not answer.
+async fn log_ends(source: &Cluster, questions: &[Question<'_>]) -> Result<Vec<Option<i64>>, OperationError> {
+    let may_lack_epochs = old_kafka::serves(source, ApiKey::Fetch, old_kafka::FETCH_BEFORE_KAFKA_4).await?;
+    let mut ends = Vec::new();
+    for (question, answer) in questions.iter().zip(epochs::ask(source, questions).await) {
+        ends.push(match answer {
+            Ok(Some(end)) => Some(end.end_offset),
+            Ok(None) if may_lack_epochs => old_kafka::log_end(source, question.topic, question.partition).await.ok(),
+            _ => None,
+        });
+    }
+    Ok(ends)
 }
 
 /// Returns an obstacle for each mirror that starts later than its source.
@@ -214,9 +223,7 @@ async fn fences(
     let mut fences = Vec::new();
     for (name, described) in names.iter().zip(configs::describe(source, TOPIC, &names).await?) {
         fences.push(match described {
-            Ok(found) if !found.effective.contains_key(CHRONIK_CONFIG) || found.own.contains_key(MIRROR_CONFIG) => {
-                Ok(Fence::Unavailable)
-            }
+            Ok(found) if !found.is_of_chronik() || found.own.contains_key(MIRROR_CONFIG) => Ok(Fence::Unavailable),
             Ok(found) if is_read_only(&found) => Ok(Fence::Confirmed),
             Ok(_) => make_read_only(source, name).await,
             Err(error) => Err(error),

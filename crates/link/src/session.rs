@@ -1,7 +1,7 @@
 //! An incremental fetch session (KIP-227): a request names only the partitions whose offset has changed.
 
-use chronik_wire::messages::FetchRequest;
 use chronik_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
+use chronik_wire::messages::{FetchRequest, FetchResponse};
 use chronik_wire::{Uuid, message};
 use rustc_hash::FxHashMap;
 
@@ -27,6 +27,35 @@ pub(crate) struct Session {
     sent: FxHashMap<Key, Position>,
     /// Without a session, the partitions take turns at the start of the request.
     turn: usize,
+}
+
+/// Translates the ids of a session for the versions of Fetch that have names.
+#[derive(Default)]
+pub(crate) struct Names {
+    /// The topics of the last request, which the next one may have to forget.
+    by_id: FxHashMap<[u8; 16], String>,
+}
+
+impl Names {
+    /// Replaces the ids in a request by names. `topics` has the id of each topic in the session.
+    pub(crate) fn name(&mut self, request: &mut FetchRequest, topics: &FxHashMap<&str, [u8; 16]>) {
+        let now = topics.iter().map(|(name, id)| (*id, (*name).to_owned())).collect();
+        let before = std::mem::replace(&mut self.by_id, now);
+        let take = |id: &mut Uuid| std::mem::replace(id, Uuid::from_bytes([0; 16])).to_bytes();
+        for topic in &mut request.topics {
+            topic.topic = self.by_id.get(&take(&mut topic.topic_id)).map_or("", String::as_str).into();
+        }
+        for topic in &mut request.forgotten_topics_data {
+            topic.topic = before.get(&take(&mut topic.topic_id)).map_or("", String::as_str).into();
+        }
+    }
+
+    /// Gives the topics of a response their ids.
+    pub(crate) fn identify(response: &mut FetchResponse, topics: &FxHashMap<&str, [u8; 16]>) {
+        for topic in &mut response.responses {
+            topic.topic_id = Uuid::from_bytes(topics.get(topic.topic.as_str()).copied().unwrap_or_default());
+        }
+    }
 }
 
 impl Session {

@@ -128,7 +128,7 @@ fn locate(source: &SourceMetadata, copy: &PartitionCopy) -> Result<(String, chro
         return Err(trouble(Cause::Denied, "the source denies Describe on the topic"));
     }
     // A broker's metadata may be behind, so the metadata leader says whether the topic is gone.
-    let topic = source.topics.get(&copy.source.topic).filter(|topic| topic.id.to_bytes() == copy.source.topic_id.0);
+    let topic = source.topics.get(&copy.source.topic).filter(|topic| copy.source.accepts_id(topic.id.to_bytes()));
     let partition = topic.and_then(|topic| topic.partition(copy.partition.id.partition));
     let partition = partition.ok_or_else(|| missing("the source does not list the partition"))?;
     let leader = partition.leader.and_then(|id| source.brokers.get(&id));

@@ -7,6 +7,7 @@ use std::time::Duration;
 use chronik_client::{Cluster, Topics};
 use chronik_operations::OperationError;
 use chronik_operations::configs::{self, TOPIC};
+use chronik_operations::old_kafka::FETCH_BY_NAME;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_id;
 use chronik_state::ids::TopicId;
@@ -18,7 +19,6 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::access;
-use crate::fetcher::FETCH;
 use crate::link::{Link, Written, source_trouble};
 use crate::observation::{printable, trouble};
 use crate::offsets;
@@ -74,13 +74,8 @@ async fn round(link: &Link) -> Result<Option<Round>, Trouble> {
         return Err(trouble(Cause::Unsupported, detail));
     }
     let (cluster, source) = read_source(link).await.map_err(source_trouble)?;
-    if !(1..=CLUSTER_ID_BYTES_MAX).contains(&source.cluster_id.len())
-        || source.topics.iter().any(|topic| topic.id.is_zero())
-    {
-        return Err(trouble(
-            Cause::Unsupported,
-            "the source has no cluster id or no topic ids, as Kafka has them from 3.1 on",
-        ));
+    if !(1..=CLUSTER_ID_BYTES_MAX).contains(&source.cluster_id.len()) {
+        return Err(trouble(Cause::Unsupported, "the source has no cluster id"));
     }
     // Denials have to hold before a new mirror shows its records.
     let access = access::copy(link, &cluster, &source.cluster_id).await;
@@ -142,7 +137,7 @@ async fn round(link: &Link) -> Result<Option<Round>, Trouble> {
 async fn read_source(link: &Link) -> Result<(Cluster, SourceCluster), OperationError> {
     let (image, config) = (link.image(), link.config());
     let (cluster, mut metadata) = link.source_metadata(Topics::All).await?;
-    cluster.version(ApiKey::Fetch, FETCH).await?;
+    cluster.version(ApiKey::Fetch, FETCH_BY_NAME).await?;
     let mirrored: BTreeSet<&str> =
         image.mirrors_of(&config.name).map(|(_, mirror)| mirror.source.topic.as_str()).collect();
     let named = config.selection.topics.iter().map(String::as_str).filter(|name| !name.contains(['*', '?']));
@@ -168,7 +163,7 @@ async fn read_source(link: &Link) -> Result<(Cluster, SourceCluster), OperationE
                 described.effective.retain(|name, _| link::INHERITED_CONFIGS.contains(&name.as_str()));
                 source.topics.push(SourceTopic {
                     name: topic.name.clone(),
-                    id: TopicId(topic.id.to_bytes()),
+                    id: link::id_or_derived(topic.id.to_bytes(), &source.cluster_id, &topic.name),
                     is_internal: topic.is_internal,
                     partitions: topic.partitions.len() as i32,
                     own: described.own,
@@ -213,7 +208,10 @@ fn sound_mirrors(link: &Link) -> Option<BTreeSet<TopicId>> {
     let round = round.as_ref().filter(|round| round.trouble.is_none())?;
     let mirrors = image.mirrors_of(&link.config().name).filter(|(topic, mirror)| {
         let finding = round.findings.get(&*topic.name).map(|(_, finding)| finding);
-        mirror.phase != Phase::Paused && !matches!(finding, Some(Finding::SourceGone(_) | Finding::Denied))
+        let may_be_replaced = mirror.source.has_derived_id() && image.has_diverged(topic.id);
+        mirror.phase != Phase::Paused
+            && !may_be_replaced
+            && !matches!(finding, Some(Finding::SourceGone(_) | Finding::Denied))
     });
     Some(mirrors.map(|(topic, _)| topic.id).collect())
 }

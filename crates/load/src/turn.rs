@@ -1,11 +1,13 @@
 //! Waiting for sockets and times: what every loop of this crate turns around.
 
 use std::io;
-use std::num::NonZero;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd};
 use std::time::{Duration, Instant};
 
-use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
+use chronik_platform::{is_portable, platform};
+use mio::unix::SourceFd;
+use mio::{Events, Interest, Poll, Token};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// The time of a run, in nanoseconds since its beginning.
 #[derive(Clone, Copy, Debug)]
@@ -27,22 +29,24 @@ pub(crate) fn ns(duration: Duration) -> u64 {
 
 /// Sockets that are waited for, each under a number.
 pub(crate) struct Waiting {
-    epoll: OwnedFd,
-    events: Vec<epoll::Event>,
+    queue: Poll,
+    events: Events,
 }
 
 impl Waiting {
     pub(crate) fn new() -> io::Result<Waiting> {
-        // A thread is woken up to 50 µs late unless it says that it minds.
-        rustix::thread::set_current_timer_slack(NonZero::new(1))?;
-        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        Ok(Waiting { epoll, events: Vec::with_capacity(256) })
+        platform().use_precise_timers()?;
+        Ok(Waiting { queue: Poll::new()?, events: Events::with_capacity(256) })
     }
 
     /// From now on tells when this socket has news: each once, so that all of them must be taken.
     pub(crate) fn add(&self, socket: impl AsFd, number: usize) -> io::Result<()> {
-        let flags = epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::ET;
-        Ok(epoll::add(&self.epoll, socket, epoll::EventData::new_u64(number as u64), flags)?)
+        let descriptor = socket.as_fd().as_raw_fd();
+        self.queue.registry().register(
+            &mut SourceFd(&descriptor),
+            Token(number),
+            Interest::READABLE | Interest::WRITABLE,
+        )
     }
 
     /// Waits at most so many nanoseconds. The numbers of the sockets that have news.
@@ -50,23 +54,22 @@ impl Waiting {
         const MILLISECOND: u64 = 1_000_000;
         self.events.clear();
         let mut left_ns = at_most_ns;
-        if !left_ns.is_multiple_of(MILLISECOND) {
-            // epoll counts in milliseconds everywhere; poll counts in nanoseconds.
+        if !is_portable() && !left_ns.is_multiple_of(MILLISECOND) {
+            // epoll counts in milliseconds everywhere; poll counts in nanoseconds, as the kqueue of macOS does.
             let timeout =
                 Timespec { tv_sec: (left_ns / 1_000_000_000) as i64, tv_nsec: (left_ns % 1_000_000_000) as i64 };
-            interruptible(poll(&mut [PollFd::new(&self.epoll, PollFlags::IN)], Some(&timeout)))?;
+            let polled = poll(&mut [PollFd::new(self.queue.registry(), PollFlags::IN)], Some(&timeout));
+            interruptible(polled.map(drop).map_err(io::Error::from))?;
             left_ns = 0;
         }
-        let timeout = Timespec { tv_sec: (left_ns / 1_000_000_000) as i64, tv_nsec: (left_ns % 1_000_000_000) as i64 };
-        let events = rustix::buffer::spare_capacity(&mut self.events);
-        interruptible(epoll::wait(&self.epoll, events, Some(&timeout)))?;
-        Ok(self.events.iter().map(|event| event.data.u64() as usize))
+        interruptible(self.queue.poll(&mut self.events, Some(Duration::from_nanos(left_ns))))?;
+        Ok(self.events.iter().map(|event| event.token().0))
     }
 }
 
-fn interruptible(outcome: rustix::io::Result<usize>) -> io::Result<usize> {
+fn interruptible(outcome: io::Result<()>) -> io::Result<()> {
     match outcome {
-        Err(rustix::io::Errno::INTR) => Ok(0),
-        other => Ok(other?),
+        Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
+        other => other,
     }
 }

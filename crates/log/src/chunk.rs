@@ -10,9 +10,10 @@ use std::ptr::NonNull;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
+use chronik_platform::{PageSize, platform};
 use chronik_state::ids::TimestampMs;
 use parking_lot::Mutex;
-use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
+use rustix::mm::{MapFlags, ProtFlags, mmap_anonymous, munmap};
 
 use crate::disk::BLOCK_BYTES;
 use crate::large_copy;
@@ -53,7 +54,7 @@ impl Memory {
         let start = map(length);
         // Where the system gives large pages to everybody, the first byte would cost two megabytes.
         // SAFETY: the range is a mapping of our own, and the advice changes nothing of what is in it.
-        let _ = unsafe { madvise(start.as_ptr().cast(), length, Advice::LinuxNoHugepage) };
+        unsafe { platform().advise_page_size(start, length, PageSize::Small) };
         Memory { start, length, in_large_pages: false }
     }
 
@@ -75,7 +76,7 @@ impl Memory {
         unmap(mapped, before);
         unmap(end, LARGE_PAGE_BYTES - before);
         // SAFETY: the range is a mapping of our own, and the advice changes nothing of what is in it.
-        let _ = unsafe { madvise(start.as_ptr().cast(), length, Advice::LinuxHugepage) };
+        unsafe { platform().advise_page_size(start, length, PageSize::Large) };
         Memory { start, length, in_large_pages: true }
     }
 }

@@ -208,6 +208,7 @@ fn descriptors_below(directory: &std::path::Path) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "counts descriptors in /proc")]
 fn a_checkpoint_of_many_logs_does_not_keep_their_files_open() {
     const LOGS: i32 = 100;
     let directory = tempfile::tempdir().unwrap();
@@ -232,6 +233,7 @@ fn a_checkpoint_of_many_logs_does_not_keep_their_files_open() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "counts descriptors in /proc")]
 fn an_idle_node_closes_the_files_of_its_logs() {
     const LOGS: i32 = 30;
     let directory = tempfile::tempdir().unwrap();

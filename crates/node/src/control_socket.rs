@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use chronik_controller::metadata::Metadata;
 use chronik_log::Storage;
+use chronik_platform::platform;
 use chronik_replica::cleaner::{LogCleaner, TopicsCompacted};
 use chronik_replica::upkeep::LogMaintenance;
 use chronik_replica::upkeep::compact::{Compaction, WalUse};
@@ -59,7 +60,8 @@ impl ControlSocket {
         let path = path_in(&self.config.data_dir);
         // Left by a process that was killed: the directory's lock says that it is gone.
         let _ = self.storage.disk().remove(&path);
-        let listener = match UnixListener::bind(&path) {
+        let address = platform().socket_path(&self.config.data_dir, FILE_NAME);
+        let listener = match address.and_then(|address| UnixListener::bind(address.as_path())) {
             Ok(listener) => listener,
             Err(error) => return warn!("`compact` cannot reach this node while it runs: {}: {error}", path.display()),
         };
@@ -127,7 +129,8 @@ impl ControlSocket {
 
 /// Has the node that runs in `data_dir` compact its log; nothing if none listens there.
 pub(crate) fn ask(data_dir: &Path) -> Result<Option<Compaction>, CompactError> {
-    let stream = match Connection::connect(path_in(data_dir)) {
+    let address = platform().socket_path(data_dir, FILE_NAME);
+    let stream = match address.and_then(|address| Connection::connect(address.as_path())) {
         Ok(stream) => stream,
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
             return Err(CompactError::Denied(data_dir.to_owned()));

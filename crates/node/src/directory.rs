@@ -53,7 +53,8 @@ pub(crate) fn open_directory(
         }
         Some(found) => found,
         None => {
-            let cluster_id = if is_alone { readable_id() } else { String::new() };
+            let cluster_id =
+                if is_alone { config.new_cluster_id.clone().unwrap_or_else(readable_id) } else { String::new() };
             let fresh = Identity {
                 cluster_id,
                 node_id: config.node_id,

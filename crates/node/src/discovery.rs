@@ -1,11 +1,12 @@
-//! The parts of a start that only a node without `[[peers]]` has: it gets its ID from its cluster, and stores its host.
+//! The parts of a start that only a node without its own entry of `[[peers]]` has: it gets its ID from its cluster, and
+//! stores its addresses.
 
 use std::io::{self, IoSlice};
 
 use chronik_log::Identity;
 use chronik_log::disk::{Disk, OpenMode};
 use chronik_runtime::config::Config;
-use chronik_runtime::config::discovery::HOST_FILE;
+use chronik_runtime::config::discovery::{ADDRESSES_FILE, HOST_FILE, OwnEntry};
 use chronik_state::discovery::UNNUMBERED;
 use chronik_state::ids::BrokerId;
 use tracing::warn;
@@ -27,16 +28,26 @@ pub(crate) fn set_node_id(config: &mut Config, node_id: BrokerId) {
     config.cluster.iter_mut().flat_map(|cluster| &mut cluster.peers).for_each(|own| own.id = node_id);
 }
 
-/// Stores the host that a member advertises, for a start at which it cannot be detected. A full disk must not prevent
+/// Stores the addresses that the settings of a member lack, for a start at which they cannot be found. A full disk must not prevent
 /// this start, so a failure is only logged.
-pub(crate) fn store_host(disk: &dyn Disk, config: &Config) {
-    let Some(own) = config.cluster.as_ref().and_then(|cluster| cluster.peers.first()) else { return };
-    let path = config.data_dir.join(HOST_FILE);
+pub(crate) fn store_addresses(disk: &dyn Disk, config: &Config) {
+    let Some(cluster) = &config.cluster else { return };
+    let Some(own) = cluster.peers.iter().find(|peer| peer.id == config.node_id) else { return };
+    let (name, text) = match cluster.own_entry {
+        OwnEntry::Configured if cluster.discovery.is_none() => {
+            // The entry may have moved a node that was added. Usually the file does not exist.
+            let _ = disk.remove(&config.data_dir.join(ADDRESSES_FILE));
+            return;
+        }
+        OwnEntry::Added => (ADDRESSES_FILE, format!("{}\n{}\n{}\n", own.kafka, own.wal, own.raft)),
+        _ => (HOST_FILE, format!("{}\n", own.raft.host)),
+    };
+    let path = config.data_dir.join(name);
     let write = || -> io::Result<()> {
         let temporary = path.with_extension("tmp");
         let file = disk.open(&temporary, OpenMode::Write)?;
         file.set_length(0)?;
-        file.write_at(&[IoSlice::new(format!("{}\n", own.raft.host).as_bytes())], 0)?;
+        file.write_at(&[IoSlice::new(text.as_bytes())], 0)?;
         file.sync()?;
         disk.rename(&temporary, &path)?;
         disk.sync_directory(&config.data_dir)

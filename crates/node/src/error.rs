@@ -85,6 +85,11 @@ fn hint(error: &io::Error, address: SocketAddr, listener: ListenerKind) -> Strin
         io::ErrorKind::PermissionDenied => {
             format!("Ports below 1024 need privileges.\n\nFix: choose a port above 1023: {setting}")
         }
+        io::ErrorKind::AddrNotAvailable if chronik_platform::IS_MACOS && address.ip().is_loopback() => format!(
+            "macOS has only the loopback addresses 127.0.0.1 and ::1.\n\nFix: give each node its own ports on 127.0.0.1, \
+             or add the address: sudo ifconfig lo0 alias {}",
+            address.ip()
+        ),
         io::ErrorKind::AddrNotAvailable => {
             "No interface of this machine has this address.\n\nFix: bind to 0.0.0.0, or to an address of this machine"
                 .to_owned()

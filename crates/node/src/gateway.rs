@@ -16,6 +16,7 @@ use chronik_state::access::Principal;
 use chronik_state::access::acl::{Client, Explanation, Operation, Resource};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
+use chronik_state::metadata::configs::TopicSettings;
 use tokio::sync::watch;
 
 use crate::observe::{Observed, Observer};
@@ -62,6 +63,13 @@ impl Gateway {
     /// Returns the newest metadata. No right is checked.
     pub fn image(&self) -> Arc<Image> {
         self.node.metadata.image()
+    }
+
+    /// Returns the settings of a topic, with this node's defaults. No right is checked.
+    pub fn topic_settings(&self, name: &str) -> Option<TopicSettings> {
+        let (image, live) = (self.image(), self.node.live.load());
+        let layers = live.layers(&image, &self.node.config.node_id.to_string());
+        Some(TopicSettings::resolve(&image.topic(name)?.configs, layers))
     }
 
     /// Returns this node's view of its cluster. No right is checked.

@@ -42,6 +42,7 @@ pub use chronik_kafka::audit::{AUDIT_TARGET, HttpChange};
 pub use chronik_kafka::authentication::http::{
     CredentialKind, HttpClient, HttpIdentity, HttpLogin, HttpRefusal, is_accepted_kind,
 };
+pub use chronik_kafka::loggers::LogLevels;
 pub use chronik_kafka::quota::connections::AddressPermit;
 pub use chronik_replica::cleaner::TopicsCompacted;
 pub use chronik_replica::repair::offline::Damage;

@@ -10,12 +10,14 @@ use chronik_kafka::audit::Audit;
 use chronik_kafka::authentication::Authenticator;
 use chronik_kafka::authentication::http::{HttpClient, HttpIdentity, HttpRefusal};
 use chronik_kafka::authorizer::Authorizer;
+use chronik_kafka::loggers::LogLevels;
 use chronik_kafka::net::server::SocketServer;
 use chronik_kafka::protections::ProtectionMonitor;
 use chronik_kafka::quota::QuotaManager;
 use chronik_replica::replication::Replication;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_schema_store::SchemaStore;
 use chronik_search::Search;
@@ -47,11 +49,13 @@ struct Shared {
     node: OnceLock<Weak<Observed>>,
     config_changed: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     process_usage: OnceLock<fn() -> Option<ProcessUsage>>,
+    log_levels: OnceLock<Arc<dyn LogLevels>>,
 }
 
 /// The parts of a running node that an [`Observer`] reaches.
 pub(crate) struct Observed {
     pub(crate) config: Arc<Config>,
+    pub(crate) live: Arc<LiveConfig>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) commit: Arc<GroupCommit>,
     pub(crate) metadata: Arc<Metadata>,
@@ -219,6 +223,15 @@ impl Observer {
     /// Sets the function that each scrape calls for the resource usage of the process. Call it once.
     pub fn watch_process(&self, usage: fn() -> Option<ProcessUsage>) {
         let _ = self.shared.process_usage.set(usage);
+    }
+
+    /// Sets the log filter that clients change through broker-logger configs. Call it once, before the node starts.
+    pub fn share_log_levels(&self, levels: Arc<dyn LogLevels>) {
+        let _ = self.shared.log_levels.set(levels);
+    }
+
+    pub(crate) fn log_levels(&self) -> Option<Arc<dyn LogLevels>> {
+        self.shared.log_levels.get().cloned()
     }
 
     /// Applies the reloadable settings of `config`: `metrics`, `connections_max`, and the Kafka settings for which

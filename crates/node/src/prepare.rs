@@ -123,8 +123,8 @@ impl Prepared {
         if discovery::discovers(&self.config) {
             self.identity.node_id = founded.node_id;
             discovery::set_node_id(&mut self.config, founded.node_id);
-            discovery::store_host(self.storage.disk(), &self.config);
         }
+        discovery::store_addresses(self.storage.disk(), &self.config);
         Ok(Some(founded))
     }
 }

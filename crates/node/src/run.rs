@@ -63,6 +63,9 @@ fn run_node(
     observer.enter(Phase::Recovering);
     let (node, listeners, ready) = Node::open(prepared, founded)?;
     observer.watch(&node.observed);
+    if let Some(levels) = observer.log_levels() {
+        node.serve_log_levels(levels);
+    }
     let (mut threads, dealt) = node.spawn_reactors().map_err(StartError::System)?;
     let writers = node.runtime.commit.spawn_writers().map_err(StartError::System)?;
     threads.extend(node.spawn_background_threads().map_err(StartError::System)?);

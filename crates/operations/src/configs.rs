@@ -27,6 +27,13 @@ pub struct Described {
     pub effective: ConfigMap,
 }
 
+impl Described {
+    /// Returns whether Chronik has described this topic, and no other broker.
+    pub fn is_of_chronik(&self) -> bool {
+        self.effective.contains_key("chronik.sync")
+    }
+}
+
 /// One result for each name, in their order.
 pub type Descriptions = Vec<Result<Described, OperationError>>;
 

@@ -7,8 +7,8 @@
 //! - `partitions`, `patterns`, `position`
 //! - `error`
 //! - `requests`
-//! - `acls`, `activity`, `configs`, `credentials`, `epochs`, `links`, `quotas`, `sizes`
-//! - `groups`, `moves`, `settings`, `status`, `topics`, `transactions`
+//! - `acls`, `activity`, `configs`, `credentials`, `epochs`, `links`, `old_kafka`, `quotas`, `sizes`
+//! - `groups`, `moves`, `samples`, `settings`, `status`, `topics`, `transactions`
 
 pub mod acls;
 pub mod activity;
@@ -19,11 +19,13 @@ mod error;
 pub mod groups;
 pub mod links;
 pub mod moves;
+pub mod old_kafka;
 pub mod partitions;
 pub mod patterns;
 pub mod position;
 pub mod quotas;
 mod requests;
+pub mod samples;
 pub mod settings;
 pub mod sizes;
 pub mod status;

@@ -312,7 +312,7 @@ pub fn way_out(cause: Cause, topic: &str) -> String {
             "correct `bootstrap` of the link and restart the nodes. If the source was rebuilt, {failover} keeps and opens \
              the copy, and {resync} replaces it by a copy of the new topic"
         ),
-        Cause::Unsupported => "the source needs Kafka 3.1 or later, and this cluster needs chronik.version 9: \
+        Cause::Unsupported => "the source needs Kafka 2.4 or later, and this cluster needs chronik.version 9: \
                                `chronik-server cluster upgrade`"
             .to_owned(),
         Cause::SourceGone => format!(

@@ -115,7 +115,7 @@ fn highlight(
     });
     let location = match place {
         Place::Key | Place::DecodedKey => Location::Key,
-        Place::Header(name) => Location::Header(lossy(name)),
+        Place::Header(name) | Place::DecodedHeader(name) => Location::Header(lossy(name)),
         Place::Value(path) => Location::Value(lossy(path)),
     };
     Some(Highlight { location, text, spans })

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use crate::record::Record;
+use crate::record::{Record, put_bytes};
 
 /// A partition of a topic.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -80,6 +80,21 @@ pub struct Hit {
 }
 
 impl Hit {
+    /// Returns a hit with any content, for a response that shows an edited record.
+    pub fn new<'a>(
+        place: HitKey,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+    ) -> Self {
+        let mut encoded = Vec::new();
+        for (name, value) in headers {
+            put_bytes(&mut encoded, Some(name));
+            put_bytes(&mut encoded, value);
+        }
+        Self { place, key: key.map(<[u8]>::to_vec), value: value.map(<[u8]>::to_vec), headers: encoded }
+    }
+
     pub(crate) fn of(partition: &PartitionId, record: &Record<'_>) -> Self {
         Self {
             place: HitKey { timestamp: record.timestamp, partition: partition.clone(), offset: record.offset },

@@ -12,8 +12,9 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `limits`, `meter`, `number`, `offsets`, `time`, `vector`, `words`
+//! - `export`, `limits`, `meter`, `number`, `offsets`, `time`, `vector`, `words`
 //! - `glob`, `json`
+//! - `legible`
 //! - `fields`, `record`, `topics`
 //! - `hit`, `query`, `terms`
 //! - `clues`, `highlight`, `matcher`, `parse`
@@ -30,11 +31,13 @@ mod clues;
 mod cursor;
 pub mod elastic;
 mod explain;
+pub mod export;
 mod fields;
 mod glob;
 mod highlight;
 mod hit;
 mod json;
+pub mod legible;
 pub mod limits;
 mod matcher;
 mod meter;

@@ -5,9 +5,11 @@
 
 use memchr::memmem::Finder;
 
-use crate::clues::{Needle, Tree};
+use crate::clues::{self, Needle, Tree};
 use crate::json::{after_space, ends_value, escaped_character};
 use crate::number;
+use crate::query::{Expr, Field};
+use crate::record::{self, Record};
 use crate::vector::{self, CASE_BIT};
 
 /// The position of what does not occur.
@@ -15,6 +17,8 @@ pub(crate) const NOWHERE: usize = usize::MAX;
 
 /// A needle is cut to its last bytes, which bounds the cost of comparing it.
 const NEEDLE_BYTES_MAX: usize = 32;
+/// The searches for digits in the integers of one record.
+const DIGIT_SEARCHES_MAX: usize = 64;
 
 pub(crate) struct Prefilter {
     root: Node,
@@ -27,6 +31,9 @@ pub(crate) struct Prefilter {
     next_exponent: Option<usize>,
     next_multibyte: Option<usize>,
 }
+
+/// The needles that an integer key or header may display, although the batch lacks their bytes.
+pub(crate) struct DigitNeedles(Vec<Vec<u8>>);
 
 enum Node {
     All(Vec<Node>),
@@ -71,6 +78,35 @@ impl Prefilter {
             }
         }
         next
+    }
+}
+
+impl DigitNeedles {
+    pub(crate) fn of(query: &Expr) -> Self {
+        let mut digits = Vec::new();
+        query.for_each_clause(&mut |clause| {
+            if matches!(clause, Expr::Content(Field::Any | Field::Key | Field::Header(_) | Field::AnyHeader, _)) {
+                let needles = clues::needles(clause);
+                let all = needles.clues().into_iter().map(|needle| &needle.bytes);
+                digits.extend(all.filter(|bytes| bytes.iter().all(u8::is_ascii_digit)).cloned());
+            }
+        });
+        Self(digits)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether an integer of the record has one of the needles.
+    #[inline]
+    pub(crate) fn occur_in(&self, record: &Record<'_>) -> bool {
+        let has_needle = |digits: &[u8]| self.0.iter().any(|needle| memchr::memmem::find(digits, needle).is_some());
+        // The matcher counts its steps, so it gets the records that would take long here.
+        let admits = |(index, number): (usize, i64)| {
+            (index + 1) * self.0.len() > DIGIT_SEARCHES_MAX || has_needle(record::decimal(number, &mut [0; 20]))
+        };
+        !self.is_empty() && record.integers().enumerate().any(admits)
     }
 }
 

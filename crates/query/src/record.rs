@@ -4,9 +4,11 @@
 //! Record: `varint length, int8 attributes, varint timestamp delta, varint offset delta, key, value, varint count of
 //! headers, headers`. Key, value, header name and header value are a varint length (−1: null) and the bytes.
 
+use std::io::Write;
 use std::ops::{ControlFlow, Range};
 
 use crate::json::{Scalar, Walker};
+use crate::legible;
 
 /// A batch of data records that is not aborted.
 #[derive(Debug, Clone)]
@@ -66,6 +68,11 @@ impl<'a> Record<'a> {
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
         let mut rest = self.headers;
         std::iter::from_fn(move || Some((take_bytes(&mut rest)??, take_bytes(&mut rest)?)))
+    }
+
+    /// Returns the key and the header values that may be displayed as integers.
+    pub(crate) fn integers(&self) -> impl Iterator<Item = i64> + use<'a> {
+        self.key.into_iter().chain(self.headers().filter_map(|(_, value)| value)).filter_map(legible::integer)
     }
 }
 
@@ -141,10 +148,12 @@ impl Undecoded {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place<'a> {
     Key,
-    /// The JSON of a key with a schema, or one of its scalars. Always a text.
+    /// The JSON of a key with a schema, one of its scalars, or the digits of an integer key. Always a text.
     DecodedKey,
     /// With the name of the header.
     Header(&'a [u8]),
+    /// The digits of a header value that is an integer.
+    DecodedHeader(&'a [u8]),
     /// With the path, which is empty for a value that is only text.
     Value(&'a [u8]),
 }
@@ -193,12 +202,13 @@ pub(crate) fn walk_some(
     let decoder = decoder.filter(|decoder| decoder.claims(record));
     let (mut undecoded, mut json) = (Undecoded::default(), std::mem::take(&mut walker.decoded));
     let mut walk_parts = || -> ControlFlow<()> {
-        let headers = record.headers().map(|(name, value)| (Place::Header(name), value));
-        for (place, bytes) in std::iter::once((Place::Key, record.key)).chain(headers) {
-            visit(place, bytes.map_or(Scalar::Null, Scalar::Text))?;
+        visit(Place::Key, record.key.map_or(Scalar::Null, Scalar::Text))?;
+        for (name, value) in record.headers() {
+            visit(Place::Header(name), value.map_or(Scalar::Null, Scalar::Text))?;
+            walk_integer(Place::DecodedHeader(name), value, visit)?;
         }
         match decode(record, Part::Key, decoder.filter(|_| lengths.decodes_key), &mut json) {
-            Decoding::Plain => {}
+            Decoding::Plain => walk_integer(Place::DecodedKey, record.key.filter(|_| lengths.decodes_key), visit)?,
             Decoding::Json => walk_key(json.as_bytes(), walker, visit)?,
             Decoding::Failed | Decoding::Unavailable => undecoded.key = true,
         }
@@ -221,19 +231,60 @@ pub(crate) fn walk_some(
 }
 
 /// Writes the text that is displayed for a record: its key, its value, and its headers as the console and the commands join them.
+/// If its [`legible`] form differs from the stored one, it writes both.
 pub(crate) fn display(record: &Record<'_>, walker: &mut Walker, decoder: Option<&dyn Decoder>, out: &mut Vec<u8>) {
     out.clear();
+    display_form(record, walker, decoder, out, |_, _| None);
+    if memchr::memchr(b'\\', out).is_some() || record.integers().next().is_some() {
+        display_form(record, walker, decoder, out, |bytes, may_be_integer| {
+            let integer = legible::integer(bytes).filter(|_| may_be_integer);
+            integer.map(|number| number.to_string()).or_else(|| legible::unescaped(bytes))
+        });
+    }
+}
+
+/// Writes `number` into `buffer`, and returns its digits with their sign.
+pub(crate) fn decimal(number: i64, buffer: &mut [u8; 20]) -> &[u8] {
+    let mut rest = &mut buffer[..];
+    write!(rest, "{number}").expect("an i64 has at most 20 characters");
+    let unused = rest.len();
+    &buffer[..buffer.len() - unused]
+}
+
+/// `replacement` gets the bytes of a part, and whether they are a key or a header value.
+fn display_form(
+    record: &Record<'_>,
+    walker: &mut Walker,
+    decoder: Option<&dyn Decoder>,
+    out: &mut Vec<u8>,
+    replacement: fn(&[u8], bool) -> Option<String>,
+) {
     for (part, stored) in [(Part::Key, record.key), (Part::Value, record.value)] {
         let is_decoded = decode(record, part, decoder, &mut walker.decoded) == Decoding::Json;
-        out.extend_from_slice(if is_decoded { walker.decoded.as_bytes() } else { stored.unwrap_or_default() });
+        let bytes = if is_decoded { walker.decoded.as_bytes() } else { stored.unwrap_or_default() };
+        out.extend_from_slice(replacement(bytes, part == Part::Key).as_ref().map_or(bytes, String::as_bytes));
         out.push(b' ');
     }
     for (between, after) in [(b" ", b" "), (b":", b" "), (b"=", b",")] {
         for (name, value) in record.headers() {
-            for bytes in [name, &between[..], value.unwrap_or_default(), &after[..]] {
+            let value = value.unwrap_or_default();
+            let replaced = replacement(value, true);
+            for bytes in [name, &between[..], replaced.as_ref().map_or(value, String::as_bytes), &after[..]] {
                 out.extend_from_slice(bytes);
             }
         }
+    }
+}
+
+#[inline]
+fn walk_integer(
+    place: Place<'_>,
+    bytes: Option<&[u8]>,
+    visit: &mut dyn FnMut(Place<'_>, Scalar<'_>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    match bytes.and_then(legible::integer) {
+        Some(number) => visit(place, Scalar::Text(decimal(number, &mut [0; 20]))),
+        None => ControlFlow::Continue(()),
     }
 }
 
@@ -253,6 +304,17 @@ fn walk_key(
         Scalar::Text(text) | Scalar::Number(text) if text != json => visit(Place::DecodedKey, Scalar::Text(text)),
         _ => ControlFlow::Continue(()),
     })
+}
+
+/// Appends a length as a varint, and the bytes.
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
+    let mut zigzag = bytes.map_or(1, |bytes| bytes.len() << 1);
+    while zigzag >= 0x80 {
+        out.push(zigzag as u8 | 0x80);
+        zigzag >>= 7;
+    }
+    out.push(zigzag as u8);
+    out.extend_from_slice(bytes.unwrap_or_default());
 }
 
 /// The outer option is `None` for malformed bytes, the inner one for null.

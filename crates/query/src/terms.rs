@@ -93,7 +93,7 @@ pub(crate) fn for_each_hash(place: Place<'_>, scalar: Scalar<'_>, buffer: &mut V
     };
     match place {
         Place::Key | Place::DecodedKey => add(top(XxHash3_64::oneshot_with_seed(KEY_SEED, text))),
-        Place::Header(_) => add(top(XxHash3_64::oneshot_with_seed(HEADER_SEED, text))),
+        Place::Header(_) | Place::DecodedHeader(_) => add(top(XxHash3_64::oneshot_with_seed(HEADER_SEED, text))),
         Place::Value(_) => {}
     }
     if text.is_ascii() { ascii_words(text, buffer, add) } else { any_words(text, buffer, add) }

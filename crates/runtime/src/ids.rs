@@ -7,8 +7,7 @@ pub fn random_id() -> [u8; 16] {
         return id;
     }
     let mut bytes = [0; 16];
-    let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
-    assert_eq!(filled, Ok(bytes.len()), "the system's source of randomness answers small requests whole");
+    getrandom::fill(&mut bytes).expect("the system has a source of randomness");
     bytes
 }
 

@@ -28,8 +28,7 @@ thread_local! {
 pub(crate) fn start_background_readers() -> io::Result<Runtime> {
     let lower_priority = || {
         IS_BACKGROUND_READER.set(true);
-        // On Linux this concerns only the calling thread.
-        let _ = rustix::process::nice(BACKGROUND_NICENESS);
+        chronik_platform::platform().lower_thread_priority(BACKGROUND_NICENESS);
     };
     let pool = Builder::new_current_thread().thread_name("reader").on_thread_start(lower_priority).build()?;
     BACKGROUND.set(Some(pool.handle().clone()));
@@ -72,7 +71,7 @@ mod tests {
     use crate::thread::event_loop;
 
     #[test]
-    #[cfg(target_os = "linux")]
+    #[cfg_attr(not(target_os = "linux"), ignore = "only Linux has a niceness for each thread")]
     fn only_reads_that_no_commit_waits_for_have_a_lower_priority() {
         let _readers = start_background_readers().unwrap();
         let niceness = || getpriority_process(None).unwrap();

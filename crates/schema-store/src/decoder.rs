@@ -21,7 +21,7 @@ const CACHED_MAX: usize = 32;
 /// Registries count their ids upwards, and stay far below this one.
 const PLAUSIBLE_ID_END: i32 = 1 << 24;
 /// The rules of decoding. Another number makes the nodes build their search indexes again.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// The registry cannot be read at present.
 #[derive(Clone, Copy)]

@@ -106,5 +106,5 @@ impl Drop for Admission {
 
 /// Lowers the priority of the calling thread.
 pub(crate) fn lower_priority() {
-    let _ = rustix::process::nice(NICENESS);
+    chronik_platform::platform().lower_thread_priority(NICENESS);
 }

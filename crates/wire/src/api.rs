@@ -60,9 +60,8 @@ macro_rules! apis {
     };
 }
 
-// Versions: what Apache Kafka 4.3 answers to ApiVersions on a client listener, except AddRaftVoter and the like, which stand
-// here only so that their numbers have names. Later schemas the codec knows (ApiVersions 5, InitProducerId 6,
-// TxnOffsetCommit 6, DeleteGroups 3) are not stable there.
+// Versions: what Apache Kafka 4.3 answers to ApiVersions on a client listener. Later schemas the codec knows (ApiVersions 5,
+// InitProducerId 6, TxnOffsetCommit 6, DeleteGroups 3) are not stable there.
 apis! {
     Produce = 0, 3..=13, flexible 9;
     Fetch = 1, 4..=18, flexible 12;
@@ -131,6 +130,11 @@ apis! {
     ShareAcknowledge = 79, 1..=2, flexible 0;
     AddRaftVoter = 80, 0..=1, flexible 0;
     RemoveRaftVoter = 81, 0..=0, flexible 0;
+    InitializeShareGroupState = 83, 0..=0, flexible 0;
+    ReadShareGroupState = 84, 0..=0, flexible 0;
+    WriteShareGroupState = 85, 0..=1, flexible 0;
+    DeleteShareGroupState = 86, 0..=0, flexible 0;
+    ReadShareGroupStateSummary = 87, 0..=1, flexible 0;
     StreamsGroupHeartbeat = 88, 0..=0, flexible 0;
     StreamsGroupDescribe = 89, 0..=0, flexible 0;
     DescribeShareGroupOffsets = 90, 0..=1, flexible 0;

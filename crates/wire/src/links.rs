@@ -219,13 +219,13 @@ pub enum Cause {
     Unknown = 0,
     /// The link reaches another cluster than that of its mirrors, or this cluster.
     OtherCluster = 1,
-    /// The source lacks topic ids, or this cluster lacks the level of links.
+    /// The source is too old, or this cluster lacks the level of links.
     Unsupported = 2,
     SourceGone = 3,
     Diverged = 4,
     /// The source refuses the login, or a right.
     Denied = 5,
-    /// A batch has an old format, or is damaged.
+    /// A batch is too large, or is damaged.
     Unreadable = 6,
     /// The leader of a mirror partition lacks the link in its configuration.
     NotConfigured = 7,

@@ -129,6 +129,9 @@ pub struct MemberReport {
     pub round_trips: Vec<RoundTrip>,
     #[prost(uint64, tag = "25")]
     pub election_timeout_ms: u64,
+    /// The sites that the answering node names with `replication_mode = "async"`, and has no link for.
+    #[prost(string, repeated, tag = "40")]
+    pub unlinked_sites: Vec<String>,
 }
 
 /// An unfenced node whose `wal` address cannot be reached.

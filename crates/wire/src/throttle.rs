@@ -28,6 +28,8 @@ fn first_version(api: ApiKey) -> Option<i16> {
     match api {
         Produce | SaslHandshake | SaslAuthenticate | WriteTxnMarkers | DescribeQuorum => None,
         CreateDelegationToken | RenewDelegationToken | ExpireDelegationToken | DescribeDelegationToken => None,
+        InitializeShareGroupState | WriteShareGroupState | DeleteShareGroupState => None,
+        ReadShareGroupState | ReadShareGroupStateSummary => None,
         Metadata | OffsetCommit | OffsetFetch => Some(3),
         ListOffsets | JoinGroup => Some(2),
         ApiVersions | DescribeGroups | FindCoordinator | Heartbeat | LeaveGroup | ListGroups | SyncGroup => Some(1),

@@ -83,7 +83,6 @@ macro_rules! apis {
             let decoded = match api {
                 ApiKey::Produce => decode_response::<messages::ProduceResponse>(frame, version).map(drop),
                 $(ApiKey::$name => decode_response::<messages::$response>(frame, version).map(drop),)*
-                other => panic!("{other} is not served, and answered"),
             };
             decoded.unwrap_or_else(|error| panic!("the answer to {api} {version} does not decode: {error}"));
         }
@@ -156,4 +155,15 @@ apis! {
     UnregisterBroker UnregisterBrokerRequest UnregisterBrokerResponse;
     UpdateFeatures UpdateFeaturesRequest UpdateFeaturesResponse;
     WriteTxnMarkers WriteTxnMarkersRequest WriteTxnMarkersResponse;
+    InitializeShareGroupState InitializeShareGroupStateRequest InitializeShareGroupStateResponse;
+    ReadShareGroupState ReadShareGroupStateRequest ReadShareGroupStateResponse;
+    WriteShareGroupState WriteShareGroupStateRequest WriteShareGroupStateResponse;
+    DeleteShareGroupState DeleteShareGroupStateRequest DeleteShareGroupStateResponse;
+    ReadShareGroupStateSummary ReadShareGroupStateSummaryRequest ReadShareGroupStateSummaryResponse;
+    CreateDelegationToken CreateDelegationTokenRequest CreateDelegationTokenResponse;
+    RenewDelegationToken RenewDelegationTokenRequest RenewDelegationTokenResponse;
+    ExpireDelegationToken ExpireDelegationTokenRequest ExpireDelegationTokenResponse;
+    DescribeDelegationToken DescribeDelegationTokenRequest DescribeDelegationTokenResponse;
+    AddRaftVoter AddRaftVoterRequest AddRaftVoterResponse;
+    RemoveRaftVoter RemoveRaftVoterRequest RemoveRaftVoterResponse;
 }

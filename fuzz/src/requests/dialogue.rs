@@ -137,6 +137,17 @@ pub(super) fn everything() -> Vec<u8> {
             CreateAcls: message!(CreateAclsRequest { creations: vec![Default::default()] });
             DeleteAcls: message!(DeleteAclsRequest { filters: vec![Default::default()] });
             DescribeAcls: message!(DescribeAclsRequest {});
+            InitializeShareGroupState: message!(InitializeShareGroupStateRequest { topics: vec![Default::default()] });
+            ReadShareGroupState: message!(ReadShareGroupStateRequest { topics: vec![Default::default()] });
+            WriteShareGroupState: message!(WriteShareGroupStateRequest { topics: vec![Default::default()] });
+            DeleteShareGroupState: message!(DeleteShareGroupStateRequest { topics: vec![Default::default()] });
+            ReadShareGroupStateSummary: message!(ReadShareGroupStateSummaryRequest { topics: vec![Default::default()] });
+            CreateDelegationToken: message!(CreateDelegationTokenRequest {});
+            RenewDelegationToken: message!(RenewDelegationTokenRequest {});
+            ExpireDelegationToken: message!(ExpireDelegationTokenRequest {});
+            DescribeDelegationToken: message!(DescribeDelegationTokenRequest {});
+            AddRaftVoter: message!(AddRaftVoterRequest {});
+            RemoveRaftVoter: message!(RemoveRaftVoterRequest {});
             OffsetCommit: commit_of(newest);
             OffsetFetch: fetch_offsets(newest);
             ListGroups: message!(ListGroupsRequest {});

@@ -11,7 +11,9 @@ HANDLER = re.compile(r"(?:serves!\(|Api \{\s*key: ApiKey::)(\w+)")
 def table():
     handlers = (pins.ROOT / "crates/kafka/src/api").rglob("*.rs")
     served = {"Produce", *(name for file in handlers for name in HANDLER.findall(file.read_text()))}
-    lines = ["\n## APIs\n\nKafka's APIs between brokers and controllers are not served.\n\n| key | API | versions |\n|---|---|---|\n"]
+    lines = [
+        "\n## APIs\n\nThese are the APIs of a Kafka 4.3 broker. Eleven of them [only refuse](#apis-that-only-refuse).\n\n| key | API | versions |\n|---|---|---|\n"
+    ]
     for name, key, first, last in VERSIONS.findall((pins.ROOT / "crates/wire/src/api.rs").read_text()):
         versions = first if first == last else f"{first} to {last}"
         lines.append(f"| {key} | {name} | {versions if name in served else 'not served'} |\n")

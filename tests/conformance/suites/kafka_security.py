@@ -25,7 +25,7 @@ SETTINGS = {}
 SUBSET = [
     "AclCommandTest.testProducerConsumerCliWithAdminAPI",
     "AlterUserScramCredentialsRequestTest.*",
-    "AuthorizerIntegrationTest.testAuthorizationWithTopicNotExisting",
+    "AuthorizerIntegrationTest.testAuthorizationWithTopic*Existing",
     "AuthorizerIntegrationTest.testProduceWith*",
     "ClientQuotasRequestTest.*",
 ]

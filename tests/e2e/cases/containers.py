@@ -6,7 +6,8 @@ import urllib.request
 
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
-from harness.containers import ROOT, Container, Containers, Image, PublishedPort, documents
+from harness.compose import Compose, one_record, serves_the_host
+from harness.containers import ROOT, Containers, Image
 from harness.context import equal, eventually
 from harness.flow import read_all
 from harness.installation import Installation
@@ -19,13 +20,23 @@ from harness.registry import breadth, case, needs
 
 @case(only_chronik=True)
 def compose_one_node(cx):
-    compose(cx, "compose.yaml")
+    engine, topic = compose(cx, "compose.yaml", [9092])
+    engine.shell("chronik", "chronik-server cluster status")
+    engine.move("client", 2)
+    engine.run("client", command=["consume", topic, "--exit", "--bootstrap-server", "chronik:9092"])
+    equal((engine.wait("client"), engine.log("client")), (0, "a record\n"))
+
+
+@case(only_chronik=True)
+def compose_advertises_the_name_of_the_shell(cx):
+    engine = Compose(cx, (ROOT / "compose.yaml").read_text(), {"CHRONIK_ADVERTISE": "127.0.0.1"}).up().engine
+    assert engine.shell("chronik", "kafka-broker-api-versions -b localhost:19092").startswith("127.0.0.1:9092 ")
 
 
 @breadth
 @case(nodes=3, only_chronik=True)
 def compose_three_nodes(cx):
-    compose(cx, "packaging/compose-three-nodes.yaml")
+    compose(cx, "packaging/compose-three-nodes.yaml", [9092, 9093, 9094])
 
 
 @breadth
@@ -248,56 +259,21 @@ def wait_for_copies(cx, installation, topic, copies):
     eventually(lambda: status(health) == 200, "the cluster is healthy", timeout_s=60)
 
 
-def compose(cx, file):
-    """Starts every service of the file, with its ports at this machine, and sends a record through them."""
-    (content,) = documents((ROOT / file).read_text())
-    services = content["services"]
-    published = {}
-    containers = {}
-    image = Image()
-    for name, service in services.items():
+def compose(cx, file, ports):
+    """Starts the file, and sends a record through its published ports. Returns the engine and the topic."""
+    project = Compose(cx, (ROOT / file).read_text()).up()
+    for name, service in project.services.items():
         (volume,) = service["volumes"]
-        equal(volume.partition(":")[2], image.volume, f"{name}: where the volume is")
-        environment = service["environment"]
-        if isinstance(environment, list):
-            # Names alone: handed on from a shell that does not have them.
-            assert not any("=" in variable for variable in environment), environment
-            environment = {}
-        variables = {**image.environment, **{variable: str(value) for variable, value in environment.items()}}
-        containers[name] = Container([*image.entrypoint, *service["command"]], variables, image.volume)
-        published[name] = [tuple(map(int, port.split(":"))) for port in service["ports"]]
-    bootstrap = [f"localhost:{outside}" for ports in published.values() for outside, inside in ports if inside == 9092]
-    machines = network(cx, list(containers), ",".join(bootstrap))
-    hosts = "".join(f"{address} {name}\n" for name, address in machines.addresses.items())
-    for name, container in containers.items():
-        machines.start(name, container, hosts)
-        for outside, inside in published[name]:
-            PublishedPort(outside, (machines.addresses[name], inside))
-    for name in containers:
-        port = next(outside for outside, inside in published[name] if inside == 6092)
-        wait_until_ready(f"http://localhost:{port}/readyz")
-    one_record(cx)
+        equal(volume.partition(":")[2], project.engine.image.volume, f"{name}: where the volume is")
+        (http,) = [port.partition(":")[0] for port in service["ports"] if port.endswith(":6092")]
+        wait_until_ready(f"http://localhost:{http}/readyz")
+    return project.engine, serves_the_host(cx, project.engine, *ports)
 
 
 def network(cx, names, bootstrap):
     """Containers, none of them started yet, as what the clients of this case talk to."""
     machines = cx.use_cluster(Containers(cx.directory, names, bootstrap=bootstrap))
     return cx.use(machines)
-
-
-def one_record(cx):
-    """Produces a record to a new topic that is on all nodes, and consumes it. The topic."""
-    topic = cx.topic(partitions=3)
-    failed = []
-    producer = cx.producer(acks="all")
-    producer.produce(topic, "a record", on_delivery=lambda error, _: error and failed.append(error))
-    equal((producer.flush(60), failed), (0, []), "records that were not acknowledged")
-    consumer = cx.consumer()
-    consumer.subscribe([topic])
-    read = eventually(lambda: consumer.poll(1), "a record is read", timeout_s=60)
-    equal((read.error(), read.value()), (None, b"a record"))
-    consumer.close()
-    return topic
 
 
 def start_pod(machines, release, pod):

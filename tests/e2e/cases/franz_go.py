@@ -24,6 +24,7 @@ for name in (
     "commits",
     "list-transitions",
     "admin",
+    "version",
     "delete-records",
     "errors",
     "regex",

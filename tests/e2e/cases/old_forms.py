@@ -103,6 +103,15 @@ def a_cluster_keeps_the_formats_of_an_earlier_version(cx):
     assert "limits this node to level 5" in limited.log_tail(), limited.log_tail()
 
 
+@case(only_chronik=True)
+def asynchronous_sites_without_links_do_not_look_like_a_copy(cx):
+    node = cx.use(cx.new_broker("broker"))
+    node.tables["cluster.datacenters"] = {"local": "west", "remotes": ["east"], "replication_mode": "async"}
+    node.start()
+    eventually(lambda: "copies NOTHING from east" in node.log_path.read_text(), "the start card names the site")
+    assert "has no link for east: nothing is copied" in commands.run(cx, "cluster", "status").out
+
+
 def with_flags(node, *flags):
     """Adds flags to the next starts of a node, in the place of those that were added before."""
     node._command = lambda: [*type(node)._command(node), *flags]

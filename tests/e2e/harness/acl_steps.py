@@ -6,6 +6,7 @@ from harness.acls import (
     ALTER_CONFIGS,
     CLUSTER_ACTION,
     CREATE,
+    CREATE_TOKENS,
     DELETE,
     DENIED,
     DESCRIBE,
@@ -15,12 +16,14 @@ from harness.acls import (
     READ,
     TOPIC,
     TRANSACTIONAL_ID,
+    USER,
     WRITE,
     Right,
 )
 
 # They need no right, and tell nothing about topics, groups or transactions.
 OPEN = {"ApiVersions", "SaslHandshake", "SaslAuthenticate", "GetTelemetrySubscriptions", "PushTelemetry"}
+OPEN |= {f"{verb}DelegationToken" for verb in ("Renew", "Expire", "Describe")}
 # The tagged field of `chronik-server cluster`, with the command that only reports.
 CLUSTER_COMMAND = {"Tags": {10_010: b""}}
 UNKNOWN_TOPIC, UNKNOWN_MEMBER = 3, 25
@@ -38,6 +41,10 @@ class Step:
     def __init__(self, api, body, *rights, versions="0+", reveals=None, then=(), error=None, or_operation=None):
         self.api, self.body, self.rights, self.versions = api, body, rights, versions
         self.reveals, self.then, self.error, self.or_operation = reveals, set(then), error, or_operation
+
+    def senders(self, users):
+        """Returns the users whose rights decide. A request for a token without a login is refused before any ACL is read."""
+        return [user for user in users if self.api != "CreateDelegationToken" or user.principal != "User:ANONYMOUS"]
 
     def errors_without(self, right):
         return set() if self.reveals and right == self.rights[-1] else {self.error or DENIED[right.resource_type]}
@@ -66,7 +73,7 @@ class Names:
 
 def steps(names):
     """Returns all steps, in an order in which each can succeed."""
-    parts = (records, classic_groups, newer_groups, share_offsets, transactions, offsets, configs, cluster, security, topics)
+    parts = (records, classic_groups, newer_groups, share_offsets, transactions, offsets, configs, cluster, security, disabled, topics)
     return [step for part in parts for step in part(names)]
 
 
@@ -179,6 +186,8 @@ def configs(n):
         yield Step("IncrementalAlterConfigs", changed, right(ALTER_CONFIGS))
         # Kafka refuses to drop the cluster's `min.insync.replicas`.
         yield Step("AlterConfigs", changed, right(ALTER_CONFIGS), then=[40] * (resource_type == 4))
+    yield Step("DescribeConfigs", {"Resources": [{"ResourceType": 8, "ResourceName": "1"}]}, Right(DESCRIBE_CONFIGS))
+    yield Step("IncrementalAlterConfigs", acls.config(8, "1", "root", "INFO"), Right(ALTER_CONFIGS))
     yield Step("ListConfigResources", {}, Right(DESCRIBE_CONFIGS))
 
 
@@ -212,6 +221,18 @@ def security(n):
     quota = {"Entity": [{"EntityType": "user", "EntityName": user}], "Ops": [{"Key": "producer_byte_rate", "Value": 9}]}
     yield Step("AlterClientQuotas", {"Entries": [quota]}, Right(ALTER_CONFIGS))
     yield Step("DescribeClientQuotas", {}, Right(DESCRIBE_CONFIGS))
+
+
+def disabled(n):
+    """The functions that are off. Their rights are checked first."""
+    yield Step("CreateDelegationToken", {}, then=[61])
+    owner = {"OwnerPrincipalType": "User", "OwnerPrincipalName": f"{n.prefix}-user"}
+    yield Step("CreateDelegationToken", owner, Right(CREATE_TOKENS, USER, f"User:{n.prefix}-user"), versions="3+", then=[61])
+    for verb in ("Add", "Remove"):
+        yield Step(f"{verb}RaftVoter", {"VoterId": 9}, Right(ALTER), then=[35])
+    state = {"GroupId": n.group, "Topics": [{"TopicId": n.topic_id, "Partitions": [{}]}]}
+    for api in [*(f"{verb}ShareGroupState" for verb in ("Initialize", "Read", "Write", "Delete")), "ReadShareGroupStateSummary"]:
+        yield Step(api, state, Right(CLUSTER_ACTION), then=[35])
 
 
 def topics(n):

@@ -59,8 +59,8 @@ class Walk:
     def without_rights(self, users):
         """Each request is refused, changes nothing, and gets the same answer as for resources that do not exist."""
         before = self.state()
-        for user in users:
-            for step, twin in self.twins.items():
+        for step, twin in self.twins.items():
+            for user in step.senders(users):
                 for version in self.versions(step) if step.rights else []:
                     response = self.refused(user, step, step.rights[0], version)
                     self.check_reveals_nothing(step, response)
@@ -71,7 +71,8 @@ class Walk:
     def with_rights(self, users):
         """Each right is necessary, whatever else is allowed on its resource, and together they suffice."""
         for number, step in enumerate(self.twins):
-            user, versions = users[number % len(users)], self.versions(step)
+            senders = step.senders(users)
+            user, versions = senders[number % len(senders)], self.versions(step)
             for missing in step.rights:
                 sufficient = {missing.operation, step.or_operation, *IMPLIED_BY.get(missing.operation, ())}
                 others = [missing._replace(operation=other) for other in range(3, 13) if other not in sufficient]

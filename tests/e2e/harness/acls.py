@@ -12,8 +12,9 @@ from harness.security import ADMIN, password_of, start_secured
 
 TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID = range(2, 6)
 READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT = range(3, 13)
+USER, CREATE_TOKENS = 7, 13
 ANY, ALL, LITERAL, PREFIXED, DENY, ALLOW = 1, 2, 3, 4, 2, 3
-DENIED = {TOPIC: 29, GROUP: 30, CLUSTER: 31, TRANSACTIONAL_ID: 53}
+DENIED = {TOPIC: 29, GROUP: 30, CLUSTER: 31, TRANSACTIONAL_ID: 53, USER: 65}
 # Another node is the leader or the coordinator, or this one is not ready.
 RETRIABLE = {5, 6, 7, 14, 15, 16, 19, 41, 51, 78}
 EVERY_ACL = {"ResourceTypeFilter": ANY, "PatternTypeFilter": ANY, "Operation": ANY, "PermissionType": ANY}

@@ -8,6 +8,7 @@ import shlex
 import socket
 import subprocess
 import threading
+import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -88,8 +89,9 @@ class Image:
 
     def __init__(self):
         text = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2]
-        lines = dict(re.findall(r"^(ENTRYPOINT|ENV|VOLUME) (.+)$", text, re.MULTILINE))
+        lines = dict(re.findall(r"^(ENTRYPOINT|CMD|ENV|VOLUME) (.+)$", text, re.MULTILINE))
         self.entrypoint = json.loads(lines["ENTRYPOINT"])
+        self.command = json.loads(lines["CMD"])
         self.environment = dict(word.split("=", 1) for word in shlex.split(lines["ENV"]))
         self.volume = lines["VOLUME"]
 
@@ -97,8 +99,8 @@ class Image:
 class PublishedPort:
     """A port of this machine that leads to one of a container, as `ports` of a compose file asks for."""
 
-    def __init__(self, port, target):
-        self.target = target
+    def __init__(self, port, target, delay_s=0):
+        self.target, self.delay_s = target, delay_s
         self.listener = socket.create_server(("127.0.0.1", port))
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -111,13 +113,15 @@ class PublishedPort:
                 client.close()
                 continue
             for source, sink in ((client, server), (server, client)):
-                threading.Thread(target=forward, args=(source, sink), daemon=True).start()
+                threading.Thread(target=forward, args=(source, sink, self.delay_s), daemon=True).start()
 
 
-def forward(source, sink):
+def forward(source, sink, delay_s=0):
     """Copies bytes until either side closes the connection, then closes both."""
     try:
         while data := source.recv(1 << 16):
+            if delay_s:
+                time.sleep(delay_s)
             sink.sendall(data)
     except OSError:
         pass

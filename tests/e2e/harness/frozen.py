@@ -69,7 +69,8 @@ class HangingDisk:
 
 def let_go_below(directory):
     """Whatever a case that was ended has left mounted."""
-    for line in Path("/proc/mounts").read_text().splitlines():
+    mounts = Path("/proc/mounts")
+    for line in mounts.read_text().splitlines() if mounts.exists() else []:
         mounted = line.split()[1]
         if mounted.startswith(f"{directory}/"):
             subprocess.run(["fsfreeze", "--unfreeze", mounted], capture_output=True, check=False)

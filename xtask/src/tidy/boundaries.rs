@@ -33,6 +33,11 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         "state decides and does nothing",
     ),
     (
+        "chronik-platform",
+        &["tokio", "chronik-state", "chronik-wire"],
+        "platform knows the system, and no part of Kafka",
+    ),
+    (
         "chronik-disk",
         &["tokio", "mio", "socket2", "chronik-log", "chronik-wire"],
         "disk knows no format and no network",
@@ -126,6 +131,19 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
     ("crates/schema/src/", &["std::fs", "std::net", "std::time"], &[], "a schema reaches only its references"),
     ("crates/schema-registry/src/", &["std::fs", "std::net", "std::time"], &[], "records and time are arguments"),
     ("crates/wire/src/", &["std::fs", "std::net"], &[], "wire knows no sockets and files"),
+    (
+        "crates/",
+        &["target_os", "os::linux", "libc::", "\"/proc", "\"/sys/", "epoll::", "Interest::PRIORITY", "process::nice"],
+        &[
+            "crates/platform/",
+            "crates/disk/",
+            "crates/kafka/src/net/end_of_stream.rs",
+            "crates/cli/tests/",
+            "crates/log/tests/",
+            "crates/sim/examples/",
+        ],
+        "a call that only Linux has needs a portable side in chronik-platform",
+    ),
     ("crates/", &["hyper::", "http_body_util::"], &["crates/admin/src/"], "one crate speaks HTTP"),
     ("crates/admin/src/", &["std::fs", "std::env", "std::process"], &[], "admin looks at the node and at nothing else"),
     (
@@ -268,6 +286,12 @@ mod tests {
         }
         assert_eq!(SERVER.last(), Some(&"node"));
         assert_eq!(edges("cli", &["toml"]), [""; 0]);
+    }
+
+    #[test]
+    fn only_the_seam_may_read_proc() {
+        let findings = |file| forbidden_words(&word_rules(), file, "read(\"/proc/self/stat\")").len();
+        assert_eq!((findings("crates/cli/src/a.rs"), findings("crates/platform/src/linux.rs")), (1, 0));
     }
 
     #[test]

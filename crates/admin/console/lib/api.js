@@ -5,6 +5,9 @@ import { queryString } from "./route.js";
 /** @import { Query } from "./route.js" */
 /** @typedef {{ query?: Query, body?: unknown, signal?: AbortSignal }} Options A body that is a string is JSON already. */
 
+/** The address of the node, with the path of a proxy. */
+export const NODE_URL = location.origin + new URL("..", location.href).pathname.slice(0, -1);
+
 /** Is dispatched on `window` when the node no longer accepts the login. */
 export const SESSION_ENDED = "sessionended";
 
@@ -82,7 +85,7 @@ async function send(method, target, { query = {}, body, signal } = {}) {
   // With this header a 401 has no challenge, for which the browser would open a dialog of its own.
   const headers = { "X-Requested-With": "chronik-console", ...(body !== undefined && { "Content-Type": "application/json" }) };
   const text = typeof body === "string" ? body : JSON.stringify(body);
-  const response = await fetch(target + queryString(query), { method, headers, signal, body: text }).catch(() => {
+  const response = await fetch(NODE_URL + target + queryString(query), { method, headers, signal, body: text }).catch(() => {
     throw new Problem({
       title: "The node does not answer",
       fix: "Check that it runs and can be reached, or open the console of another node.",

@@ -7,6 +7,13 @@
 
 const INDENT_LEVELS_MAX = 32;
 const PATH_LENGTH_MAX = 1000;
+const ESCAPES = /\\r\\n|\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\u[\da-fA-F]{4}|\\./g;
+const STAYS_ESCAPED = /["\\\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029\ufffd]/u;
+const WHITE_SPACE = new Map([
+  ["\\r\\n", "\n"],
+  ["\\n", "\n"],
+  ["\\t", "\t"],
+]);
 
 /**
  * Returns the tokens of a text that is JSON, or that is its beginning. They end before the first other character.
@@ -83,6 +90,18 @@ export function fields(text, limit) {
  */
 export function unquoted(source) {
   return isJson(source) ? JSON.parse(source) : source.slice(1, -1);
+}
+
+/**
+ * Returns a piece of JSON with letters, line ends and tabs in the place of their escapes. A search finds that text, because
+ * `crates/query/src/legible.rs` has the same rule.
+ * @param {string} source
+ */
+export function unescaped(source) {
+  return source.replace(ESCAPES, (written) => {
+    const character = unquoted(`"${written}"`);
+    return WHITE_SPACE.get(written) ?? (STAYS_ESCAPED.test(character) ? written : character);
+  });
 }
 
 /** @param {string} text */

@@ -1,10 +1,10 @@
 // The login page. The address stays as it is, so that a shared link opens after the login.
 
 import { useEffect, useState } from "preact/hooks";
-import { call } from "../lib/api.js";
+import { call, NODE_URL } from "../lib/api.js";
 import { html } from "../lib/html.js";
 import { useAction, useForm } from "../lib/resource.js";
-import { queryString } from "../lib/route.js";
+import { queryString, useRoute } from "../lib/route.js";
 import { SESSION_PATH } from "../lib/session.js";
 import { Button, Field } from "../ui/controls.js";
 import { Notice, ProblemNotice } from "../ui/page.js";
@@ -29,7 +29,9 @@ export function Login({ methods, hasEnded, onLogin }) {
     run(() => call("POST", SESSION_PATH, { body: values }).then(onLogin));
   };
   const [hasPassword, hasOidc] = [methods.includes("password"), methods.includes("oidc")];
-  const oidcStart = `${SESSION_PATH}/oidc${queryString({ next: location.pathname + location.hash })}`;
+  // A link that is opened on this page changes the address to return to.
+  useRoute();
+  const oidcStart = `${NODE_URL}${SESSION_PATH}/oidc${queryString({ next: location.pathname + location.hash })}`;
   return html`<${Gate} title="Log in to Chronik">
     ${hasEnded && !problem && html`<${Notice} tone="info" title="Your session has ended"><p>Log in again to continue on the same page.</p><//>`}
     ${oidcError && html`<${Notice} tone="bad" title="Single sign-on failed"><p>${oidcError}</p><//>`}

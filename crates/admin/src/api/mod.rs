@@ -65,11 +65,17 @@ pub fn routes() -> impl Iterator<Item = &'static Route> {
     TABLE.iter().copied().flatten()
 }
 
+/// Returns whether the route reads records by a search.
+pub(crate) fn is_search(route: &Route) -> bool {
+    search::ROUTES.iter().chain(elastic::ROUTES).any(|it| (it.method, it.pattern) == (route.method, route.pattern))
+}
+
 /// Returns none if the path is not one of the API's on this port.
 pub(crate) fn find(surface: Surface, method: &Method, path: &str) -> Option<(Found, Dialect)> {
     let is_served = |route: &&Route| match surface {
         Surface::Whole => route.pattern != "/",
         Surface::SchemaRegistry => dialect_of(route.pattern) == Dialect::SchemaRegistry,
+        Surface::Search => is_search(route) && route.effect != Effect::Changes,
         Surface::Metrics => false,
     };
     let mut fitting: Vec<_> =

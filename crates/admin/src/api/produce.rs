@@ -152,7 +152,7 @@ fn too_large(detail: String) -> Problem {
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "RECORD_LIST_TOO_LARGE", detail).fix("send fewer or smaller records")
 }
 
-async fn bytes(request: &Request, text: &str) -> Result<Vec<u8>, Problem> {
+pub(super) async fn bytes(request: &Request, text: &str) -> Result<Vec<u8>, Problem> {
     let invalid =
         |why: &dyn std::fmt::Display| Problem::bad_request(format!("a key or value is invalid: {why}")).fix(FORMS);
     if !text.starts_with('{') {
@@ -212,6 +212,6 @@ async fn send(
     Ok((producer.acknowledged().iter().map(|(partition, done)| (*partition, done.first_offset)).collect(), sent))
 }
 
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
+pub(super) fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::deserialize(deserializer).map(Some)
 }

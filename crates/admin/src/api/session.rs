@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{Answer, Problem, Request, Route, response, route};
 use crate::admission::Admission;
 use crate::cookies::Cookie;
+use crate::prefix;
 
 pub(super) const ROUTES: &[Route] = &[
     route!(GET "/api/v1/session", Open, describe),
@@ -21,7 +22,6 @@ pub(super) const ROUTES: &[Route] = &[
 ];
 
 const CALLBACK: &str = "/api/v1/session/oidc/callback";
-const CONSOLE: &str = "/console/";
 /// The time for a login at the identity provider.
 const ATTEMPT_MS: i64 = 600_000;
 /// Keeps the cookie of an attempt below the 4 KiB that browsers store.
@@ -75,10 +75,11 @@ async fn start_oidc(request: Request) -> Result<Answer, Problem> {
         Ok(url) => url,
         Err(why) => return Ok(failed(&request, &OidcFailure("OIDC_PROVIDER", why))),
     };
+    let console = console_path(admission);
     let is_own = |next: &&str| {
-        next.starts_with(CONSOLE) && next.len() <= NEXT_BYTES_MAX && next.bytes().all(|byte| byte.is_ascii_graphic())
+        next.starts_with(&console) && next.len() <= NEXT_BYTES_MAX && next.bytes().all(|byte| byte.is_ascii_graphic())
     };
-    let next = request.query("next").filter(is_own).unwrap_or(CONSOLE).to_owned();
+    let next = request.query("next").filter(is_own).unwrap_or(&console).to_owned();
     let Attempt { state, nonce, verifier } = attempt;
     let stored = StoredAttempt { state, nonce, verifier, next, expiry_unix_ms: now_ms() + ATTEMPT_MS };
     let mut answer = response::redirect(&url);
@@ -104,7 +105,7 @@ async fn finish_oidc(request: Request) -> Result<Answer, Problem> {
             answer.headers_mut().append(SET_COOKIE, cookies.start_session(&mut identity));
             answer
         }
-        Ok(None) => to_login_page("OIDC_TOKEN"),
+        Ok(None) => to_login_page(&request, "OIDC_TOKEN"),
         Err(failure) => failed(&request, &failure),
     };
     answer.headers_mut().append(SET_COOKIE, cookies.remove(Cookie::Login));
@@ -133,11 +134,15 @@ async fn redeem(request: &Request, attempt: &Attempt) -> Result<Option<HttpIdent
 
 fn failed(request: &Request, OidcFailure(code, why): &OidcFailure) -> Answer {
     request.gateway().authenticator().report_http_failure(request.caller().address, "OIDC", None, why);
-    to_login_page(code)
+    to_login_page(request, code)
 }
 
-fn to_login_page(code: &str) -> Answer {
-    response::redirect(&format!("{CONSOLE}?login_error={code}"))
+fn to_login_page(request: &Request, code: &str) -> Answer {
+    response::redirect(&format!("{}?login_error={code}", console_path(&request.admission)))
+}
+
+fn console_path(admission: &Admission) -> String {
+    format!("{}/console/", prefix::split(&admission.origin).1)
 }
 
 fn no_provider() -> Problem {

@@ -1,10 +1,12 @@
 //! Copies the records of one partition that no earlier backup has.
 
 use bytes::Bytes;
+use chronik_operations::samples::Sample;
 use chronik_state::backup::{end_of_backup, reusable_chunks};
 use chronik_tier::backup::{CHUNK_BYTES, Chunk, ChunkWriter, Inventory, LastBatch, Partition, Repository, Topic};
 
-use super::source::Source;
+use super::identity;
+use super::source::{Naming, Source};
 use crate::budget::{Budget, Memory};
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
@@ -27,6 +29,8 @@ pub(super) struct PartitionCopy<'a> {
     pub(super) source: Source<'a>,
     pub(super) partition: Partition,
     pub(super) estimated_bytes: u64,
+    /// The last records before the copy, if the topic has no ID.
+    sample: Option<Sample>,
     destination: &'a Destination<'a>,
     writer: ChunkWriter,
     /// The rest of the last response.
@@ -45,6 +49,7 @@ impl<'a> PartitionCopy<'a> {
         destination: &'a Destination<'a>,
     ) -> Result<Self, Error> {
         let Partition { start_offset, end_offset, .. } = source.topic.partitions[source.index as usize];
+        let sample = identity::sample(source).await?;
         let saved = earlier.and_then(|topic| topic.partitions.get(source.index as usize)).into_iter();
         let stored: Vec<_> =
             saved.flat_map(|saved| &saved.chunks).filter(|chunk| destination.has(source, chunk)).cloned().collect();
@@ -52,8 +57,10 @@ impl<'a> PartitionCopy<'a> {
         let is_compacted = source.topic.is_compacted() || earlier.is_some_and(Topic::is_compacted);
         let mut chunks = stored[reusable_chunks(&ranges, &(start_offset..end_offset), is_compacted)].to_vec();
         chunks.pop_if(|last| last.size_bytes < REUSED_BYTES_MIN && last.end_offset < end_offset);
+        // A later topic of the same name may well repeat a message that has no timestamp.
+        let is_ambiguous = |chunk: &Chunk| source.naming == Naming::NameOnly && chunk.max_timestamp_ms <= 0;
         while let Some(last) = chunks.last()
-            && source.has_replaced(last.last_batch).await?
+            && (is_ambiguous(last) || source.has_replaced(last.last_batch).await?)
         {
             chunks.pop();
         }
@@ -65,6 +72,7 @@ impl<'a> PartitionCopy<'a> {
             last_batch: chunks.last().map(|last| last.last_batch),
             partition: Partition { start_offset, end_offset, chunks },
             estimated_bytes,
+            sample,
             destination,
             writer: ChunkWriter::new(next_offset),
             fetched: Bytes::new(),
@@ -91,6 +99,12 @@ impl<'a> PartitionCopy<'a> {
         // It would keep the whole response in memory until all partitions are copied.
         (self.fetched, self.memory) = (Bytes::new(), None);
         Ok(self)
+    }
+
+    /// Returns `None` if the topic was fetched by its name, and is gone. The records may then be those of a later topic.
+    pub(super) async fn confirm(self) -> Result<Option<Self>, Error> {
+        let is_confirmed = identity::is_confirmed(self.source, self.sample.as_ref()).await?;
+        Ok(is_confirmed.then_some(self))
     }
 
     async fn read_chunk(&mut self) -> Result<Option<(Chunk, Bytes)>, Error> {
@@ -123,7 +137,7 @@ impl<'a> PartitionCopy<'a> {
         if let Some(last) = self.last_batch.filter(|last| !is_compacted && Some(last.leader_epoch) != epoch)
             && self.source.has_replaced(last).await?
         {
-            return Err(self.truncated());
+            return Err(self.source.truncated());
         }
         self.partition.end_offset = end_of_backup(self.partition.end_offset, fetched.high_watermark, is_compacted);
         self.allowed_bytes = self.allowed_bytes.saturating_sub(fetched.records.len() as u64);
@@ -135,7 +149,7 @@ impl<'a> PartitionCopy<'a> {
     async fn skip_deleted_records(&mut self) -> Result<(), Error> {
         let start_offset = self.source.start_offset().await?;
         if start_offset <= self.writer.next_offset() {
-            return Err(self.truncated());
+            return Err(self.source.truncated());
         }
         let name = self.source.name();
         self.destination.observer.remark(&format!(
@@ -145,10 +159,6 @@ impl<'a> PartitionCopy<'a> {
             Partition { start_offset, end_offset: self.partition.end_offset.max(start_offset), chunks: Vec::new() };
         self.writer = ChunkWriter::new(start_offset);
         Ok(())
-    }
-
-    fn truncated(&self) -> Error {
-        Error::Truncated { partition: self.source.name() }
     }
 }
 

@@ -2,12 +2,15 @@
 
 mod copy;
 mod hidden;
+mod identity;
 mod point;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_client::Cluster;
+use chronik_client::{ApiKey, Cluster};
+use chronik_operations::old_kafka::{FETCH_BY_ID, serves};
+use chronik_state::link::derived_id;
 use chronik_tier::backup::{BackupError, CHUNK_BYTES, Inventory, Manifest, Purpose, Repository, Topic};
 use chronik_units::text::harmless;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -20,7 +23,7 @@ use super::progress::{Observer, Progress};
 use super::schemas::is_registry;
 use crate::error::Error;
 use copy::{Destination, PartitionCopy};
-use source::Source;
+use source::{Naming, Source};
 
 /// The result of [`run`].
 pub enum Outcome {
@@ -47,7 +50,7 @@ async fn create(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Outcome, Error> {
-    let mut manifest = point::take(&options.transfer, cluster).await?;
+    let mut manifest = point::take(&options.transfer, cluster, observer).await?;
     let (earlier, inventory) = match options.full {
         true => (BTreeMap::new(), Inventory::new()),
         false => (earlier_topics(repository, &manifest, observer).await?, repository.inventory().await?),
@@ -57,9 +60,13 @@ async fn create(
     // Each sample of a tiered partition costs a request to the store, and only a dry run has to be exact.
     let samples = if options.transfer.dry_run { 4 } else { 1 };
     let destination = Destination { repository, inventory, budget, samples, progress: Progress::default(), observer };
-    let sources = topics
-        .iter()
-        .flat_map(|topic| (0..topic.partitions.len() as i32).map(move |index| Source { cluster, topic, index }));
+    let with_id = if serves(cluster, ApiKey::Fetch, FETCH_BY_ID).await? { Naming::Id } else { Naming::Name };
+    let cluster_id = manifest.summary.cluster_id.clone();
+    let sources = topics.iter().flat_map(|topic| {
+        let lacks_id = topic.id == derived_id(&cluster_id, &topic.name).to_string();
+        let naming = if lacks_id { Naming::NameOnly } else { with_id };
+        (0..topic.partitions.len() as i32).map(move |index| Source { cluster, topic, index, naming })
+    });
     let plans = stream::iter(sources).map(|source| {
         source.unless_deleted(Box::pin(PartitionCopy::plan(source, earlier.get(&source.topic.id), &destination)))
     });
@@ -84,7 +91,9 @@ async fn create(
         Ok::<_, Error>(copied)
     };
     let copied = destination.progress.during(observer, Box::pin(work)).await?;
-    complete(&mut manifest, copied.into_iter().flatten().collect(), observer);
+    let checks = stream::iter(copied.into_iter().flatten()).map(|copy| Box::pin(PartitionCopy::confirm(copy)));
+    let confirmed: Vec<Option<PartitionCopy>> = checks.buffer_unordered(parallel).try_collect().await?;
+    complete(&mut manifest, confirmed.into_iter().flatten().collect(), observer);
     repository.commit(&manifest).await?;
     Ok(Outcome::Created { reused_bytes: reused_bytes(&manifest, &destination.inventory), manifest })
 }
@@ -99,7 +108,8 @@ fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
     chunks.filter(|(key, bytes)| inventory.get(key) == Some(bytes)).map(|(_, bytes)| bytes).sum()
 }
 
-/// Returns the newest saved state of each topic by its ID. A topic that was deleted and created again has another ID.
+/// Returns the newest saved state of each topic by its ID. A topic that was deleted and created again has another ID, or
+/// other batches.
 async fn earlier_topics(
     repository: &Repository,
     new: &Manifest,

@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::{DescribeQuorumRequest, ListTransactionsRequest};
-use chronik_client::{Cluster, OffsetQuery, To, Topics, Versions, leader_silence, message};
+use chronik_client::{ApiKey, Cluster, OffsetQuery, To, Topics, Versions, leader_silence, message};
 use chronik_operations::acls::read_acls;
 use chronik_operations::groups::{self, Wanted};
+use chronik_operations::old_kafka::predates;
 use chronik_operations::quotas::read_quotas;
 use chronik_operations::topics::named::select;
 use chronik_operations::{ask_coordinators, check, if_served, offsets};
 use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::link::id_or_derived;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
 use chronik_tier::backup::{Contents, Manifest, Partition, Summary, Topic};
@@ -20,16 +22,22 @@ use chronik_units::time::rfc3339;
 
 use crate::error::Error;
 use crate::options::{Part, TransferOptions};
+use crate::progress::Observer;
 use crate::requests::{not_yet, patiently};
 use crate::{access, configs, schemas};
 
-pub(super) async fn take(options: &TransferOptions, cluster: &Cluster) -> Result<Manifest, Error> {
+pub(super) async fn take(
+    options: &TransferOptions,
+    cluster: &Cluster,
+    observer: &dyn Observer,
+) -> Result<Manifest, Error> {
     if is_read_only_follower(cluster).await? {
         return Err(Error::ReadOnlyFollower);
     }
     if let Some((_, error)) = select(cluster, &options.topics).await?.missing.pop() {
         return Err(error.into());
     }
+    let unlisted = unlisted_parts(options, cluster, observer).await?;
     let point_ms = now_ms();
     // A topic that is deleted meanwhile makes this start again.
     let (contents, lacks) = patiently(cluster, async || contents(options, cluster).await).await?;
@@ -40,12 +48,35 @@ pub(super) async fn take(options: &TransferOptions, cluster: &Cluster) -> Result
         point_ms,
         cluster_id: cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
         selection: sorted(options.topics.iter().cloned().collect()),
-        skipped: sorted(options.skip.iter().map(|part| part.name().to_owned()).collect()),
+        skipped: sorted(options.skip.iter().chain(&unlisted).map(|part| part.name().to_owned()).collect()),
         lacks,
         topics: 0,
         size_bytes: 0,
     };
     Ok(Manifest { summary, contents })
+}
+
+/// Returns the wanted parts that an old Kafka keeps in ZooKeeper, and has no API for.
+async fn unlisted_parts(
+    options: &TransferOptions,
+    cluster: &Cluster,
+    observer: &dyn Observer,
+) -> Result<Vec<Part>, Error> {
+    let mut unlisted = Vec::new();
+    for (part, api, since) in [
+        (Part::Quotas, ApiKey::DescribeClientQuotas, "2.6"),
+        (Part::Users, ApiKey::DescribeUserScramCredentials, "2.7"),
+    ] {
+        if !options.skip.contains(&part) && predates(cluster, api).await? {
+            observer.remark(&format!(
+                "warning: the backup skips the {}, because Kafka lists them only from {since} on; if kafka-configs.sh shows \
+                 any, create them again after a restore",
+                part.name()
+            ));
+            unlisted.push(part);
+        }
+    }
+    Ok(unlisted)
 }
 
 /// Such a node advertises itself as the only broker and the leader of all partitions, however far it is behind.
@@ -97,6 +128,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
     let names: Vec<&str> = chosen.iter().map(|topic| topic.name.as_str()).collect();
     let starts = offsets(cluster, chosen, OffsetQuery::EARLIEST).await?;
     let ends = offsets(cluster, chosen, OffsetQuery::LATEST).await?;
+    let cluster_id = cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default();
     let mut topics = Vec::new();
     for (topic, configs) in chosen.iter().zip(configs::describe(cluster, configs::TOPIC, &names).await?) {
         let name = topic.name.clone();
@@ -113,7 +145,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
         topics.push(Topic {
             partitions: partitions.collect(),
             name,
-            id: format!("{:032x}", u128::from_be_bytes(topic.id.to_bytes())),
+            id: id_or_derived(topic.id.to_bytes(), &cluster_id, &topic.name).to_string(),
             // A partition that is being moved has additional replicas.
             replication_factor: topic
                 .partitions
@@ -122,7 +154,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
                 .min()
                 .unwrap_or(1),
             configs: configs.own,
-            retention: configs.retention,
+            retention: configs.saved,
         });
     }
     Ok(topics)

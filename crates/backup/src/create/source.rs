@@ -5,17 +5,17 @@ use std::ops::Range;
 use bytes::Bytes;
 use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_client::messages::{FetchRequest, FetchResponse};
-use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, To, Uuid, Versions, message};
+use chronik_client::records::modernize;
+use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, To, Uuid, message};
 use chronik_log::batch::batches;
 use chronik_operations::ErrorKind;
+use chronik_operations::old_kafka::{FETCH_BY_ID, FETCH_BY_NAME};
 use chronik_tier::backup::{LastBatch, Topic};
 use futures_util::future::LocalBoxFuture;
 
 use crate::error::Error;
 use crate::requests::{check, not_yet, patiently};
 
-/// These versions name a topic by its ID, so they never read a later topic of the same name.
-const FETCH: Versions = Versions::new(13, 14);
 /// With this replica id a fetch returns the batches as they are stored, so that each keeps its checksum (ADR 0043).
 const AS_STORED: i32 = -2;
 const SAMPLE_BYTES: i32 = 64 << 10;
@@ -25,6 +25,17 @@ pub(super) struct Source<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) topic: &'a Topic,
     pub(super) index: i32,
+    pub(super) naming: Naming,
+}
+
+/// The way in which a fetch names the topic.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Naming {
+    Id,
+    /// The topic has an ID, but only in the metadata: Kafka 2.8 and 3.0.
+    Name,
+    /// The topic has no ID.
+    NameOnly,
 }
 
 pub(super) struct Fetched {
@@ -42,7 +53,11 @@ impl Source<'_> {
     pub(super) async fn fetch(self, fetch_offset: i64, max_bytes: i32) -> Result<Option<Fetched>, Error> {
         let partitions =
             vec![message!(FetchPartition { partition: self.index, fetch_offset, partition_max_bytes: max_bytes })];
-        let topics = vec![message!(FetchTopic { topic_id: self.topic_id(), partitions })];
+        let (topic, versions) = match self.naming {
+            Naming::Id => (message!(FetchTopic { topic_id: self.topic_id(), partitions }), FETCH_BY_ID),
+            _ => (message!(FetchTopic { topic: self.topic.name.as_str().into(), partitions }), FETCH_BY_NAME),
+        };
+        let topics = vec![topic];
         let request =
             message!(FetchRequest { replica_id: AS_STORED, max_wait_ms: 500, min_bytes: 1, max_bytes, topics });
         let code = |response: &FetchResponse| {
@@ -54,7 +69,7 @@ impl Source<'_> {
         };
         let attempt = async || {
             let leader = To::Leader { topic: &self.topic.name, partition: self.index };
-            let mut response = self.cluster.ask(leader, &request, FETCH, code).await?;
+            let mut response = self.cluster.ask(leader, &request, versions, code).await?;
             if code(&response) == ErrorCode::OffsetOutOfRange.code() {
                 return Ok(None);
             }
@@ -64,6 +79,11 @@ impl Source<'_> {
             let empty =
                 || not_yet(&format!("the leader of {} returns no records at offset {fetch_offset}", self.name()));
             let records = found.records.filter(|records| !records.is_empty()).ok_or_else(empty)?;
+            let records = modernize(&records).map_err(|error| Error::UnreadableBatch {
+                partition: self.name(),
+                offset: fetch_offset,
+                reason: error.to_string(),
+            })?;
             Ok::<_, Error>(Some(Fetched { records, high_watermark: found.high_watermark }))
         };
         patiently(self.cluster, async || match attempt().await {
@@ -121,13 +141,29 @@ impl Source<'_> {
                 let confirm = async || if self.is_deleted().await { Ok(None) } else { Err(not_yet(&error.summary())) };
                 patiently(self.cluster, confirm).await
             }
+            Err(Error::Truncated { .. }) if self.naming == Naming::Name && self.is_deleted().await => Ok(None),
             result => result.map(Some),
         }
     }
 
+    /// Returns the error for a log that no longer has the copied records.
+    pub(super) fn truncated(self) -> Error {
+        match self.naming {
+            Naming::NameOnly => Error::Replaced { partition: self.name() },
+            _ => Error::Truncated { partition: self.name() },
+        }
+    }
+
+    /// Returns whether the metadata has the topic, with the same ID if it had one.
+    pub(super) async fn is_listed(self) -> Result<bool, Error> {
+        match self.cluster.topic(&self.topic.name).await {
+            Err(ClusterError::UnknownTopic(_)) => Ok(false),
+            found => Ok(found?.id == self.topic_id() || self.naming == Naming::NameOnly),
+        }
+    }
+
     async fn is_deleted(self) -> bool {
-        let found = self.cluster.topic(&self.topic.name).await;
-        found.map_or_else(|error| matches!(error, ClusterError::UnknownTopic(_)), |topic| topic.id != self.topic_id())
+        matches!(self.is_listed().await, Ok(false))
     }
 
     fn topic_id(self) -> Uuid {

@@ -4,6 +4,7 @@
 
 mod plan;
 mod records;
+mod retired;
 mod topics;
 
 use chronik_client::Cluster;

@@ -12,6 +12,7 @@ use chronik_units::time::now_ms;
 use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use super::retired;
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
@@ -41,6 +42,7 @@ pub(super) async fn make(
         });
         stream::iter(cuts).buffer_unordered(budget.parallel).try_collect::<()>().await?;
     }
+    retired::adapt_topics(&mut contents.topics, observer);
     let until = options.until_ms.map(|time_ms| format!(" --until {}", rfc3339(time_ms))).unwrap_or_default();
     for topic in &mut contents.topics {
         topic.configs.extend(options.set.iter().cloned());
@@ -60,6 +62,7 @@ pub(super) async fn make(
     }
     contents.groups.retain(|group| options.restores(Part::Groups) && !group.offsets.is_empty());
     contents.settings.retain(|_| options.restores(Part::Settings));
+    retired::adapt_settings(&mut contents.settings, observer);
     let restored: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
     if metadata.topics.values().any(|topic| !topic.is_internal && !restored.contains(&topic.name)) {
         crate::configs::leave_out_retention(&mut contents.settings, observer);

@@ -29,7 +29,7 @@ pub(super) async fn create(cluster: &Cluster, topics: &[&Topic], validate_only: 
     results.buffer_unordered(PARALLEL_TOPICS).try_collect().await
 }
 
-/// Returns the created topics in the order of `topics`. Sets the retention where the defaults of this cluster differ.
+/// Returns the created topics in the order of `topics`. Sets the saved defaults where the defaults of this cluster differ.
 pub(super) async fn prepare(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<chronik_client::Topic>, Error> {
     patiently(cluster, async || {
         // The IDs are read before the check, so that no other topic can take a name in between.
@@ -38,7 +38,7 @@ pub(super) async fn prepare(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<c
         let changes = topics.iter().zip(&described).map(|(topic, found)| {
             let own = topic.configs.iter().filter(|(name, value)| found.own.get(*name) != Some(value));
             let inherited = topic.retention.iter().filter(|(name, value)| {
-                !topic.configs.contains_key(*name) && found.retention.get(*name) != Some(value)
+                !topic.configs.contains_key(*name) && found.effective.get(*name) != Some(value)
             });
             (&*topic.name, own.chain(inherited).map(|(name, value)| (&**name, Some(&**value))).collect())
         });

@@ -46,7 +46,7 @@ impl From<Error> for Failure {
             Error::UnreadableBatch { .. } => {
                 failed(Exit::Failed, "look at the log of its leader, and repeat the command")
             }
-            Error::Truncated { .. } => failed(Exit::Failed, "repeat the command"),
+            Error::Truncated { .. } | Error::Replaced { .. } => failed(Exit::Failed, "repeat the command"),
             Error::SameName(_) => failed(Exit::Usage, "correct --rename"),
             Error::NotRestored(_) => failed(Exit::NotFound, "correct --rename"),
             Error::TopicExists(_) => {

@@ -215,10 +215,11 @@ pub(crate) fn filling(at: &At, shape: &Shape, properties: &Properties) -> Result
     Ok(ProduceLoad::new(shape.batch(properties)?, Until::Records(records)))
 }
 
+/// Keeps the name of a listener, which the connection checks against its protocol.
 fn address(text: &str) -> Result<String, String> {
-    let address =
-        Address::parse(text.trim(), false).map_err(|mismatch| format!("{}: {}", mismatch.what, mismatch.fix))?;
-    Ok(address.to_string())
+    let address = text.split_once("://").map_or(text, |(_, address)| address);
+    Address::parse(address.trim(), false).map_err(|mismatch| format!("{}: {}", mismatch.what, mismatch.fix))?;
+    Ok(text.trim().to_owned())
 }
 
 fn time(text: &str) -> Result<Duration, String> {

@@ -1,28 +1,20 @@
 //! Finds the clusters that `start --dev` runs on this machine: each of their nodes is a process that names the cluster's file.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::os::unix::ffi::OsStringExt;
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 /// The files of the clusters whose nodes run as this user.
 pub(super) fn files() -> BTreeSet<PathBuf> {
-    let Ok(processes) = fs::read_dir("/proc") else { return BTreeSet::new() };
-    let Ok(own) = fs::metadata("/proc/self").map(|process| process.uid()) else { return BTreeSet::new() };
-    let processes = processes.filter_map(Result::ok).filter(|entry| {
-        let is_process = entry.file_name().as_encoded_bytes().iter().all(u8::is_ascii_digit);
-        is_process && entry.metadata().is_ok_and(|process| process.uid() == own)
-    });
-    processes.filter_map(|process| file_of(&fs::read(process.path().join("cmdline")).ok()?)).collect()
+    chronik_platform::platform().command_lines().iter().filter_map(|arguments| file_of(arguments)).collect()
 }
 
-/// The file of a node that `start --dev` has started, by the arguments of its process, each of which ends with a zero.
-fn file_of(command_line: &[u8]) -> Option<PathBuf> {
-    let arguments: Vec<&[u8]> = command_line.split(|byte| *byte == 0).collect();
-    let value = |flag: &[u8]| arguments.windows(2).find(|pair| pair[0] == flag).map(|pair| pair[1]);
-    value(b"--child-of")?;
-    Some(std::ffi::OsString::from_vec(value(b"--config")?.to_vec()).into())
+/// Returns the file of a node that `start --dev` has started. Its path may have been split at spaces.
+fn file_of(arguments: &[Vec<u8>]) -> Option<PathBuf> {
+    let position = |flag: &str| arguments.iter().position(|argument| argument == flag.as_bytes());
+    position("--child-of")?;
+    let words = arguments.get(position("--config")? + 1..position("--data-dir")?)?;
+    Some(std::ffi::OsString::from_vec(words.join(&b' ')).into())
 }
 
 #[cfg(test)]
@@ -31,14 +23,12 @@ mod tests {
 
     #[test]
     fn a_node_of_dev_names_the_file_of_its_cluster() {
-        let node =
-            b"/proc/self/exe\0start\0--config\0/tmp/chronik-dev-7/cluster.toml\0--data-dir\0/tmp/x\0--child-of\x007\0";
-        assert_eq!(file_of(node), Some(PathBuf::from("/tmp/chronik-dev-7/cluster.toml")));
-        assert_eq!(
-            file_of(b"chronik-server\0start\0--config\0cluster.toml\0"),
-            None,
-            "a node that was started by hand"
-        );
-        assert_eq!(file_of(b""), None);
+        let file = |line: &str| file_of(&line.split('|').map(|word| word.as_bytes().to_vec()).collect::<Vec<_>>());
+        for path in ["/my data/cluster.toml", "/my|data/cluster.toml"] {
+            let node = format!("chronik-server|start|--config|{path}|--data-dir|/tmp/x|--child-of|7");
+            assert_eq!(file(&node), Some(PathBuf::from("/my data/cluster.toml")));
+        }
+        assert_eq!(file("chronik-server|start|--config|cluster.toml|--data-dir|x"), None, "started by hand");
+        assert_eq!(file(""), None);
     }
 }

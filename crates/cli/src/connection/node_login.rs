@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use chronik_config::schema::{Key, security as keys};
-use chronik_config::{Code, Place, Problem, Settings, Value, unusable_file};
+use chronik_config::{Code, Place, Problem, Settings, Value, acl_settings, configured_users, unusable_file};
 use chronik_security::sasl::Mechanism;
 use chronik_security::{Protocol, Secret};
 
@@ -15,7 +15,11 @@ pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(
     let text = |key: &Key| node.entry(key).value.as_ref().map(Value::to_string);
     let mut set = |name: &str, key: &Key, value: Option<String>| {
         let place = Place::Given(format!("{}: {}", node.entry(key).origin, key.path()));
-        properties.set(name, &value.unwrap_or_default(), place);
+        let value = value.unwrap_or_default();
+        match name.strip_suffix(".location").zip(node.inline_secret(Path::new(&value))) {
+            Some((stem, pem)) => properties.set(&format!("{stem}.pem"), pem.expose(), place),
+            None => properties.set(name, &value, place),
+        }
     };
     set(PROTOCOL, &keys::PROTOCOL, text(&keys::PROTOCOL));
     set("ssl.ca.location", &keys::CA_FILE, text(&keys::CA_FILE));
@@ -31,7 +35,7 @@ pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(
         ("ssl.key.password", &keys::KEY_PASSWORD_FILE, shows_certificate),
     ] {
         if let Some(file) = text(key).filter(|_| is_needed) {
-            let password = Secret::read(Path::new(&file)).map_err(|error| unusable_file(&error))?;
+            let password = node.read_secret(Path::new(&file)).map_err(|error| unusable_file(&error))?;
             set(name, key, Some(password.expose().to_owned()));
         }
     }
@@ -41,15 +45,25 @@ pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(
     let is_enabled = |name: &str| text(&keys::MECHANISMS).is_none_or(|enabled| enabled.contains(name));
     let mechanism =
         Mechanism::ALL.into_iter().find(|found| *found != Mechanism::OauthBearer && is_enabled(found.name()));
-    let (mechanism, file) = mechanism.zip(text(&keys::ADMIN_PASSWORD_FILE)).ok_or_else(|| {
+    let (mechanism, (user, password)) = mechanism.zip(login(node)?).ok_or_else(|| {
         Problem::error(Code::Missing, "the node requires a login, and its configuration has no password for one")
             .fix("give --client-config FILE, or set `admin_user` and `admin_password_file` in [sasl]")
     })?;
-    let password = Secret::read(Path::new(&file)).map_err(|error| unusable_file(&error))?;
     set(MECHANISM, &keys::MECHANISMS, Some(mechanism.name().to_owned()));
-    set("sasl.username", &keys::ADMIN_USER, text(&keys::ADMIN_USER));
+    set("sasl.username", &keys::ADMIN_USER, Some(user));
     set("sasl.password", &keys::ADMIN_PASSWORD_FILE, Some(password.expose().to_owned()));
     Ok(())
+}
+
+/// Returns the administrator with its password; else one of `sasl.users_file`, a super user if there is one.
+fn login(node: &Settings) -> Result<Option<(String, Secret)>, Problem> {
+    let text = |key: &Key| node.entry(key).value.as_ref().map(Value::to_string);
+    if let Some(file) = text(&keys::ADMIN_PASSWORD_FILE) {
+        let password = Secret::read(Path::new(&file)).map_err(|error| unusable_file(&error))?;
+        return Ok(Some((text(&keys::ADMIN_USER).unwrap_or_default(), password)));
+    }
+    let super_users = acl_settings(node, &mut Vec::new()).super_users;
+    Ok(configured_users(node)?.into_iter().min_by_key(|(name, _)| !super_users.contains(&format!("User:{name}"))))
 }
 
 /// Returns settings without addresses; none if the configuration allows no login.

@@ -48,6 +48,9 @@ pub(crate) struct ConsumeArguments {
     /// text prints values, json one document a line, which `produce --json` reads
     #[arg(short, long, value_enum, default_value_t = RecordOutput::Text)]
     pub(crate) output: RecordOutput,
+    /// Print to a pipe as to a terminal: integer keys and headers as numbers, and JSON's escapes as letters and lines
+    #[arg(long)]
+    pub(crate) legible: bool,
     /// Text for null keys and values [default: nothing]
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub(crate) null: String,
@@ -65,6 +68,9 @@ pub(crate) struct ConsumeArguments {
     /// Does nothing, as this is the default; from kafka-console-consumer
     #[arg(long, hide = true, conflicts_with = "from")]
     pub(crate) from_beginning: bool,
+    /// Stop after this time without a record; from kafka-console-consumer
+    #[arg(long, hide = true, conflicts_with = "last")]
+    pub(crate) timeout_ms: Option<u64>,
     #[command(flatten)]
     pub(crate) connection: ConnectionArguments,
 }
@@ -100,6 +106,7 @@ impl ConsumeArguments {
             (None, RecordOutput::Text) => Some(Format::values()),
             (None, RecordOutput::Json) => None,
         };
+        let is_terminal = is_terminal || self.legible;
         Lines::new(format, Style { is_terminal, null: self.null.clone() }, self.key.as_deref(), self.grep.as_deref())
             .with_decoder(decoder)
     }

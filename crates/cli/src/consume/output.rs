@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::IsTerminal;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chronik_client::ClusterError;
 use chronik_client::consumer::{Consumer, Event, Fetched};
@@ -27,11 +27,14 @@ pub(super) struct Output {
     ended: oneshot::Receiver<Ended>,
     pub(super) positions: Positions,
     file: File,
+    /// Reading ends after this time without records.
+    idle_max: Duration,
+    idle_since: Option<Instant>,
 }
 
 /// Why [`Output::copy`] returned.
 pub(super) enum Copied {
-    /// All partitions were read to their end.
+    /// All partitions were read to their end, or stayed idle for too long.
     All,
     /// The printer needs no more, or failed.
     Ended(Ended),
@@ -47,7 +50,8 @@ impl Output {
         let (sender, receiver) = mpsc::channel(ANSWERS_AHEAD);
         let (done, ended) = oneshot::channel();
         std::thread::spawn(move || done.send(printer.run(receiver)));
-        Ok(Output { sender: Some(sender), ended, positions, file })
+        let idle_max = arguments.timeout_ms.map_or(Duration::MAX, Duration::from_millis);
+        Ok(Output { sender: Some(sender), ended, positions, file, idle_max, idle_since: None })
     }
 
     /// Prints what `consumer` finds. May be dropped and called again: no record is lost or printed twice by that as long as
@@ -61,17 +65,29 @@ impl Output {
         let mut look = interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            let idle_since = held.is_none().then(|| *self.idle_since.get_or_insert_with(Instant::now));
+            let (file, idle_max) = (&self.file, self.idle_max);
+            // A look must not interrupt the consumer, whose search for a broker can take longer than the time between two.
+            let watch = async {
+                loop {
+                    look.tick().await;
+                    if printer::is_closed(file) {
+                        return Copied::Ended(Ended::PipeClosed);
+                    }
+                    if idle_since.is_some_and(|since| since.elapsed() > idle_max) {
+                        return Copied::All;
+                    }
+                }
+            };
             tokio::select! {
                 ended = &mut self.ended => return Ok(Copied::Ended(ended.unwrap_or(Ended::Input))),
                 Ok(room) = sender.reserve(), if held.is_some() => room.send(Job::Print(held.take().expect("it is held"))),
                 event = consumer.next(), if held.is_none() => match event? {
-                    Some(Event::Records(fetched)) => *held = Some(fetched),
+                    Some(Event::Records(fetched)) => (*held, self.idle_since) = (Some(fetched), None),
                     Some(event) => tell(&event),
                     None => return Ok(Copied::All),
                 },
-                _ = look.tick() => if printer::is_closed(&self.file) {
-                    return Ok(Copied::Ended(Ended::PipeClosed));
-                },
+                copied = watch => return Ok(copied),
             }
         }
     }

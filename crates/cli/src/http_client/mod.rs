@@ -1,5 +1,6 @@
 //! The HTTP client of the commands that Kafka's protocol cannot serve: search, and the schema registry.
 
+mod events;
 mod node;
 mod patience;
 
@@ -16,8 +17,10 @@ pub(crate) use reqwest::Method;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
+use serde::Serialize;
 use serde_json::Value as Json;
 
+pub(crate) use self::events::EventReader;
 pub(crate) use self::node::HttpArguments;
 use self::patience::{Patience, parse_retry_after};
 use crate::connection::Failure;
@@ -131,12 +134,18 @@ impl HttpClient {
     }
 
     /// Posts JSON to Chronik's API, and returns as soon as a successful response begins.
-    pub(crate) async fn stream(&self, path: &str, body: &Json) -> Result<Stream, Failure> {
+    pub(crate) async fn stream(&self, path: &str, body: &impl Serialize) -> Result<Stream, Failure> {
         let stream = self.open(Method::POST, path, Some(json_body(body))).await?;
         match stream.response.status().is_success() {
             true => Ok(stream),
             false => Err(stream.whole(self.timeout).await?.failure()),
         }
+    }
+
+    /// Explains a problem document that has arrived within a stream.
+    pub(crate) fn failure_of(&self, problem: &Json) -> Failure {
+        let status = problem["status"].as_u64().unwrap_or_default() as u16;
+        Response { status, body: problem.to_string().into_bytes(), url: self.url.clone() }.failure()
     }
 
     async fn open(&self, method: Method, path: &str, body: Option<(&str, Vec<u8>)>) -> Result<Stream, Failure> {
@@ -220,8 +229,8 @@ pub(crate) fn segment(name: &str) -> String {
     utf8_percent_encode(name, NOT_IN_SEGMENT).to_string()
 }
 
-fn json_body(body: &Json) -> (&'static str, Vec<u8>) {
-    ("application/json", body.to_string().into_bytes())
+fn json_body(body: &impl Serialize) -> (&'static str, Vec<u8>) {
+    ("application/json", serde_json::to_vec(body).expect("the keys of a body are strings"))
 }
 
 /// Returns the URL without its credentials, and those. The error does not quote it.

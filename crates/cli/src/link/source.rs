@@ -1,6 +1,6 @@
 //! The connection of `link check`, `link verify` and `link reverse` to the other cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use chronik_config::{Code, Problem, process_variables};
 use chronik_node::config::links::LinkConfig;
 use chronik_operations::links::LinkStatus;
 use chronik_operations::{OperationError, check};
-use chronik_state::link::Selection;
+use chronik_state::link::{Selection, derived_id};
 use chronik_state::metadata::configs::{ConfigMap, is_true};
 use clap::Args;
 
@@ -49,6 +49,13 @@ pub(super) struct Source {
     pub(super) link: LinkConfig,
     /// False if neither a file nor a node has told the keys of the link. `link` then selects everything.
     pub(super) knows_scope: bool,
+}
+
+impl Source {
+    /// Returns whether one of the source ids of mirrors stands for this topic.
+    pub(super) fn is_among(&self, topic: &Topic, ids: &BTreeSet<&[u8]>) -> bool {
+        ids.contains(&topic.id.as_bytes()[..]) || ids.contains(&derived_id(&self.id, &topic.name).0[..])
+    }
 }
 
 impl SourceArguments {

@@ -197,7 +197,7 @@ async fn prepare<'a>(
     };
     // After a reversal the source copies this topic, perhaps under a new id.
     let is_reversed = is_open(state) && before.configs.contains_key(MIRROR_CONFIG);
-    if before.topic.id.as_bytes()[..] != state.source.topic_id[..] && !is_reversed {
+    if !source.is_among(&before.topic, &[&state.source.topic_id[..]].into()) && !is_reversed {
         return without_source("the source's topic was deleted and created again");
     }
     // This side first: a running copy then ends before its source.

@@ -7,6 +7,7 @@ use chronik_client::records::Compression;
 use chronik_units::time;
 use clap::{Args, ValueEnum};
 
+use super::csv::CsvArguments;
 use super::encoding::EncodingArguments;
 use crate::arguments::OutputArgument;
 use crate::connection::ConnectionArguments;
@@ -32,8 +33,8 @@ pub(crate) struct ProduceArguments {
     /// Header of every record (repeatable); NAME alone has a null value
     #[arg(short = 'H', long, value_name = "NAME=VALUE", value_parser = header, conflicts_with = "json")]
     pub(crate) header: Vec<(String, Option<String>)>,
-    /// Partition of every record [default: chosen by the key, as Kafka's Java client does]. With --json, `any` ignores the
-    /// partitions that the documents name
+    /// Partition of every record [default: chosen by the key, as Kafka's Java client does]. With --json or --csv, `any`
+    /// ignores the partitions that the input names
     #[arg(short, long, value_name = "N", value_parser = partition)]
     pub(crate) partition: Option<Partition>,
     /// Time of every record, e.g. 2026-12-20T10:00:00Z, milliseconds, or -48h [default: now]
@@ -46,7 +47,7 @@ pub(crate) struct ProduceArguments {
     /// Send empty keys and values as null
     #[arg(short = 'Z', long, conflicts_with = "json")]
     pub(crate) empty_as_null: bool,
-    /// Lines are documents as `consume -o json` writes them
+    /// Lines are documents as `consume -o json`, `search -o json` and the console's export write them
     #[arg(short = 'J', long, conflicts_with_all = ["whole", "delimiter"])]
     pub(crate) json: bool,
     /// Each file is one record
@@ -72,6 +73,8 @@ pub(crate) struct ProduceArguments {
     pub(crate) connection: ConnectionArguments,
     #[command(flatten)]
     pub(crate) encoding: EncodingArguments,
+    #[command(flatten)]
+    pub(crate) table: CsvArguments,
 }
 
 const EXAMPLES: &str = "\
@@ -80,6 +83,7 @@ Examples:
   chronik-server produce orders -K : orders.txt          lines like `key:value`
   chronik-server produce images --key cat --whole cat.jpg
   chronik-server produce orders --encode orders.jsonl    JSON as Avro, Protobuf or JSON Schema
+  chronik-server produce orders --csv orders.csv --key-column id
   chronik-server consume a -e -o json | chronik-server produce b --json";
 
 /// Bytes of an argument; an alias, since clap would take `Vec<u8>` for a list of numbers.
@@ -91,7 +95,7 @@ pub(crate) enum Partition {
     Number(i32),
 }
 
-fn header(text: &str) -> Result<(String, Option<String>), &'static str> {
+pub(crate) fn header(text: &str) -> Result<(String, Option<String>), &'static str> {
     match text.split_once('=') {
         Some((name, value)) => Ok((name.to_owned(), Some(value.to_owned()))),
         // The form of HTTP and of Kafka's console producer would be a name without a value.

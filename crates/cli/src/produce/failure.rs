@@ -31,6 +31,7 @@ pub(super) fn of_input(error: &ReadError, files: &[PathBuf]) -> Failure {
             },
         ),
         ReadError::Line { place, what } => (format!("{}: {what}", place.text(files)), "correct the line"),
+        ReadError::Row { place, what, fix } => (format!("{}: {what}", place.text(files)), *fix),
     };
     Failure::new(Problem::error(Code::Data, harmless(&what)).fix(fix), Exit::Failed)
 }
@@ -100,7 +101,9 @@ pub(super) fn progress(summary: &Summary<'_>, files: &[PathBuf]) -> Option<Strin
     let records = Some(summary.records()).filter(|records| *records > 0)?;
     let place = Place(Place::first(file - 1).0 + line - 1).text(files);
     let mut progress = format!("{} acknowledged; continue from {place}", counted(records as usize, "record"));
-    if file != 1 || records != line - 1 {
+    if summary.is_csv {
+        progress.push_str(", and keep the header; with several partitions, some later rows may be written already");
+    } else if file != 1 || records != line - 1 {
         progress.push_str("; partitions differ in how far they came, so some records behind it are written already");
     } else if let Some(file) = files.first().filter(|file| file.as_path() != Path::new("-")) {
         progress.push_str(&format!(": tail -n +{line} {} | chronik-server produce …", file.display()));
@@ -122,7 +125,7 @@ mod tests {
         let acknowledged = BTreeMap::from([(0, Acknowledged { records, ..Acknowledged::default() })]);
         let failure = Some(Stopped { reason: String::new(), resume_at });
         let elapsed = Duration::ZERO;
-        let summary = Summary { topic: "t", acknowledged: &acknowledged, bytes: None, elapsed, failure };
+        let summary = Summary { topic: "t", acknowledged: &acknowledged, bytes: None, elapsed, failure, is_csv: false };
         let failure = Failure::new(Problem::error(Code::Refused, "no").fix("wait"), Exit::Unreachable);
         let failure = with_progress(failure, &summary, &[PathBuf::from(file)]);
         (failure.problem.fix, failure.exit)

@@ -5,12 +5,14 @@
 //! ```
 
 pub(crate) mod arguments;
+mod csv;
 mod encoding;
 mod failure;
 mod plan;
 mod summary;
-mod topic;
+pub(crate) mod topic;
 
+use std::path::PathBuf;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use chronik_client::producer::Producer;
@@ -24,6 +26,7 @@ use crate::print;
 use crate::record_text::encode::Encoders;
 use crate::record_text::produce::batches::Batches;
 use crate::record_text::produce::reader::{Reader, Sink};
+use crate::record_text::produce::warnings::Warnings;
 use crate::schema_client::Registry;
 use arguments::ProduceArguments;
 use plan::Plan;
@@ -62,6 +65,7 @@ async fn produce(arguments: &ProduceArguments, session: Session, old: &OldFlags)
         ignores_partitions: plan.ignores_partitions,
         partitions,
         sink: Sink { batches, bytes: 0 },
+        warnings: warnings(files.clone()),
     };
     let (done, read) = oneshot::channel();
     // Never joined: it may wait for a terminal for ever.
@@ -87,6 +91,7 @@ async fn produce(arguments: &ProduceArguments, session: Session, old: &OldFlags)
         topic: &topic.name,
         acknowledged: producer.acknowledged(),
         bytes: if let Outcome::Done { bytes } = outcome { Some(bytes) } else { None },
+        is_csv: arguments.table.csv,
         elapsed: start.elapsed(),
         failure: reason.map(|reason| failure::stopped(reason, producer.resume_at())),
     };
@@ -109,6 +114,12 @@ async fn encoders(arguments: &ProduceArguments, session: &Session, old: &OldFlag
     }
     let client = encoding.http.client(session, &connection.brokers, connection.config.as_ref(), old).await?;
     encoding.encoders(&Registry::new(client), topic).await
+}
+
+fn warnings(files: Vec<PathBuf>) -> Warnings {
+    Warnings::new(move |place, text| {
+        print::remark(&format!("warning: {}: {text}", print::harmless(&place.text(&files))))
+    })
 }
 
 /// How writing ended.

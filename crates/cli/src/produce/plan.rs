@@ -51,7 +51,7 @@ impl Plan {
     /// The files that are read, for errors about them.
     pub(super) fn files(&self) -> &[PathBuf] {
         match &self.source {
-            Source::Files { paths, .. } => paths,
+            Source::Files { paths, .. } | Source::Tables { paths, .. } => paths,
             Source::Values(_) | Source::Tombstone => &[],
         }
     }
@@ -75,6 +75,9 @@ fn source(arguments: &ProduceArguments) -> Source {
     }
     if !arguments.value.is_empty() {
         return Source::Values(arguments.value.clone());
+    }
+    if let Some(options) = arguments.table.options(arguments.empty_as_null) {
+        return Source::Tables { paths: input::paths(&arguments.files), options };
     }
     let split = match &arguments.delimiter {
         Some(delimiter) => Split::At(delimiter.to_vec()),

@@ -15,6 +15,7 @@ pub(super) struct Summary<'a> {
     pub(super) acknowledged: &'a BTreeMap<i32, Acknowledged>,
     /// Bytes of keys and values; none if not everything was read.
     pub(super) bytes: Option<u64>,
+    pub(super) is_csv: bool,
     pub(super) elapsed: Duration,
     /// Why it ended early, and where to go on.
     pub(super) failure: Option<Stopped>,
@@ -91,7 +92,14 @@ mod tests {
     }
 
     fn summary(acknowledged: &BTreeMap<i32, Acknowledged>) -> Summary<'_> {
-        Summary { topic: "t", acknowledged, bytes: Some(4 << 20), elapsed: Duration::from_secs(2), failure: None }
+        Summary {
+            topic: "t",
+            acknowledged,
+            bytes: Some(4 << 20),
+            elapsed: Duration::from_secs(2),
+            failure: None,
+            is_csv: false,
+        }
     }
 
     #[test]

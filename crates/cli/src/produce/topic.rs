@@ -22,7 +22,7 @@ const DESCRIBE_CONFIGS_BIT: i32 = 1 << 10;
 const MESSAGE_BYTES_MAX: &str = "max.message.bytes";
 
 /// Returns the topic with its partitions.
-pub(super) async fn find_or_create(cluster: &Cluster, name: &str) -> Result<Topic, Failure> {
+pub(crate) async fn find_or_create(cluster: &Cluster, name: &str) -> Result<Topic, Failure> {
     match cluster.topic(name).await {
         Err(ClusterError::UnknownTopic(_)) => {}
         found => return Ok(found?),

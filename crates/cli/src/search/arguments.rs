@@ -61,6 +61,12 @@ pub(crate) struct SearchArguments {
     /// json prints one document for each hit, as `consume` does, or one for a summary
     #[arg(short, long, value_enum, default_value_t = RecordOutput::Text)]
     pub(crate) output: RecordOutput,
+    /// Print to a pipe as to a terminal: integer keys and headers as numbers, and JSON's escapes as letters and lines
+    #[arg(long)]
+    pub(crate) legible: bool,
+    /// Print keys and values with a schema as they are stored, so that `produce --json` writes the same bytes
+    #[arg(long)]
+    pub(crate) no_decode: bool,
     /// Also records of transactions that are open
     #[arg(long)]
     pub(crate) uncommitted: bool,

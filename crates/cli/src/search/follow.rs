@@ -11,7 +11,7 @@ use super::output::Output;
 use super::pages::{PATH, Pages, Range, list, positions, print_ranges};
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::http_client::Stream;
+use crate::http_client::{EventReader, Stream};
 use crate::interrupt::interrupted;
 use crate::print;
 use crate::text::counted;
@@ -56,21 +56,14 @@ pub(super) async fn run(arguments: &SearchArguments, mut pages: Pages) -> Result
 impl Follower {
     /// Returns when no further hit is wanted.
     async fn read(&mut self, mut stream: Stream) -> Result<(), Failure> {
-        let (mut buffer, mut event) = (Vec::new(), Vec::new());
+        let mut events = EventReader::default();
         while self.output.left > 0 {
             let chunk = tokio::select! {
                 chunk = stream.next(SILENCE_MAX) => chunk?.ok_or_else(|| ended("the node has closed the connection", ""))?,
                 () = closed(&self.output) => break,
             };
-            let whole = chunk.iter().rposition(|byte| *byte == b'\n').map(|at| buffer.len() + at + 1);
-            buffer.extend_from_slice(&chunk);
-            let lines: Vec<u8> = buffer.drain(..whole.unwrap_or_default()).collect();
-            for line in lines.split(|byte| *byte == b'\n') {
-                if let Some(name) = line.strip_prefix(b"event:") {
-                    event = name.trim_ascii().to_vec();
-                } else if let Some(data) = line.strip_prefix(b"data:") {
-                    self.handle(&event, &serde_json::from_slice(data).unwrap_or_default())?;
-                }
+            for (name, data) in events.read(&chunk) {
+                self.handle(&name, &data)?;
             }
         }
         Ok(())

@@ -6,9 +6,9 @@ mod follow;
 mod hits;
 mod offsets;
 mod output;
-mod pages;
+pub(crate) mod pages;
 mod summary;
-mod syntax;
+pub(crate) mod syntax;
 
 use self::arguments::SearchArguments;
 use self::output::Output;

@@ -22,6 +22,9 @@ const DEFAULT_FORMAT: &str = r"%d  %t/%p@%o  %k  %v\n";
 
 pub(super) struct Output {
     lines: Lines,
+    decodes: bool,
+    /// The default format is for people, also in a pipe.
+    shows_integer_keys: bool,
     /// None with `--explain`, which only counts the hits.
     file: Option<File>,
     pub(super) printed: u64,
@@ -44,23 +47,36 @@ impl Output {
             (None, RecordOutput::Text) => (DEFAULT_FORMAT.parse().ok(), "-"),
             (None, RecordOutput::Json) => (None, ""),
         };
-        let lines = Lines::new(format, Style { is_terminal: file.is_terminal(), null: null.to_owned() }, None, None);
-        Ok(Output { lines, file: (!arguments.explain).then_some(file), printed: 0, left: wanted })
+        let lines = Lines::new(
+            format,
+            Style { is_terminal: file.is_terminal() || arguments.legible, null: null.to_owned() },
+            None,
+            None,
+        );
+        let shows_integer_keys = arguments.format.is_none() && arguments.output == RecordOutput::Text;
+        Ok(Output {
+            lines,
+            decodes: !arguments.no_decode,
+            shows_integer_keys,
+            file: (!arguments.explain).then_some(file),
+            printed: 0,
+            left: wanted,
+        })
     }
 
     pub(super) fn line(&self, hit: &Json) -> Line {
         let [offset, timestamp_ms, partition] =
             ["offset", "timestamp_ms", "partition"].map(|key| integer(&hit[key]).unwrap_or_default());
         let (topic, partition) = (hit["topic"].as_str().unwrap_or_default(), partition as i32);
-        let (key, value) = (bytes_of(&hit["key"]), bytes_of(&hit["value"]));
-        let values: Vec<_> = list(&hit["headers"]).iter().map(|header| bytes_of(&header["value"])).collect();
-        let headers = list(&hit["headers"]).iter().zip(&values).map(|(header, value)| Header {
-            key: header["name"].as_str().unwrap_or_default().as_bytes(),
-            value: value.as_deref(),
-        });
+        let bytes_of = |data: &Json| bytes_of(data, self.decodes);
+        let digits = hit["key"]["integer"].as_str().filter(|_| self.shows_integer_keys);
+        let (key, value) = (digits.map(Vec::from).or_else(|| bytes_of(&hit["key"])), bytes_of(&hit["value"]));
+        let pairs: Vec<_> =
+            list(&hit["headers"]).iter().map(|header| (name_of(header), bytes_of(&header["value"]))).collect();
+        let headers = pairs.iter().map(|(key, value)| Header { key, value: value.as_deref() });
         let record =
             Record { offset, timestamp_ms, key: key.as_deref(), value: value.as_deref(), headers: headers.collect() };
-        let schema_of = |part: &str| Some(SchemaId::Id(hit[part]["schema"]["id"].as_i64()?.try_into().ok()?));
+        let schema_of = |part: &str| schema_id(&hit[part]["schema"]).filter(|_| self.decodes);
         let mut bytes = Vec::new();
         self.lines.write(&mut bytes, topic, partition, &record, [schema_of("key"), schema_of("value")]);
         Line { place: (timestamp_ms, topic.to_owned(), partition, offset), bytes }
@@ -86,11 +102,23 @@ impl Output {
     }
 }
 
-/// Returns the stored bytes, or the JSON of a value with a schema.
-fn bytes_of(data: &Json) -> Option<Vec<u8>> {
-    match data["format"].as_str()? {
-        "binary" => BASE64_STANDARD.decode(data["base64"].as_str()?).ok(),
-        _ => data["text"].as_str().map(Vec::from),
+/// Returns the stored bytes, or with `decodes` the JSON of a value with a schema.
+fn bytes_of(data: &Json, decodes: bool) -> Option<Vec<u8>> {
+    match data["base64"].as_str().filter(|_| !decodes || data["format"] == "binary") {
+        Some(stored) => BASE64_STANDARD.decode(stored).ok(),
+        None => data["text"].as_str().map(Vec::from),
+    }
+}
+
+fn name_of(header: &Json) -> Vec<u8> {
+    let stored = header["name_base64"].as_str().and_then(|name| BASE64_STANDARD.decode(name).ok());
+    stored.unwrap_or_else(|| header["name"].as_str().unwrap_or_default().into())
+}
+
+fn schema_id(schema: &Json) -> Option<SchemaId> {
+    match schema["guid"].as_str() {
+        Some(guid) => guid.parse().ok().map(SchemaId::Guid),
+        None => Some(SchemaId::Id(schema["id"].as_i64()?.try_into().ok()?)),
     }
 }
 

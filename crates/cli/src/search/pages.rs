@@ -313,7 +313,7 @@ pub(super) fn print_ranges<'a>(mut ranges: impl Iterator<Item = &'a Range>) {
     }
 }
 
-pub(super) fn list(value: &Json) -> &[Json] {
+pub(crate) fn list(value: &Json) -> &[Json] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 

@@ -49,7 +49,7 @@ pub(super) async fn run(arguments: &SearchArguments, pages: &mut Pages) -> Resul
     let mut summary = Summary { facets: vec![Facet::default(); arguments.facet.len()], ..Summary::default() };
     loop {
         let page = pages.next(&request).await?;
-        summary.add(&page.body);
+        summary.add(&page.body, arguments.output);
         if page.is_last {
             break;
         }
@@ -67,7 +67,7 @@ pub(super) async fn run(arguments: &SearchArguments, pages: &mut Pages) -> Resul
 }
 
 impl Summary {
-    fn add(&mut self, page: &Json) {
+    fn add(&mut self, page: &Json, output: RecordOutput) {
         let number = |value: &Json| value.as_u64().unwrap_or_default();
         self.count = number(&page["count"]);
         let histogram = &page["histogram"];
@@ -82,7 +82,8 @@ impl Summary {
         for (facet, added) in self.facets.iter_mut().zip(list(&page["facets"])) {
             facet.other_count += number(&added["other_count"]) + number(&added["left_out"]);
             for value in list(&added["values"]) {
-                let text = value["value"].as_str().unwrap_or_default().to_owned();
+                let digits = value["integer"].as_str().filter(|_| output == RecordOutput::Text);
+                let text = digits.or(value["value"].as_str()).unwrap_or_default().to_owned();
                 *facet.counts.entry(text).or_default() += number(&value["count"]);
             }
         }

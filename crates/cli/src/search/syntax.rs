@@ -6,7 +6,7 @@ use chronik_query::Query;
 use crate::connection::Failure;
 use crate::exit::Exit;
 
-pub(super) fn check(query: &str) -> Result<(), Failure> {
+pub(crate) fn check(query: &str) -> Result<(), Failure> {
     let Err(error) = Query::parse(query, chronik_units::time::now_ms()) else { return Ok(()) };
     let excerpt = error.excerpt(query).replace('\n', "\n      ");
     let what = format!("the query is wrong at character {}: {}", error.character, error.message);

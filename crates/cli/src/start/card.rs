@@ -51,7 +51,7 @@ impl Card {
             access: super::access::lines(config),
             is_secured: config.security.protocol != chronik_security::Protocol::Plaintext,
             nodes: nodes(config),
-            links: config.links.iter().map(|link| format!("copies from {} at {}", link.name, link.bootstrap.join(", "))).collect(),
+            links: links(config),
             http: String::new(),
             console: None,
             data_dir: absolute(&config.data_dir),
@@ -107,6 +107,11 @@ impl Card {
         }
         text
     }
+}
+
+fn links(config: &Config) -> Vec<String> {
+    let linked = config.links.iter().map(|link| format!("copies from {} at {}", link.name, link.bootstrap.join(", ")));
+    linked.chain(config.unlinked_sites.iter().map(|site| format!("copies NOTHING from {site}: it has no link"))).collect()
 }
 
 /// Who else there is, and where they meet.

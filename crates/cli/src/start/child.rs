@@ -3,16 +3,16 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_config::{Code, Problem};
-use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
+use rustix::process::{Pid, getppid};
 
 use crate::exit::Exit;
 use crate::print;
 
 static IS_ONE: AtomicBool = AtomicBool::new(false);
 
-/// From here on the system kills this process when its parent, `pid`, ends in whatever way.
+/// From here on this process is killed when its parent, `pid`, ends in whatever way.
 pub(crate) fn bind_to(pid: i32) -> Result<(), Exit> {
-    let bound = set_parent_process_death_signal(Some(Signal::KILL));
+    let bound = chronik_platform::platform().end_with_parent();
     // It may have ended before it was agreed upon.
     let is_parent = getppid().map(Pid::as_raw_pid) == Some(pid);
     IS_ONE.store(true, Ordering::Relaxed);

@@ -37,7 +37,7 @@ impl Shares {
 /// Raises the limit as far as it goes, and says when that is not far enough for the connections that were asked for.
 pub(crate) fn raise_limit(settings: &Settings) -> Shares {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
+    let raised = Rlimit { current: chronik_platform::platform().descriptors_max(), maximum: limit.maximum };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
         warn!("the limit of file descriptors cannot be raised: {error}");
     }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use chronik_admin::{Access, Port, Surface};
 use chronik_config::{Address, Code, HttpAddresses, Problem, unusable_file};
-use chronik_node::config::http::SCHEMA_REGISTRY_PORT;
+use chronik_node::config::http::{SCHEMA_REGISTRY_PORT, SEARCH_PORT};
 use chronik_node::{Advertise, Config, Observer};
 use tracing::warn;
 
@@ -45,6 +45,7 @@ impl Ports {
         let further = [
             (http.metrics, Surface::Metrics, "metrics", "metrics"),
             (http.schema_registry, Surface::SchemaRegistry, SCHEMA_REGISTRY_PORT, "schema registry"),
+            (http.search, Surface::Search, SEARCH_PORT, "search"),
         ];
         for (address, surface, key, service) in further {
             let Some(address) = address else { continue };
@@ -91,6 +92,7 @@ fn refused(address: SocketAddr, error: &std::io::Error, key: &str) -> Problem {
             // It is served whether the rest of HTTP is or not.
             "metrics" => "stop the process that uses the port, choose another port, or remove `metrics`",
             SCHEMA_REGISTRY_PORT => "stop the process that uses the port, choose another port, or remove `schema_registry`",
+            SEARCH_PORT => "stop the process that uses the port, choose another port, or remove `search_api` and --search-port",
             _ => "stop the process that uses the port, choose another port, or set `enabled = false` in [http]",
         })
 }

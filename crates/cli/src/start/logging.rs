@@ -1,11 +1,13 @@
 //! Log lines on standard error: for people, or one JSON object per line. The audit trail is always JSON.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use chronik_config::schema::{LOG_FORMAT, LOG_LEVEL, audit};
 use chronik_config::{Code, Problem, Settings, Value, renamed_log_targets};
-use chronik_node::AUDIT_TARGET;
+use chronik_node::{AUDIT_TARGET, LogLevels};
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -20,7 +22,20 @@ use super::escape::{EscapedFields, EscapedJson};
 use crate::print;
 
 /// The level of a log that has begun.
-pub(crate) struct LogLevel(reload::Handle<Targets, Registry>);
+pub(crate) struct LogLevel {
+    handle: reload::Handle<Targets, Registry>,
+    levels: Mutex<Levels>,
+}
+
+/// The inputs of the filter.
+struct Levels {
+    /// The value of `log_level`.
+    configured: String,
+    /// The levels that clients have set, by target. That of the empty target replaces `configured`.
+    overrides: BTreeMap<&'static str, LevelFilter>,
+}
+
+const MOST_VERBOSE_FIRST: [Level; 5] = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
 
 type Lines = Box<dyn Layer<Registry> + Send + Sync>;
 
@@ -36,14 +51,15 @@ pub(crate) fn begin(settings: &Settings) -> Result<LogLevel, Problem> {
             lines.with_ansi(print::is_colourful()).fmt_fields(EscapedFields).boxed()
         }
     };
-    let (filter, handle) = reload::Layer::new(filter(settings));
+    let levels = Levels::of(settings);
+    let (filter, handle) = reload::Layer::new(levels.filter());
     let mut layers = vec![lines.with_filter(filter).boxed()];
     if settings.entry(&audit::ENABLED).value == Some(Value::Boolean(true)) {
         let only_audit = Targets::new().with_target(AUDIT_TARGET, LevelFilter::INFO);
         layers.push(json_lines(audit_writer(settings)?, true).with_filter(only_audit).boxed());
     }
     tracing_subscriber::registry().with(layers).init();
-    Ok(LogLevel(handle))
+    Ok(LogLevel { handle, levels: Mutex::new(levels) })
 }
 
 fn json_lines(writer: BoxMakeWriter, has_target: bool) -> Lines {
@@ -69,27 +85,74 @@ fn audit_writer(settings: &Settings) -> Result<BoxMakeWriter, Problem> {
 impl LogLevel {
     /// Log lines have the level of `settings` from here on.
     pub(crate) fn change(&self, settings: &Settings) {
-        // It fails only where the log is gone.
-        let _ = self.0.reload(filter(settings));
+        self.update(|levels| levels.configure(settings), None);
     }
 
     /// Like [`LogLevel::change`], but the module `target` keeps its level until the next change, if that is more verbose.
     pub(crate) fn change_except(&self, settings: &Settings, target: &str) {
-        let _ = self.0.modify(|current| *current = keeping_level(filter(settings), current, target));
+        self.update(|levels| levels.configure(settings), Some(target));
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Levels), kept_target: Option<&str>) {
+        let mut levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut levels);
+        // It fails only where the log is gone.
+        let _ = self.handle.modify(|current| match kept_target {
+            Some(target) => *current = keeping_level(levels.filter(), current, target),
+            None => *current = levels.filter(),
+        });
+    }
+}
+
+impl LogLevels for LogLevel {
+    fn level(&self, target: &str) -> LevelFilter {
+        let most_verbose =
+            |filter: &Targets| MOST_VERBOSE_FIRST.into_iter().find(|level| filter.would_enable(target, level));
+        LevelFilter::from(self.handle.with_current(most_verbose).ok().flatten())
+    }
+
+    fn set(&self, target: &'static str, level: Option<LevelFilter>) {
+        let change = |levels: &mut Levels| {
+            levels.overrides.remove(target);
+            levels.overrides.extend(level.map(|level| (target, level)));
+        };
+        self.update(change, None);
+    }
+}
+
+impl Levels {
+    fn of(settings: &Settings) -> Levels {
+        Levels { configured: settings.text(&LOG_LEVEL).to_owned(), overrides: BTreeMap::new() }
+    }
+
+    /// A new `log_level` ends the overrides. A reload for another reason keeps them.
+    fn configure(&mut self, settings: &Settings) {
+        let new = Levels::of(settings);
+        if new.configured != self.configured {
+            *self = new;
+        }
+    }
+
+    fn filter(&self) -> Targets {
+        let root = self.overrides.get("").map(LevelFilter::to_string);
+        let others = self.overrides.iter().filter(|(target, _)| !target.is_empty());
+        filter(root.as_deref().unwrap_or(&self.configured))
+            .with_targets(others.map(|(target, level)| (*target, *level)))
     }
 }
 
 /// Returns `new`, with the more verbose level of the two filters for `target`.
 fn keeping_level(new: Targets, old: &Targets, target: &str) -> Targets {
-    let levels = [Level::TRACE, Level::DEBUG, Level::INFO, Level::WARN, Level::ERROR];
-    match levels.into_iter().find(|level| old.would_enable(target, level) || new.would_enable(target, level)) {
+    match MOST_VERBOSE_FIRST
+        .into_iter()
+        .find(|level| old.would_enable(target, level) || new.would_enable(target, level))
+    {
         Some(level) => new.with_target(target, level),
         None => new,
     }
 }
 
-fn filter(settings: &Settings) -> Targets {
-    let level = settings.text(&LOG_LEVEL);
+fn filter(level: &str) -> Targets {
     let targets = match level.parse::<LevelFilter>() {
         // The library logs each retry, and the node logs the failure itself.
         Ok(LevelFilter::INFO) => {

@@ -8,10 +8,11 @@ mod descriptors;
 pub(crate) mod dev;
 mod escape;
 mod http;
+mod kafka_lines;
 mod logging;
 mod notify;
 mod open_directories;
-mod process;
+mod platform;
 mod reload;
 
 use std::io::{self, Write};
@@ -57,12 +58,13 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
     let mut config = loaded.node.clone();
     crate::file_modes::restrict_new_files();
     let log_level = match logging::begin(&loaded.settings) {
-        Ok(log_level) => log_level,
+        Ok(log_level) => Arc::new(log_level),
         Err(problem) => {
             print::problems(&[problem]);
             return Exit::Failed;
         }
     };
+    platform::log_choice();
     open_directories::check(&config);
     if let Some(text) = loaded.detected_id() {
         info!("{text}");
@@ -79,7 +81,8 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
         }
     };
     let observer = Observer::default();
-    observer.watch_process(process::usage);
+    observer.watch_process(chronik_platform::process_usage);
+    observer.share_log_levels(log_level.clone());
     let file = loaded.file.clone().and_then(ConfigFile::open).map(Arc::new);
     if let Some(file) = file.clone() {
         observer.watch_config(move || file.has_changed());
@@ -159,5 +162,6 @@ fn tell_ready(loaded: &LoadedConfig, config: &Config, ready: &Ready, ports: &htt
             "replayed the write-ahead log of the last run"
         );
     }
+    kafka_lines::ready(ready.node_id);
     notify::ready();
 }

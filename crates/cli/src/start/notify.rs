@@ -3,7 +3,6 @@
 //! Source: sd_notify(3).
 
 use std::env;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
@@ -22,7 +21,7 @@ pub(crate) fn stopping() {
 fn send(state: &str) {
     let Some(path) = env::var_os("NOTIFY_SOCKET") else { return };
     let address = match path.as_bytes() {
-        [b'@', name @ ..] => SocketAddr::from_abstract_name(name),
+        [b'@', name @ ..] => chronik_platform::platform().abstract_socket(name),
         _ => SocketAddr::from_pathname(&path),
     };
     let sent = address.and_then(|address| UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address));

@@ -50,7 +50,7 @@ pub(crate) struct Reload {
     /// The settings that the node runs with.
     pub(crate) running: Settings,
     pub(crate) file: Option<Arc<ConfigFile>>,
-    pub(crate) log_level: LogLevel,
+    pub(crate) log_level: Arc<LogLevel>,
     pub(crate) observer: Observer,
 }
 

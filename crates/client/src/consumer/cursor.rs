@@ -11,7 +11,7 @@ use super::exchange::Wanted;
 use super::{Event, Fetched, Isolation};
 use crate::ClusterError;
 use crate::backoff::Backoff;
-use crate::records::Batches;
+use crate::records::{Batches, modernize};
 
 /// Answers without records in a row after which an end that lies further away counts as out of reach. A new leader may
 /// need some seconds until it knows what its followers have.
@@ -130,7 +130,7 @@ impl Cursor {
     }
 
     fn take(&mut self, records: bytes::Bytes, answer: &PartitionData) -> Event {
-        let from = self.next;
+        let (from, records) = (self.next, modernize(&records).unwrap_or(records));
         for batch in Batches::new(&records) {
             match batch {
                 Ok(batch) => self.next = self.next.max(batch.next_offset()),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::records::{Batch, BatchError, Batches, Record};
+use crate::records::{Batch, BatchError, Batches, Record, modernize};
 
 /// Batches of one partition.
 #[derive(Clone, Debug)]
@@ -35,7 +35,9 @@ impl Fetched {
     /// out. Unpacks one batch at a time.
     pub fn visit(&self, mut each: impl FnMut(&Record<'_>) -> ControlFlow<()>) -> Result<(), BatchError> {
         let mut aborted = Aborted::new(&self.aborted);
-        for batch in Batches::new(&self.records) {
+        // An old message is left only if the cursor has failed to convert it. This returns the reason.
+        let batches = modernize(&self.records)?;
+        for batch in Batches::new(&batches) {
             let batch = batch?;
             if aborted.contains(&batch)? || batch.is_control() {
                 continue;

@@ -1,6 +1,8 @@
 //! Builds batches to be sent.
 
-use super::{CHECKED_FROM, Compression, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, Record, TRANSACTIONAL, varint};
+use super::{
+    CHECKED_FROM, Compression, HEADER_BYTES, LENGTH_PREFIX_BYTES, LOG_APPEND_TIME, MAGIC, Record, TRANSACTIONAL, varint,
+};
 
 /// Collects records for one partition.
 #[derive(Debug, Default)]
@@ -14,13 +16,18 @@ pub struct BatchBuilder {
 impl BatchBuilder {
     /// Adds a record.
     pub fn push(&mut self, record: &Record<'_>) {
+        self.push_at(self.count, record);
+    }
+
+    /// Adds a record, perhaps after a gap in the offsets. The batch then needs [`SealedBatch::stored`].
+    pub(super) fn push_at(&mut self, offset_delta: i32, record: &Record<'_>) {
         if self.count == 0 {
             self.base_timestamp_ms = record.timestamp_ms;
             self.max_timestamp_ms = record.timestamp_ms;
         }
         self.max_timestamp_ms = self.max_timestamp_ms.max(record.timestamp_ms);
         let timestamp_delta = record.timestamp_ms.wrapping_sub(self.base_timestamp_ms);
-        let offset_delta = i64::from(self.count);
+        let offset_delta = i64::from(offset_delta);
         let fixed = 1 + varint::length(timestamp_delta) + varint::length(offset_delta);
         let out = &mut self.records;
         varint::put(out, (fixed + content_bytes(record)) as i64);
@@ -102,6 +109,16 @@ impl SealedBatch {
     pub fn transactional(mut self) -> SealedBatch {
         let attributes = i16::from_be_bytes([self.bytes[21], self.bytes[22]]);
         put(&mut self.bytes, 21, (attributes | TRANSACTIONAL).to_be_bytes());
+        self
+    }
+
+    /// Sets the fields that a broker decides.
+    pub(super) fn stored(mut self, base_offset: i64, last_offset_delta: i32, has_append_time: bool) -> SealedBatch {
+        put(&mut self.bytes, 0, base_offset.to_be_bytes());
+        put(&mut self.bytes, 23, last_offset_delta.to_be_bytes());
+        if has_append_time {
+            self.bytes[22] |= LOG_APPEND_TIME as u8;
+        }
         self
     }
 

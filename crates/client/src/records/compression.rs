@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 
 /// Longest content of a batch that is unpacked, in bytes.
-const UNPACKED_BYTES_MAX: u64 = 1 << 30;
+pub(super) const UNPACKED_BYTES_MAX: usize = 1 << 30;
 /// First bytes of snappy-java's stream; two version numbers follow, then blocks with their length before them.
 const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER: &[u8; 16] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
@@ -60,23 +60,27 @@ impl Compression {
         out
     }
 
-    pub(super) fn decompress(self, records: &[u8]) -> io::Result<Vec<u8>> {
+    pub(super) fn decompress(self, records: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
         match self {
             Compression::None => Ok(records.to_vec()),
-            Compression::Gzip => read_all(flate2::read::MultiGzDecoder::new(records)),
-            Compression::Snappy => read_snappy(records),
-            Compression::Lz4 => read_all(lz4_flex::frame::FrameDecoder::new(records)),
-            Compression::Zstd => read_all(zstd::stream::read::Decoder::with_buffer(records)?),
+            Compression::Gzip => read_all(flate2::read::MultiGzDecoder::new(records), bytes_max),
+            Compression::Snappy => read_snappy(records, bytes_max),
+            Compression::Lz4 => read_all(lz4_flex::frame::FrameDecoder::new(records), bytes_max),
+            Compression::Zstd => read_all(zstd::stream::read::Decoder::with_buffer(records)?, bytes_max),
         }
     }
 }
 
-fn read_all(reader: impl Read) -> io::Result<Vec<u8>> {
+fn read_all(reader: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
     let mut unpacked = Vec::new();
-    reader.take(UNPACKED_BYTES_MAX + 1).read_to_end(&mut unpacked)?;
-    match unpacked.len() as u64 > UNPACKED_BYTES_MAX {
-        true => Err(io::Error::other(format!("it unpacks to more than {} MiB", UNPACKED_BYTES_MAX >> 20))),
-        false => Ok(unpacked),
+    reader.take(bytes_max as u64 + 1).read_to_end(&mut unpacked)?;
+    check_size(unpacked.len(), bytes_max).map(|()| unpacked)
+}
+
+fn check_size(bytes: usize, bytes_max: usize) -> io::Result<()> {
+    match bytes > bytes_max {
+        true => Err(io::Error::other(format!("it unpacks to more than {} MiB", bytes_max >> 20))),
+        false => Ok(()),
     }
 }
 
@@ -92,9 +96,10 @@ fn write_xerial(records: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Snappy in the framing of the Java client, or raw, as some others write it.
-fn read_snappy(records: &[u8]) -> io::Result<Vec<u8>> {
+fn read_snappy(records: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
     let mut decoder = snap::raw::Decoder::new();
     if !records.starts_with(XERIAL_MAGIC) {
+        check_size(snap::raw::decompress_len(records)?, bytes_max)?;
         return Ok(decoder.decompress_vec(records)?);
     }
     let cut = || io::Error::from(io::ErrorKind::UnexpectedEof);
@@ -103,6 +108,7 @@ fn read_snappy(records: &[u8]) -> io::Result<Vec<u8>> {
     while !rest.is_empty() {
         let (length, after) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
         let (block, after) = after.split_at_checked(u32::from_be_bytes(*length) as usize).ok_or_else(cut)?;
+        check_size(unpacked.len() + snap::raw::decompress_len(block)?, bytes_max)?;
         unpacked.append(&mut decoder.decompress_vec(block)?);
         rest = after;
     }
@@ -122,10 +128,11 @@ mod tests {
         for codec in Compression::ALL {
             let packed = codec.compress(&records(), vec![1, 2, 3]);
             assert_eq!(packed[..3], [1, 2, 3]);
-            assert!(codec.decompress(&packed[3..]).unwrap() == records(), "{codec:?}");
+            assert!(codec.decompress(&packed[3..], 1 << 20).unwrap() == records(), "{codec:?}");
             assert!(codec == Compression::None || packed.len() < records().len() / 4, "{codec:?}");
             if codec != Compression::None {
-                assert!(codec.decompress(&packed[3..packed.len() / 2]).is_err(), "{codec:?}");
+                assert!(codec.decompress(&packed[3..packed.len() / 2], 1 << 20).is_err(), "{codec:?}");
+                assert!(codec.decompress(&packed[3..], records().len() - 1).is_err(), "{codec:?}");
             }
         }
     }
@@ -133,10 +140,10 @@ mod tests {
     #[test]
     fn frames_of_other_clients_are_read() {
         let raw = snap::raw::Encoder::new().compress_vec(&records()).unwrap();
-        assert!(Compression::Snappy.decompress(&raw).unwrap() == records());
+        assert!(Compression::Snappy.decompress(&raw, 1 << 20).unwrap() == records());
         let linked = lz4_flex::frame::FrameInfo::new().block_mode(lz4_flex::frame::BlockMode::Linked);
         let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(linked, Vec::new());
         encoder.write_all(&records()).unwrap();
-        assert!(Compression::Lz4.decompress(&encoder.finish().unwrap()).unwrap() == records());
+        assert!(Compression::Lz4.decompress(&encoder.finish().unwrap(), 1 << 20).unwrap() == records());
     }
 }

@@ -10,12 +10,14 @@
 
 mod build;
 mod compression;
+mod legacy;
 mod partitioner;
 mod read;
 mod varint;
 
 pub use build::{BatchBuilder, SealedBatch};
 pub use compression::Compression;
+pub use legacy::{entries, modernize};
 pub use partitioner::partition_of_key;
 pub use read::{Batch, BatchError, Batches, Records};
 
@@ -28,9 +30,11 @@ const CHECKED_FROM: usize = 21;
 const MAGIC: u8 = 2;
 /// The attribute of a batch that belongs to a transaction.
 const TRANSACTIONAL: i16 = 1 << 4;
+/// The attribute of a batch whose time is that of the broker.
+const LOG_APPEND_TIME: i16 = 1 << 3;
 
 /// One record. Null and empty are different: a null value is a tombstone.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Record<'a> {
     /// Its place in the partition; of no meaning in a record that is yet to be sent.
     pub offset: i64,
@@ -43,7 +47,7 @@ pub struct Record<'a> {
 }
 
 /// A header of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Header<'a> {
     /// UTF-8 by Kafka's convention; not checked.
     pub key: &'a [u8],

@@ -2,17 +2,18 @@
 
 use std::borrow::Cow;
 
+use super::compression::UNPACKED_BYTES_MAX;
 use super::{
-    CHECKED_FROM, Compression, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, Record, TRANSACTIONAL, varint,
+    CHECKED_FROM, Compression, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, LOG_APPEND_TIME, MAGIC, Record,
+    TRANSACTIONAL, varint,
 };
 
 const CONTROL: i16 = 1 << 5;
-const LOG_APPEND_TIME: i16 = 1 << 3;
 
 /// Why a batch cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum BatchError {
-    #[error("the batch at offset {offset} has message format {magic}, and this client reads format 2 (Kafka 0.11)")]
+    #[error("the batch at offset {offset} has message format {magic}, which this client cannot read")]
     Magic { offset: i64, magic: u8 },
     #[error("the batch at offset {offset} is damaged: its checksum is wrong")]
     Checksum { offset: i64 },
@@ -70,6 +71,10 @@ impl<'a> Batch<'a> {
         self.base_offset().saturating_add(i64::from(delta)).saturating_add(1)
     }
 
+    pub fn record_count(&self) -> i32 {
+        i32::from_be_bytes(self.field(57))
+    }
+
     pub fn producer_id(&self) -> i64 {
         i64::from_be_bytes(self.field(43))
     }
@@ -85,6 +90,11 @@ impl<'a> Batch<'a> {
 
     /// Checks the checksum and unpacks the records.
     pub fn unpack(&self) -> Result<Cow<'a, [u8]>, BatchError> {
+        self.unpack_within(UNPACKED_BYTES_MAX)
+    }
+
+    /// As [`unpack`](Batch::unpack), and fails if the records decompress to more than `bytes_max`.
+    pub fn unpack_within(&self, bytes_max: usize) -> Result<Cow<'a, [u8]>, BatchError> {
         let offset = self.base_offset();
         if crc32c::crc32c(&self.bytes[CHECKED_FROM..]) != u32::from_be_bytes(self.field(17)) {
             return Err(BatchError::Checksum { offset });
@@ -92,7 +102,7 @@ impl<'a> Batch<'a> {
         let records = &self.bytes[HEADER_BYTES..];
         match Compression::of_attributes(self.attributes()).ok_or(BatchError::Codec { offset })? {
             Compression::None => Ok(Cow::Borrowed(records)),
-            codec => match codec.decompress(records) {
+            codec => match codec.decompress(records, bytes_max) {
                 Ok(records) => Ok(Cow::Owned(records)),
                 Err(source) => Err(BatchError::Decompression { offset, codec, source }),
             },
@@ -104,7 +114,7 @@ impl<'a> Batch<'a> {
         let is_append_time = self.attributes() & LOG_APPEND_TIME != 0;
         Records {
             rest: unpacked,
-            left: i32::from_be_bytes(self.field(57)),
+            left: self.record_count(),
             base_offset: self.base_offset(),
             base_timestamp_ms: i64::from_be_bytes(self.field(27)),
             append_time_ms: is_append_time.then(|| i64::from_be_bytes(self.field(35))),

@@ -84,7 +84,7 @@ impl Reader<'_> {
     ) -> Option<Located<Value>> {
         let (_, value) = fields.iter().find(|(field, _)| field.get_ref() == name)?;
         let span = value.span();
-        match convert(kind, value.get_ref()) {
+        match convert(kind, value.get_ref()).map_err(|error| error.for_key(name)) {
             Ok(value) => {
                 let (line, _) = self.position(span.start);
                 let origin = Origin::File { file: self.name.to_owned(), line };

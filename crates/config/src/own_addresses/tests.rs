@@ -95,3 +95,15 @@ fn a_pod_has_its_name_and_the_number_after_its_ordinal() {
     let laptop = Machine { host_name: "laptop".to_owned(), ..machine() };
     assert!(completed(&laptop, dns, "").unwrap_err().contains("laptop.c.svc is not the name of a pod"));
 }
+
+#[test]
+fn the_route_to_the_peers_gives_the_host() {
+    let host = |hosts: &[&str], machine| towards(hosts, &machine).map_err(|problem| problem.to_string());
+    assert_eq!(host(&["gone", "127.0.0.1", "n3"], machine()).unwrap(), "10.0.0.2");
+    assert_eq!(host(&["a.localhost", "127.0.0.1"], machine()).unwrap(), "127.0.0.1");
+    assert!(host(&["gone", "127.0.0.1"], machine()).unwrap_err().contains("--advertise HOST"));
+    assert_eq!(host(&["gone"], Machine::example(machine().resolve)).unwrap(), "192.0.2.1");
+    let stored = |host: &str| Machine { stored_host: Some(host.to_owned()), ..machine() };
+    assert_eq!(host(&["gone"], stored("172.17.0.1")).unwrap(), "172.17.0.1");
+    assert_eq!(host(&["n3"], stored("10.0.0.9")).unwrap(), "10.0.0.2", "the machine has a new address");
+}

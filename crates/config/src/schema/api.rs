@@ -8,6 +8,18 @@ pub(crate) const LISTEN_SCHEMA_REGISTRY: Key = Key {
     about: "Additional port that serves only the schema registry, for clients that expect it at port 8081.",
     ..key("node.addresses", "schema_registry")
 };
+pub(crate) const LISTEN_SEARCH: Key = Key {
+    kind: Kind::Address,
+    unset: "searches are served only on the HTTP port",
+    about: "Additional port that serves only searches and the Elasticsearch subset. It is closed while `http.enabled` is false.",
+    ..key("node.addresses", "search_api")
+};
+pub(crate) const SEARCH: Key = Key {
+    default: Some("true"),
+    about: "Whether the node answers searches, with which the console also reads records. With `false`, searches on other \
+            nodes report the partitions that this node leads as missing.",
+    ..key("http", "search")
+};
 pub(crate) const API: Key = Key {
     unset: "only on loopback and on the interfaces of Kafka listeners, with their TLS",
     about: "Whether the node serves the API, search, the schema registry and the console. With `true` it serves them at every \
@@ -36,7 +48,7 @@ pub(crate) const ALLOWED_HOSTS: Key = Key {
 pub(crate) const PUBLIC_URL: Key = Key {
     kind: Kind::Text,
     unset: "the API refuses requests that have come through a proxy, unless `api` is true",
-    about: "Address of a reverse proxy in front of the HTTP port, without a path, such as `https://kafka.example.com`.",
+    about: "Address of a reverse proxy in front of the HTTP port, such as `https://kafka.example.com` or `https://example.com/kafka`.",
     ..key("http", "public_url")
 };
 pub(crate) const ELASTIC_PRODUCT_HEADER: Key = Key {

@@ -118,6 +118,14 @@ pub const ADMIN_PASSWORD_FILE: Key = Key {
             A running node takes over a change within two seconds.",
     ..key("sasl", "admin_password_file")
 };
+/// The key `sasl.users_file`.
+pub const USERS_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "only `admin_user` and stored users can log in",
+    about: "File with one line `NAME=PASSWORD` for each of up to 256 further users, read at the start. They are no \
+            super users. A password that the cluster stores for a name replaces that of the file.",
+    ..key("sasl", "users_file")
+};
 pub(crate) const JWKS: Key = Key {
     kind: Kind::Text,
     unset: "OAUTHBEARER is off",

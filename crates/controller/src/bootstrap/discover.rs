@@ -17,6 +17,7 @@ use tracing::{info, warn};
 
 use super::callers::Callers;
 use super::seeds::SeedReader;
+use super::wrong_port::PortCheck;
 use super::{BootstrapError, Bootstrapped, PAUSE, ask_at, begin, endpoints, join, refuse_sites};
 use crate::messages::{Application, IntroduceRequest, IntroduceResponse, Introduction, VERSION, not_understood};
 use crate::metadata::directory_id;
@@ -45,10 +46,12 @@ impl Search<'_> {
         let (mut reader, mut waiting) = (SeedReader::new(seeds, raft), Waiting::since(Instant::now()));
         let is_listed = |name: &str| matches!(seeds, Seeds::Join(list) if list.iter().any(|it| it.to_string() == name));
         info!(raft = %raft, "looking for the cluster with {seeds}");
+        let mut port_check = PortCheck::new("[cluster.discovery]");
         loop {
             let listing = reader.read().await;
             let callers: Vec<_> = self.callers.addresses().into_values().map(|at| (at.to_string(), at)).collect();
-            let responses = self.ask_all(listing.addresses.into_iter().chain(callers).collect()).await;
+            let addresses: BTreeMap<String, HostPort> = listing.addresses.into_iter().chain(callers).collect();
+            let responses = self.ask_all(addresses.clone()).await;
             let round = Round {
                 source: listing.source,
                 answers: responses
@@ -85,6 +88,8 @@ impl Search<'_> {
                 Step::Refuse(text) if waiting.is_due(&text, Instant::now()) => warn!("{text}"),
                 _ => {}
             }
+            let silent = addresses.iter().filter(|(name, _)| !responses.contains_key(*name));
+            port_check.run(self.transport, silent.map(|(_, address)| address).collect()).await;
             sleep(PAUSE).await;
         }
     }

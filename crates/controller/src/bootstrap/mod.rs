@@ -12,6 +12,7 @@ mod announce;
 pub(crate) mod callers;
 mod discover;
 mod seeds;
+mod wrong_port;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,6 +26,7 @@ use chronik_log::snapshot::SnapshotError;
 use chronik_log::vote::{self, Vote, VoteError};
 use chronik_log::{Identity, IdentityError, Storage};
 use chronik_metadata_raft::snapshot::{has_founded, write_founding};
+use chronik_runtime::config::discovery::OwnEntry;
 use chronik_runtime::config::{self, ClusterConfig, Config, HostPort};
 use chronik_runtime::ids::format_id;
 use chronik_security::nodes::Transport;
@@ -39,6 +41,7 @@ use tracing::{info, warn};
 pub use self::announce::keep_announcing;
 use self::callers::Callers;
 use self::discover::Search;
+use self::wrong_port::PortCheck;
 use crate::cluster::Member;
 use crate::dns;
 use crate::endpoints::ENDPOINTS;
@@ -161,6 +164,14 @@ pub async fn bootstrap(
             config.data_dir.display()
         )));
     }
+    let is_added = cluster.own_entry == OwnEntry::Added;
+    if is_single && is_added {
+        return Err(BootstrapError::Foreign(format!(
+            "{} belongs to a single node, and an added node cannot bring data into its cluster\n\n\
+             Nothing was changed.\n\nFix: give this node an empty data directory",
+            config.data_dir.display()
+        )));
+    }
     if !is_single {
         check_empty(storage, config)?;
     }
@@ -169,6 +180,9 @@ pub async fn bootstrap(
     let (stop, stopped) = oneshot::channel::<()>();
     let listed = own.peers.iter().copied().filter(|_| cluster.discovery.is_none());
     let callers = (!is_single).then(|| Arc::new(Callers::listen(listed)));
+    if let Some(callers) = callers.as_ref().filter(|_| is_added) {
+        callers.forbid_new_cluster();
+    }
     let greeter = Greeter {
         own: own.clone(),
         cluster_id: is_single.then(|| identity.cluster_id.clone()),
@@ -253,6 +267,7 @@ async fn gather(
     // Each by the number that the configuration gives it.
     let mut misled: BTreeMap<i32, Waiting> = BTreeMap::new();
     let begun = Instant::now();
+    let mut port_check = PortCheck::new("the peers list");
     loop {
         for peer in &cluster.peers {
             let answer = if peer.id == own.node_id {
@@ -305,6 +320,8 @@ async fn gather(
             return answers.into_values().collect();
         }
         let missing: Vec<_> = cluster.peers.iter().map(|peer| peer.id).filter(|id| !answers.contains_key(id)).collect();
+        let silent = cluster.peers.iter().filter(|peer| missing.contains(&peer.id));
+        port_check.run(transport, silent.map(|peer| &peer.raft).collect()).await;
         // Nodes of earlier versions give no reason and no index.
         let newest =
             answers.values().filter(|answer| !answer.cluster_id.is_empty()).max_by_key(|answer| answer.applied_index);
@@ -333,6 +350,12 @@ async fn gather(
             }
             Some(answer) if answer.applied_index > 0 || missing.is_empty() => {
                 "waiting for the metadata leader to admit this data directory".to_owned()
+            }
+            _ if cluster.own_entry == OwnEntry::Added && missing.is_empty() => {
+                "no peer belongs to a cluster, and an added node creates none: start the peers with their data directories".to_owned()
+            }
+            _ if cluster.own_entry == OwnEntry::Added => {
+                format!("waiting for one of the nodes {missing:?} to admit this node to their cluster")
             }
             _ => format!("waiting for nodes {missing:?}: the first start of a cluster needs all of its nodes"),
         };

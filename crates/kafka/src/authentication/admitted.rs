@@ -59,7 +59,7 @@ pub(crate) struct Admission<'a>(&'a Admitted, RawFd);
 /// All that decides whether credentials still count.
 struct Standing {
     users: Users,
-    admin: Option<String>,
+    configured_users: Vec<String>,
     reserved_user: Option<Arc<String>>,
     /// By listener.
     trusts: Vec<Option<Arc<Trust>>>,
@@ -163,7 +163,7 @@ impl Standing {
         let listeners = authenticator.listeners.iter();
         Standing {
             users: authenticator.metadata.image().users().clone(),
-            admin: authenticator.config.security.admin.as_ref().map(|(name, _)| name.clone()),
+            configured_users: authenticator.passwords.names(),
             reserved_user: authenticator.reserved_user.load_full(),
             trusts: listeners.map(|listener| listener.certificates.as_ref()?.trust()).collect(),
         }
@@ -178,7 +178,7 @@ impl Standing {
     /// Returns the reason why the credentials no longer count.
     fn objection(&self, grounds: &Grounds) -> Option<String> {
         let name = grounds.principal.name();
-        let exists = self.admin.as_deref() == Some(name)
+        let exists = self.configured_users.iter().any(|configured| configured == name)
             || MECHANISMS.into_iter().any(|mechanism| self.users.credential(name, mechanism).is_some());
         if grounds.is_by_password && !exists {
             return Some("its user was deleted".to_owned());

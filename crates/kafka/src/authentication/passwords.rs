@@ -18,25 +18,35 @@ use super::Authenticator;
 /// Passwords that are hashed at one time. Guessing takes no more cores than this from the other clients.
 static HASHING: Semaphore = Semaphore::const_new(2);
 
-/// The password of `sasl.admin_user`.
-pub(super) struct Passwords {
-    admin: Option<(String, Arc<PasswordFile>)>,
+/// The passwords of `sasl.admin_user` and `sasl.users_file`.
+pub(super) struct Passwords(Vec<ConfiguredUser>);
+
+struct ConfiguredUser {
+    name: String,
+    file: Arc<PasswordFile>,
     /// For each hash, the last verifier and the password of which it was made.
     cached: [Mutex<(Arc<Secret>, Verifier)>; 2],
 }
 
 impl Passwords {
     pub(super) fn new(config: &SecurityConfig) -> Result<Passwords, FileError> {
-        let watch = |(name, first)| Ok((name, PasswordFile::watch(config.admin_password_file.as_deref(), first)?));
-        let admin: Option<Result<_, FileError>> = config.admin.clone().map(watch);
-        Ok(Passwords { admin: admin.transpose()?, cached: Default::default() })
+        let admin = config.admin.iter().map(|(name, first)| (name, first, config.admin_password_file.as_deref()));
+        let mut users = Vec::new();
+        for (name, first, path) in admin.chain(config.users.iter().map(|(name, password)| (name, password, None))) {
+            let file = PasswordFile::watch(path, first.clone())?;
+            users.push(ConfiguredUser { name: name.clone(), file, cached: Default::default() });
+        }
+        Ok(Passwords(users))
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.0.iter().map(|user| user.name.clone()).collect()
     }
 
     /// Returns the password of the file if it applies to `user`. A stored password replaces it, also for the other mechanism.
     fn of_file(&self, users: &Users, user: &str) -> Option<Arc<Secret>> {
-        let (name, file) = self.admin.as_ref()?;
-        let is_stored = MECHANISMS.into_iter().any(|mechanism| users.credential(name, mechanism).is_some());
-        Some(file.current()).filter(|_| name == user && !is_stored)
+        let is_stored = MECHANISMS.into_iter().any(|mechanism| users.credential(user, mechanism).is_some());
+        self.0.iter().find(|configured| configured.name == user && !is_stored).map(|found| found.file.current())
     }
 }
 
@@ -82,23 +92,23 @@ impl Authenticator {
         sha256(&material)
     }
 
-    /// Returns the stored verifier, else that of the configured administrator, else a decoy. Computes all three for every name.
+    /// Returns the stored verifier, else that of a configured user, else a decoy. Computes all three for every name.
     pub(super) fn verifier(&self, users: &Users, user: &str, hash: Hash) -> Verifier {
         let model = users.of_mechanism(hash as i8).next().map(|(_, credential)| of_credential(credential));
         let key = users.decoy_key().map_or(&self.directory_id[..], |key| &key.0);
         let decoy = |name| Verifier::decoy(hash, key, name, model.as_ref());
-        let passwords = &self.passwords;
-        let admin = passwords.admin.as_ref().and_then(|(name, file)| {
+        let mut configured: Option<Verifier> = None;
+        for ConfiguredUser { name, file, cached } in &self.passwords.0 {
             let (form, password) = (decoy(name), file.current());
-            let mut cached = passwords.cached[usize::from(hash == Hash::Sha512)].lock();
+            let mut cached = cached[usize::from(hash == Hash::Sha512)].lock();
             if !Arc::ptr_eq(&cached.0, &password) || !has_same_salt(&cached.1, &form) {
                 cached.1 = Verifier::of_password(hash, &password, &form.salt, form.iterations);
                 cached.0 = password;
             }
-            let verifier = cached.1.clone();
-            passwords.of_file(users, user).map(|_| verifier)
-        });
-        users.credential(user, hash as i8).map(of_credential).or(admin).unwrap_or(decoy(user))
+            configured = configured.or(Some(cached.1.clone()).filter(|_| name == user));
+        }
+        let configured = self.passwords.of_file(users, user).and(configured);
+        users.credential(user, hash as i8).map(of_credential).or(configured).unwrap_or(decoy(user))
     }
 
     /// Returns the current verifier for the second message of SCRAM. The salt of the configured administrator follows the stored

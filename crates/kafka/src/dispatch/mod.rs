@@ -3,6 +3,7 @@
 //! Dispatch needs no socket: its inputs are a request frame and the context of its sender.
 
 pub mod group_forwarding;
+mod logger_split;
 pub mod origin;
 
 use std::rc::{Rc, Weak};
@@ -26,6 +27,7 @@ use crate::context::ConnectionContext;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, RequestPolicies};
+use logger_split::LoggerSplit;
 use origin::origin_of;
 
 /// The parts that routing uses, and the families that it routes to. All threads share them.
@@ -93,6 +95,24 @@ pub(crate) async fn serve(dispatcher: &Dispatcher, connection: &mut ConnectionCo
     if !is_for_leader(header.api_key) {
         return serve_locally(dispatcher, connection, frame).await;
     }
+    if header.api_key == ApiKey::IncrementalAlterConfigs
+        && let Some(split) = LoggerSplit::of(&frame)?
+    {
+        // Boxed, because every connection holds the future of this function.
+        return Box::pin(serve_split(dispatcher, connection, split)).await;
+    }
+    serve_at_leader(dispatcher, connection, frame).await
+}
+
+async fn serve_split(dispatcher: &Dispatcher, connection: &mut ConnectionContext, split: LoggerSplit) -> Result<Reply, BadRequest> {
+    let loggers = serve_locally(dispatcher, connection, split.loggers.clone()).await?;
+    let Some(others) = split.others.clone() else { return Ok(loggers) };
+    let others = serve_at_leader(dispatcher, connection, others).await?;
+    split.join(loggers, others).await
+}
+
+async fn serve_at_leader(dispatcher: &Dispatcher, connection: &mut ConnectionContext, frame: Bytes) -> Result<Reply, BadRequest> {
+    let handles = &*dispatcher.handles;
     if let Some(answer) = handles.cluster_client.forward(&frame, origin_of(handles, connection)).await {
         return Ok(Reply::Bytes(answer));
     }

@@ -21,13 +21,14 @@ use chronik_security::tls::TlsSession;
 use chronik_state::access::session::SessionError;
 use chronik_wire::ApiKey;
 use rustix::net::{RecvFlags, Shutdown};
-use tokio::io::{AsyncRead, AsyncReadExt, Interest, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::buffer::{BUFFER_BYTES, BufferPool, Front, ReadBuffer};
+use super::end_of_stream::end_of_stream;
 use super::examiner;
 use super::login::Login;
 use super::memory::Share;
@@ -525,8 +526,7 @@ impl<'a> Connection<'a> {
         tokio::select! {
             biased;
             reply = &mut serving => return Ok(reply?),
-            // Only the end of the peer's stream is of this kind: bytes that wait behind the request are not.
-            _ = self.stream.ready(Interest::PRIORITY) => gone.set(),
+            () = end_of_stream(&self.stream) => gone.set(),
         }
         Ok(serving.await?)
     }
@@ -622,7 +622,7 @@ impl<'a> Connection<'a> {
         let (stream, gone) = (&self.stream, self.context.disconnect_signal());
         // The requests of a client that has gone are still served afterwards: they may carry records.
         let watching = async {
-            let _ = stream.ready(Interest::PRIORITY).await;
+            end_of_stream(stream).await;
             gone.set();
             std::future::pending::<Closed>().await
         };

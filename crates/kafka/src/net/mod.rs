@@ -2,6 +2,7 @@
 
 mod advertised_check;
 mod buffer;
+mod end_of_stream;
 mod examiner;
 mod connection;
 mod listener;

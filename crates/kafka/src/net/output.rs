@@ -4,10 +4,12 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
+use std::os::fd::AsFd;
 
 use bytes::Bytes;
 use chronik_log::FileRange;
 use chronik_log::disk::IoClass;
+use chronik_platform::platform;
 use chronik_runtime::readers::on_reader_thread;
 use chronik_security::tls::TlsSession;
 use tokio::io::Interest;
@@ -192,8 +194,7 @@ fn copy_file(stream: &TcpStream, range: &FileRange, bytes_max: usize) -> io::Res
 fn send_file(stream: &TcpStream, range: &FileRange, bytes_max: usize) -> io::Result<u64> {
     let count = range.length.min(SENDFILE_BYTES).min(bytes_max);
     let Some(file) = range.descriptor() else { return copy_file(stream, range, bytes_max) };
-    let mut position = range.position;
-    stream.try_io(Interest::WRITABLE, || match rustix::fs::sendfile(stream, file, Some(&mut position), count)? {
+    stream.try_io(Interest::WRITABLE, || match platform().send_file(stream.as_fd(), file, range.position, count)? {
         // The file ended before the range: it was cut behind our back.
         0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "a segment is shorter than its index says")),
         sent => Ok(sent as u64),

@@ -1,24 +1,9 @@
 //! The operating system's figures for this process, under the names that Prometheus's own clients use.
 
+pub use chronik_platform::ProcessUsage;
+
 use super::catalogue::*;
 use super::text::Text;
-
-/// Resources that a process uses. The broker gets them from outside, as it opens no files itself.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct ProcessUsage {
-    /// Processor time of user and system since the start, in seconds.
-    pub cpu_seconds: f64,
-    /// Memory that is in use.
-    pub resident_memory_bytes: u64,
-    /// Address space that is in use.
-    pub virtual_memory_bytes: u64,
-    /// File descriptors that are open.
-    pub open_fds: u64,
-    /// The limit of open file descriptors, if there is one.
-    pub max_fds: Option<u64>,
-    /// The start of the process, in seconds since the Unix epoch.
-    pub start_time_seconds: f64,
-}
 
 pub(super) fn process(text: &mut Text, usage: &ProcessUsage) {
     text.one(&PROCESS_CPU, usage.cpu_seconds);

@@ -85,6 +85,7 @@ fn families(
             group_configs: Arc::clone(&coordinator.group_configs),
             listeners: Arc::clone(&kafka.listeners),
             protections: Arc::clone(&kafka.protections),
+            log_levels: Default::default(),
             schema_failure: {
                 let schemas = schemas.clone();
                 Arc::new(move || schemas.invalid_record())

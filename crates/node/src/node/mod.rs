@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use chronik_controller::bootstrap::Bootstrapped;
 use chronik_kafka::dispatch::DispatcherHandles;
+use chronik_kafka::loggers::LogLevels;
 use chronik_kafka::search_policy::SearchPolicy;
 use chronik_link::Links;
 use chronik_schema_store::{SchemaStore, SchemaStoreHandles};
@@ -171,6 +172,7 @@ impl Node {
         };
         let observed = Arc::new(Observed {
             config: Arc::clone(&runtime.config),
+            live: Arc::clone(&runtime.live),
             shutdown: Arc::clone(&runtime.shutdown),
             commit: Arc::clone(&runtime.commit),
             metadata: Arc::clone(&controller.metadata),
@@ -214,5 +216,10 @@ impl Node {
             reactors,
         };
         Ok((Arc::new(node), prepared.listeners, ready))
+    }
+
+    /// Lets clients describe and change the log levels. Call it once, before the reactors start.
+    pub(crate) fn serve_log_levels(&self, levels: Arc<dyn LogLevels>) {
+        let _ = self.dispatcher_handles.families.configs.log_levels.set(levels);
     }
 }

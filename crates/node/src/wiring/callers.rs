@@ -1,4 +1,4 @@
-//! Applies this node's demand for a login to the searches of other nodes. Those nodes do not know its configuration.
+//! Applies this node's demand for a login, and `http.search`, to the searches of other nodes. Those nodes do not know its configuration.
 
 use bytes::Bytes;
 use chronik_controller::handlers::SearchHandler;
@@ -6,19 +6,24 @@ use chronik_controller::messages::Origin;
 use chronik_runtime::config::Config;
 use futures_util::future::LocalBoxFuture;
 
-/// Passes requests to `handler`, except those of anonymous callers if this node's own API would refuse them.
+/// Passes requests to `handler`, except those that this node's own API would refuse.
 pub(crate) struct LoginCheck<H> {
     handler: H,
     requires_login: bool,
+    refuses_all: bool,
 }
 
 impl<H> LoginCheck<H> {
     pub(crate) fn new(config: &Config, handler: H) -> Self {
-        LoginCheck { handler, requires_login: config.api_authenticates() }
+        LoginCheck {
+            handler,
+            requires_login: config.api_authenticates(),
+            refuses_all: config.security.http.refuses_search,
+        }
     }
 
     fn refuses(&self, origin: &Origin) -> bool {
-        self.requires_login && origin.is_anonymous()
+        self.refuses_all || (self.requires_login && origin.is_anonymous())
     }
 }
 

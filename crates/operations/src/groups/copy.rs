@@ -6,12 +6,13 @@ use chronik_client::messages::describe_share_group_offsets_request::DescribeShar
 use chronik_client::messages::{
     DescribeClusterRequest, DescribeShareGroupOffsetsRequest, ListGroupsRequest, OffsetFetchRequest,
 };
-use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_client::{ApiKey, Cluster, ErrorCode, To, Versions, message};
 use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
 pub use chronik_tier::backup::{Group, GroupOffset};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::{changes, share};
+use crate::old_kafka::serves;
 use crate::{OperationError, ask_coordinators, check, if_served, patiently};
 
 const PARALLEL_GROUPS: usize = 8;
@@ -27,7 +28,7 @@ const ANY_GROUP: &str = "~any-group";
 pub struct Wanted<'a> {
     /// Chooses the topics.
     pub topic: &'a dyn Fn(&str) -> bool,
-    /// Fails while a transaction has an undecided offset for a chosen topic (KIP-447).
+    /// Fails while a transaction has an undecided offset for a chosen topic (KIP-447). Kafka 2.4 cannot tell.
     pub is_stable: bool,
 }
 
@@ -63,6 +64,8 @@ pub async fn read(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Vec<Group>, O
 
 /// Reads all listed groups, as far as the client may describe them.
 pub async fn survey(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Survey, OperationError> {
+    let is_stable = wanted.is_stable && serves(cluster, ApiKey::OffsetFetch, Versions::new(7, 7)).await?;
+    let wanted = Wanted { is_stable, ..wanted };
     let listed = ask_coordinators(cluster, CONSUMER_OFFSETS, async |id| {
         let response = cluster.ask(To::Broker(id), &message!(ListGroupsRequest {}), Versions::new(0, 5), |_| 0).await?;
         check("list the groups", response.error_code, None).map(|()| response.groups)

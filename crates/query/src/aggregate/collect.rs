@@ -75,8 +75,8 @@ impl<'a> Collector<'a> {
         }
         let Some(lengths) = lengths else { return };
         let undecoded = record::walk_some(record, walker, decoder, lengths, &mut |place, scalar| {
-            // A record has one key, so a facet counts only its stored form.
-            for input in inputs.iter_mut().filter(|_| place != Place::DecodedKey) {
+            // A facet counts a key or a header once, in its stored form.
+            for input in inputs.iter_mut().filter(|_| !matches!(place, Place::DecodedKey | Place::DecodedHeader(_))) {
                 if matches!(input.target, Target::Content(field) if field.contains(place)) {
                     input.push(scalar, buffer);
                 }

@@ -255,7 +255,9 @@ fn for_each_scalar(record: &Record<'_>, decoder: Option<&dyn Decoder>, mut visit
 fn name_of(place: Place<'_>) -> String {
     match place {
         Place::Key | Place::DecodedKey => names::KEY.to_owned(),
-        Place::Header(name) => format!("{}.{}", names::HEADERS, String::from_utf8_lossy(name)),
+        Place::Header(name) | Place::DecodedHeader(name) => {
+            format!("{}.{}", names::HEADERS, String::from_utf8_lossy(name))
+        }
         Place::Value([]) => names::VALUE.to_owned(),
         Place::Value(path) => String::from_utf8_lossy(path).into_owned(),
     }

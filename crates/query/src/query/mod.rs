@@ -171,8 +171,10 @@ impl Field {
     pub(crate) fn contains(&self, place: Place<'_>) -> bool {
         match (self, place) {
             (Self::Path(wanted), Place::Value(path)) => wanted.as_bytes() == path,
-            (Self::Any, _) | (Self::Key, Place::Key | Place::DecodedKey) | (Self::AnyHeader, Place::Header(_)) => true,
-            (Self::Header(wanted), Place::Header(name)) => wanted.as_bytes() == name,
+            (Self::Any, _)
+            | (Self::Key, Place::Key | Place::DecodedKey)
+            | (Self::AnyHeader, Place::Header(_) | Place::DecodedHeader(_)) => true,
+            (Self::Header(wanted), Place::Header(name) | Place::DecodedHeader(name)) => wanted.as_bytes() == name,
             (Self::Below(parent), Place::Value(path)) => {
                 parent.is_empty() || matches!(path.strip_prefix(parent.as_bytes()), Some([] | [b'.', ..]))
             }

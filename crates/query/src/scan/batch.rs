@@ -72,7 +72,8 @@ impl Scan<'_> {
         self.prefilter.reset();
         let mut candidate = self.prefilter.next(bytes, 0, bytes.len());
         let (mut at, mut next_offset) = (0, offsets.start);
-        while at < bytes.len() && (candidate != NOWHERE || decoder.is_some()) {
+        let may_hide_needles = decoder.is_some() || !self.digits.is_empty();
+        while at < bytes.len() && (candidate != NOWHERE || may_hide_needles) {
             let Some(body) = batch.body_at(at) else {
                 lane.miss(next_offset..offsets.end, Reason::Damaged);
                 break;
@@ -82,7 +83,7 @@ impl Scan<'_> {
                 candidate = self.prefilter.next(bytes, body.start, body.end);
             }
             let is_candidate = candidate < body.end;
-            if !is_candidate && decoder.is_none() {
+            if !is_candidate && !may_hide_needles {
                 continue;
             }
             let size = body.len();
@@ -95,7 +96,7 @@ impl Scan<'_> {
                 continue;
             }
             next_offset = record.offset + 1;
-            if (is_candidate || decoder.is_some_and(|decoder| decoder.claims(&record)))
+            if (is_candidate || decoder.is_some_and(|decoder| decoder.claims(&record)) || self.digits.occur_in(&record))
                 && let Some(stop) = self.examine(lane, &record, size, decoder)
             {
                 return Some(stop);

@@ -25,7 +25,7 @@ use crate::hit::{Mark, Order, PartitionId};
 use crate::matcher::Matcher;
 use crate::offsets;
 use crate::partial::{Cost, Outcome, Partial};
-use crate::prefilter::Prefilter;
+use crate::prefilter::{DigitNeedles, Prefilter};
 use crate::request::Request;
 use crate::source::{Reason, Source};
 
@@ -135,6 +135,7 @@ struct Scan<'a> {
     request: &'a Request,
     lookups: Tree<Lookup>,
     prefilter: Prefilter,
+    digits: DigitNeedles,
     matcher: Matcher<'a>,
     page: Page,
     count: u64,
@@ -182,6 +183,7 @@ impl<'a> Scan<'a> {
             request,
             lookups: clues::lookups(&request.query.root),
             prefilter: Prefilter::new(&clues::needles(&request.query.root)),
+            digits: DigitNeedles::of(&request.query.root),
             matcher: Matcher::new(&request.query),
             page: Page::new(request, lanes),
             count: 0,

@@ -1,6 +1,6 @@
 //! A search finds what a record displays, or names a query that does; and it lists the records that it could not look into.
 
-use chronik_query::{Answer, Query, Reading, ReadingKind, Reason, Request, RunOptions, Suggestion, readings};
+use chronik_query::{Answer, Query, Reading, ReadingKind, Reason, Request, RunOptions, Suggestion, legible, readings};
 use serde_json::{Value, json};
 
 use crate::support::log::{Log, Produced, Scrambled};
@@ -117,6 +117,47 @@ fn binary_data_is_found_in_each_of_its_notations() {
         assert_eq!(suggested(text, false, &log).unwrap().1, [0], "{text}");
     }
     assert_eq!(suggested("4711", false, &log).unwrap().1, [1, 0], "the values that may hide the number");
+}
+
+#[test]
+fn integer_keys_and_headers_are_found_by_their_digits() {
+    let mut log = Log::new("t", 0);
+    for key in [&4711_i32.to_be_bytes()[..], &4711_i64.to_be_bytes(), &(-5_i64).to_be_bytes(), b"K\xf6ln", b"\tabc"] {
+        log.append(&[Produced { key: Some(key.to_vec()), ..Produced::new(0, "paid") }]);
+    }
+    let headers = vec![("attempts".to_owned(), Some(815_i32.to_be_bytes().to_vec()))];
+    log.append(&[Produced { headers, ..Produced::default() }]);
+    for log in [log.clone(), log.indexed(SMALL_BLOCKS)] {
+        for (text, hits) in [
+            ("4711", &[1, 0][..]),
+            ("key:4711 paid", &[1, 0]),
+            ("key:47*", &[1, 0]),
+            ("key:471", &[]),
+            ("key:>0", &[1, 0]),
+            ("key:-5", &[2]),
+            (r#"key:"\x00\x00\x12\x67""#, &[0]),
+            (r#"~"11  pai""#, &[1, 0]),
+            ("headers.attempts:815", &[5]),
+            (r#"~"attempts: 81""#, &[5]),
+            ("value:4711", &[]),
+        ] {
+            assert_eq!(offsets_of(&search(text, &log)), hits, "{text}");
+        }
+    }
+}
+
+#[test]
+fn json_is_found_as_it_is_shown_without_its_escapes() {
+    let stored = r#"{"gr\u00f6\u00dfe":"\ud83d\ude00 a\/b\r\n\tat C:\\new \"x\u0022 \u001b\u202e\ud83d","n":1}"#;
+    let shown = legible::unescaped(stored.as_bytes()).unwrap();
+    assert_eq!(shown, "{\"größe\":\"😀 a/b\n\tat C:\\\\new \\\"x\\u0022 \\u001b\\u202e\\ud83d\",\"n\":1}");
+    assert_eq!(legible::unescaped(br"[INFO] C:\new"), None);
+    let log = Log::of_values([stored]);
+    for (at, _) in shown.char_indices().skip(1) {
+        for piece in [&shown[..at], &shown[at..]] {
+            assert_eq!(search(&Query::of_text(piece).to_string(), &log).count, 1, "{piece:?}");
+        }
+    }
 }
 
 #[test]

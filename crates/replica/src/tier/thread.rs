@@ -102,8 +102,7 @@ fn spawn_uploader(manager: &TierManager, concurrency: usize) -> io::Result<(Join
     let runtime = runtime(concurrency).build()?;
     let (handle, mut stopping) = (runtime.handle().clone(), manager.shutdown.stopping());
     let thread = Builder::new().name("tier-upload".to_owned()).spawn(move || {
-        // On Linux this concerns only the calling thread and the threads that it starts.
-        let _ = rustix::process::nice(UPLOAD_NICENESS);
+        chronik_platform::platform().lower_thread_priority(UPLOAD_NICENESS);
         as_class(IoClass::Upload, || runtime.block_on(async { _ = stopping.wait_for(|stopping| *stopping).await }));
         runtime.shutdown_background();
     })?;

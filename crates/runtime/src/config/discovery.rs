@@ -6,6 +6,19 @@ use super::{Dns, HostPort};
 
 /// The file in the data directory with the host that a member has advertised to other nodes.
 pub const HOST_FILE: &str = "advertised-host";
+/// The file in the data directory with the `kafka`, `wal` and `raft` addresses of an [added](OwnEntry::Added) node, one a line.
+pub const ADDRESSES_FILE: &str = "added-addresses";
+
+/// The source of a node's own entry in its list of peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OwnEntry {
+    /// The settings.
+    Configured,
+    /// The settings, except for the host, which the node has detected.
+    Detected,
+    /// The cluster, to which `add-node` has added the node. Such a node never creates a cluster.
+    Added,
+}
 
 /// The settings of `[cluster.discovery]` for a node without `[[peers]]`.
 #[derive(Clone, Debug, PartialEq, Eq)]

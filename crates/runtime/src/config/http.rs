@@ -23,13 +23,15 @@ pub struct HttpSecurity {
     pub api: Option<bool>,
     /// The console's files are not served.
     pub hides_console: bool,
+    /// The node answers no search, neither over HTTP nor for other nodes.
+    pub refuses_search: bool,
     /// The API serves requests without credentials, or refuses them.
     pub anonymous: Option<bool>,
     /// The API refuses all changes.
     pub read_only: bool,
     /// Further names in the header `Host`, in lower case. `*` stands for all, and `.example.com` for the names in a domain.
     pub allowed_hosts: Vec<String>,
-    /// The scheme, host and port at which browsers reach the node, without a path.
+    /// The scheme, host, port and path at which browsers reach the node, without a slash at the end.
     pub public_url: Option<String>,
     /// The console's registration at an identity provider.
     pub oidc: Option<OidcClient>,
@@ -39,6 +41,8 @@ pub struct HttpSecurity {
 
 /// The name of the schema registry's own port in [`HttpSecurity::ports`].
 pub const SCHEMA_REGISTRY_PORT: &str = "schema_registry";
+/// The name of the port that serves only searches.
+pub const SEARCH_PORT: &str = "search_api";
 
 impl Config {
     /// Returns whether the HTTP port at `address` demands credentials.
@@ -61,7 +65,7 @@ impl Config {
         let has_open_api = self.security.http.api != Some(false) && !self.api_authenticates();
         match name {
             "metrics" => !self.http_authenticates(address),
-            SCHEMA_REGISTRY_PORT => has_open_api,
+            SCHEMA_REGISTRY_PORT | SEARCH_PORT => has_open_api,
             _ => has_open_api || !self.http_authenticates(address),
         }
     }

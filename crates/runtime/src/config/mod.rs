@@ -20,6 +20,8 @@ use crate::config::security::SecurityConfig;
 pub struct Config {
     /// The clusters from which this one copies topics.
     pub links: Vec<links::LinkConfig>,
+    /// The `remotes` of `replication_mode = "async"` that have no link.
+    pub unlinked_sites: Vec<String>,
     /// The version of the program, with its commit, as the node reports it to other nodes.
     pub program: String,
     /// The node id, which clients see as the broker id.
@@ -27,6 +29,8 @@ pub struct Config {
     /// The operator has set `node_id`. Otherwise a data directory that has an id keeps it, and a new follower
     /// ([`Part::Follows`]) draws one.
     pub node_id_is_chosen: bool,
+    /// The cluster ID that a single node gives a new data directory; none for a random one.
+    pub new_cluster_id: Option<String>,
     /// The directory of the log, the metadata and the identity of this node. Created when absent.
     pub data_dir: PathBuf,
     /// The directory of the write-ahead log, if that is not `wal` in `data_dir`.
@@ -159,6 +163,8 @@ impl Detail {
 pub struct ClusterConfig {
     /// The founding nodes of the cluster, including this one, by ascending id. With `discovery`, only this node.
     pub peers: Vec<Peer>,
+    /// The source of this node's entry in `peers`.
+    pub own_entry: discovery::OwnEntry,
     /// The source of the other nodes' addresses, if the configuration lists no peers.
     pub discovery: Option<discovery::Discovery>,
     /// The address on which this node receives records from leaders.
@@ -279,6 +285,7 @@ impl ClusterConfig {
             discovery: None,
             wal_listen,
             has_default_wal_port: false,
+            own_entry: discovery::OwnEntry::Configured,
             raft_listen,
             dns: None,
             rack: None,
@@ -371,9 +378,11 @@ impl Default for Config {
     fn default() -> Self {
         Config {
             links: Vec::new(),
+            unlinked_sites: Vec::new(),
             program: env!("CARGO_PKG_VERSION").to_owned(),
             node_id: 1,
             node_id_is_chosen: true,
+            new_cluster_id: None,
             data_dir: PathBuf::from("./data"),
             wal_dir: None,
             listen: vec![(Ipv6Addr::UNSPECIFIED, 9092).into()],

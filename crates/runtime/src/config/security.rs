@@ -1,5 +1,6 @@
 //! The settings of listeners, TLS and SASL.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -41,6 +42,8 @@ pub struct SecurityConfig {
     pub admin: Option<(String, Secret)>,
     /// The file of that password, whose changes a running node takes over.
     pub admin_password_file: Option<PathBuf>,
+    /// The passwords of further configured users, by their names.
+    pub users: BTreeMap<String, Secret>,
     /// The configuration disables ACLs explicitly. Otherwise stored ACLs enable them.
     pub ignores_stored_acls: bool,
     /// The log writes the audit trail.

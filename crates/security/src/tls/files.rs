@@ -1,5 +1,6 @@
 //! Reads the TLS files of a node. Each part can fail alone, so that a broken key does not hold back a revocation.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::identity::{Identity, IdentityError};
@@ -23,6 +24,8 @@ pub struct TlsFiles {
     pub keystore_password_file: Option<PathBuf>,
     /// The password of a trust store in `ca_file`.
     pub truststore_password_file: Option<PathBuf>,
+    /// Texts that stand in for the files at these paths. Kafka's configuration has passwords and PEM text inline.
+    pub inline: BTreeMap<PathBuf, Secret>,
 }
 
 /// The bytes of the files at one time.
@@ -44,7 +47,7 @@ impl TlsFiles {
     pub(super) fn read(&self) -> Contents {
         let trust_store = |path: &Path| {
             let fix = "write the password into a file, and name that in `truststore_password_file` in [tls]";
-            Ok((Store::read(path)?, Passwords { store: password(&self.truststore_password_file)?, key: None, fix }))
+            Ok((self.store(path)?, Passwords { store: self.password(&self.truststore_password_file)?, key: None, fix }))
         };
         Contents {
             identity: self.read_identity(),
@@ -54,18 +57,25 @@ impl TlsFiles {
     }
 
     fn read_identity(&self) -> Result<(Store, Store, Passwords), FileError> {
-        let chain = Store::read(&self.cert_file)?;
+        let chain = self.store(&self.cert_file)?;
         // A listener with its own key store inherits `key_file` from [tls].
-        let key = if chain.is_key_store() { chain.clone() } else { Store::read(&self.key_file)? };
+        let key = if chain.is_key_store() { chain.clone() } else { self.store(&self.key_file)? };
         let fix = "write the password into a file, and name that in [tls]: `keystore_password_file` for a PKCS12 or JKS \
                    store, `key_password_file` for a key";
-        let (store, of_key) = (password(&self.keystore_password_file)?, password(&self.key_password_file)?);
+        let (store, of_key) = (self.password(&self.keystore_password_file)?, self.password(&self.key_password_file)?);
         Ok((chain, key, Passwords { store, key: of_key, fix }))
     }
-}
 
-fn password(path: &Option<PathBuf>) -> Result<Option<Secret>, FileError> {
-    path.as_deref().map(Secret::read).transpose()
+    fn store(&self, path: &Path) -> Result<Store, FileError> {
+        match self.inline.get(path) {
+            Some(text) => Ok(Store::of_text(&path.to_string_lossy(), text.expose())),
+            None => Store::read(path),
+        }
+    }
+
+    fn password(&self, path: &Option<PathBuf>) -> Result<Option<Secret>, FileError> {
+        path.as_deref().map(|path| self.inline.get(path).cloned().map_or_else(|| Secret::read(path), Ok)).transpose()
+    }
 }
 
 impl Contents {

@@ -52,7 +52,7 @@ pub enum Step {
     CheckEpoch(LeaderEpoch),
     /// ListOffsets for the log start.
     FindStart,
-    /// A `read_committed` fetch by topic id.
+    /// A `read_committed` fetch from the copied topic, and no later one of its name.
     Fetch(Offset),
 }
 

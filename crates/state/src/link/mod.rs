@@ -17,6 +17,7 @@ mod command;
 mod configs;
 mod copier;
 mod groups;
+mod identity;
 mod mirror;
 mod promotion;
 mod reversal;
@@ -33,6 +34,7 @@ pub use configs::{ConfigFate, INHERITED_CONFIGS, config_fate, modernize_configs}
 pub(crate) use configs::{check_link_configs, needs_level_9};
 pub use copier::{Copier, Fetched, LocalLog, Plan, SourceBatch, Step, Write};
 pub use groups::{GroupPosition, GroupStep};
+pub use identity::{derived_id, id_or_derived};
 pub use mirror::{Cut, LinkRecord, Links, Mark, Mirror, MirrorPartition, Phase, Source};
 pub use promotion::{Fence, Next, Obstacle, PartitionEnds, Promotion, QUIET_MS, copied_group_offset, missing_head};
 pub use reversal::{FormerPartition, OpenedPartition, PartitionReversal, plan_reversal};

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::command::Successor;
 use super::configs::{ConfigFate, INHERITED_CONFIGS, config_fate, config_record, is_local, is_read_only};
+use super::identity::derived_id;
 use super::mirror::{LinkRecord, Mirror, Phase, Source};
 use super::selection::Selection;
 use super::{LEVEL, MIRROR_CONFIG, ORIGIN_CONFIG};
@@ -108,7 +109,12 @@ impl Controller {
                 _ if is_refused && mirror.source.cluster_id != source.cluster_id => {
                     Some(Finding::OtherCluster(successor()))
                 }
-                Some(found) if found.id == mirror.source.topic_id || !upheld(Rule::MirrorsKeepTheirSource) => {
+                // Without an id, both can mean that the topic was created again.
+                Some(found) if mirror.source.has_derived_id() && found.partitions < topic.partitions.len() as i32 => {
+                    Some(Finding::SourceGone(successor()))
+                }
+                Some(_) if mirror.source.has_derived_id() && image.has_diverged(topic.id) => None,
+                Some(found) if mirror.source.accepts_id(found.id.0) || !upheld(Rule::MirrorsKeepTheirSource) => {
                     let follows = mirror.phase.copies().then(|| round.follow(topic, found, next_offset));
                     follows.and_then(Result::err).map(refused)
                 }
@@ -128,8 +134,11 @@ impl Controller {
         }
         // An opened topic counts too: its source must not return as a new mirror.
         let copied: BTreeSet<TopicId> = image.links().mirrors().map(|(_, mirror)| mirror.source.topic_id).collect();
-        let is_new =
-            |topic: &&SourceTopic| selection.includes(&topic.name, topic.is_internal) && !copied.contains(&topic.id);
+        let is_new = |topic: &&SourceTopic| {
+            selection.includes(&topic.name, topic.is_internal)
+                && !copied.contains(&topic.id)
+                && !copied.contains(&derived_id(&source.cluster_id, &topic.name))
+        };
         for topic in source.topics.iter().filter(is_new).filter(|topic| !is_refused && topic.is_original()) {
             let name = selection.mirror_name(&topic.name, topic.is_internal);
             let source = Source {

@@ -54,7 +54,8 @@ pub struct Topic {
     pub replication_factor: i16,
     /// Those that are set on the topic.
     pub configs: Configs,
-    /// The values in effect of the configs that delete records. They may come from the nodes' files.
+    /// The values in effect of the configs that delete records. They may come from the nodes' files. A backup of
+    /// another broker also has those that decide which records a topic accepts.
     pub retention: Configs,
     /// In the order of their indexes.
     pub partitions: Vec<Partition>,

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { call, path } from "../../lib/api.js";
 import { age, bytes, count, time, timeZone } from "../../lib/format.js";
 import { html } from "../../lib/html.js";
-import { fields } from "../../lib/json.js";
+import { fields, unescaped } from "../../lib/json.js";
 import { useList } from "../../lib/list.js";
 import { useResource } from "../../lib/resource.js";
 import { link } from "../../lib/route.js";
@@ -14,7 +14,7 @@ import { Badge, Button, CopyButton, Segments } from "../../ui/controls.js";
 import { Dialog } from "../../ui/dialog.js";
 import { Card, loaded, Notice } from "../../ui/page.js";
 import { listTable, table } from "../../ui/table.js";
-import { bytesOf, HitTable, hex, MissingRanges } from "./hits.js";
+import { bytesOf, HitTable, hex, integer, MissingRanges } from "./hits.js";
 import { fieldEquals, quoted } from "./query.js";
 import { placeText, spansOf } from "./record.js";
 import { PREVIEW_BYTES } from "./search.js";
@@ -22,6 +22,7 @@ import { PREVIEW_BYTES } from "./search.js";
 /** @import { Offset } from "../../lib/format.js" */
 /** @import { List } from "../../lib/list.js" */
 /** @import { Resource } from "../../lib/resource.js" */
+/** @import { Span } from "../../ui/code.js" */
 /** @import { Data, Hit, Place } from "./record.js" */
 /** @import { Missing } from "./search.js" */
 
@@ -41,9 +42,10 @@ const NEIGHBOURS = 3;
 const SHOWN_LENGTH_MAX = 500_000;
 const SHOWN_BYTES_MAX = 16_384;
 const FIELDS_MAX = 1000;
+const FIELD_LENGTH_MAX = 500;
 
-/** @param {{ place: Place, query: string, onNarrow: Narrow, onClose: () => void }} props */
-export function RecordDrawer({ place, query, onNarrow, onClose }) {
+/** @param {{ place: Place, query: string, onNarrow: Narrow, onResend?: (hit: Hit) => void, onClose: () => void }} props */
+export function RecordDrawer({ place, query, onNarrow, onResend, onClose }) {
   const { topic, partition, offset } = place;
   const around = { partition, offset, before: NEIGHBOURS, after: NEIGHBOURS, q: query, value_bytes_max: PREVIEW_BYTES };
   const name = placeText(place);
@@ -51,10 +53,12 @@ export function RecordDrawer({ place, query, onNarrow, onClose }) {
   const found = useResource(name, (signal) => call("GET", path`/api/v1/topics/${topic}/records`, { query: around, signal }));
   const address = new URL(link(["records"], { topic, q: query, record: name }), location.href).href;
   const copyLink = html`<${CopyButton} icon="link" text=${address} label="Copy a link to this record" />`;
+  const hit = found.data?.record;
+  const resend = hit && onResend && html`<${Button} icon="send" onClick=${() => onResend(hit)}>Send again<//>`;
   return html`<${Dialog}
     kind="drawer"
     title=${`${topic} · partition ${partition} · offset ${offset}`}
-    actions=${copyLink}
+    actions=${html`${resend}${copyLink}`}
     onClose=${onClose}
   >
     <div class="dialog-body">
@@ -85,9 +89,7 @@ export function RecordDrawer({ place, query, onNarrow, onClose }) {
 /** @param {{ hit: Hit, onNarrow: Narrow }} props */
 function Contents({ hit, onNarrow }) {
   const { key, value, headers } = hit;
-  const text = (/** @type {Data} */ data, /** @type {"key" | "header"} */ part, name = "") =>
-    data.format === "binary" ? hex(bytesOf(data).subarray(0, 256)) : marked(data.text, 0, SHOWN_BYTES_MAX, spansOf(hit, part, data, name));
-  const isPlainKey = key && key.base64 === undefined;
+  const isPlainKey = key && (key.base64 === undefined || key.integer);
   return html`<dl class="facts">
       <dt>Topic</dt>
       <dd>${topicLink(hit.topic)}</dd>
@@ -95,20 +97,15 @@ function Contents({ hit, onNarrow }) {
       <dd>${time(hit.timestamp_ms)} ${timeZone()} <span class="muted">${hit.timestamp_ms >= 0 && `· ${age(hit.timestamp_ms)}`}</span></dd>
       <dt>Key</dt>
       <dd>
-        ${key ? html`<code>${text(key, "key")}</code><${CopyButton} text=${copied(key)} label="Copy the key" />` : html`<span class="muted">null</span>`}
-        ${isPlainKey && html`<${Button} kind="quiet" icon="search" label="Find the records with this key" onClick=${() => onNarrow(`key:${quoted(key.text)}`)} />`}
+        ${key ? html`<code>${shown(key, spansOf(hit, "key", key))}</code><${CopyButton} text=${copied(key)} label="Copy the key" />` : html`<span class="muted">null</span>`}
+        ${isPlainKey && html`<${Button} kind="quiet" icon="search" label="Find the records with this key" onClick=${() => onNarrow(`key:${quoted(copied(key))}`)} />`}
       </dd>
       ${
         headers.length > 0 &&
         html`<dt>Headers</dt>
           <dd>
             <ul>
-              ${headers.map(
-                ({ name, value }) =>
-                  html`<li>
-                    <code><span class="json-name">${name}</span>: ${value ? text(value, "header", name) : "null"}</code>
-                  </li>`,
-              )}
+              ${headers.map((header) => html`<${Header} hit=${hit} ...${header} />`)}
             </ul>
           </dd>`
       }
@@ -120,6 +117,45 @@ function Contents({ hit, onNarrow }) {
             ><p>Its value is null. In a compacted topic it deletes its key.</p><//
           >`
     }`;
+}
+
+/**
+ * A value of several lines, such as the stack trace of a dead letter, gets a block of its own.
+ * @param {{ hit: Hit, name: string, value: Data | null }} props
+ */
+function Header({ hit, name, value }) {
+  const label = html`<span class="json-name">${name}</span>`;
+  const content = value ? shown(value, spansOf(hit, "header", value, name)) : "null";
+  const hasLines = value && value.format !== "binary" && (value.format === "json" ? unescaped(value.text) : value.text).includes("\n");
+  if (!hasLines) return html`<li><code>${label}: ${content}</code></li>`;
+  return html`<li>
+    <code>${label}:</code><${CopyButton} text=${value.text} label="Copy the header's value" />
+    <pre class="code header-lines" tabindex="0" role="group" aria-label=${name}>${content}</pre>
+  </li>`;
+}
+
+/**
+ * Shows a key or the value of a header.
+ * @param {Data} data
+ * @param {Span[]} spans
+ */
+function shown(data, spans) {
+  if (data.integer) return integer(data, spans);
+  if (data.format === "binary") return hex(bytesOf(data).subarray(0, 256));
+  return shortened(data, 0, data.text.length, SHOWN_LENGTH_MAX, spans);
+}
+
+/**
+ * Shows the text from `start` to `end`, and an ellipsis in the place of what exceeds `lengthMax`.
+ * @param {Data} data
+ * @param {number} start
+ * @param {number} end
+ * @param {number} lengthMax
+ * @param {Span[]} spans
+ */
+function shortened({ text, format }, start, end, lengthMax, spans) {
+  const cut = Math.min(end, start + lengthMax);
+  return [marked(text, start, cut, spans, format === "json" ? unescaped : undefined), cut < end && " …"];
 }
 
 /** @param {{ hit: Hit, data: Data, onNarrow: Narrow }} props */
@@ -147,6 +183,7 @@ function Value({ hit, data, onNarrow }) {
       text=${data.text}
       isJson=${view === "json"}
       isIndented
+      isLegible
       spans=${spans}
       end=${Math.min(data.text.length, SHOWN_LENGTH_MAX)}
     />`;
@@ -160,8 +197,8 @@ function Value({ hit, data, onNarrow }) {
               title: "Value",
               kind: "name",
               cell: ({ token }) =>
-                html`<code class=${`json-${token.kind}`}
-                  >${marked(data.text, token.start, Math.min(token.end, token.start + 500), spans)}</code
+                html`<code class=${`field-lines json-${token.kind}`}
+                  >${shortened(data, token.start, token.end, FIELD_LENGTH_MAX, spans)}</code
                 >`,
             },
             {
@@ -202,7 +239,7 @@ function Readers({ place: { topic, partition, offset } }) {
 
 /** @param {Data} data */
 function copied(data) {
-  return data.format === "binary" ? (data.base64 ?? "") : data.text;
+  return data.format === "binary" ? (data.integer ?? data.base64 ?? "") : data.text;
 }
 
 /** @param {Uint8Array} stored */

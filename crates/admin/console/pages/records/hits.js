@@ -11,6 +11,7 @@ import { table } from "../../ui/table.js";
 import { placeText, spansOf } from "./record.js";
 
 /** @import { Children } from "../../lib/html.js" */
+/** @import { Span } from "../../ui/code.js" */
 /** @import { Data, Highlight, Hit } from "./record.js" */
 /** @import { Missing } from "./search.js" */
 
@@ -79,7 +80,7 @@ class Row extends Component {
       <td class="hit-key"><div class="preview">${hit.key ? preview(hit, "key", hit.key) : html`<span class="muted">null</span>`}</div></td>
       <td>
         <div class="preview">
-          ${headers.map(({ name, value }) => value && html`<${Badge}>${name}: ${marked(value.text, 0, 64, spansOf(hit, "header", value, name))}<//> `)}
+          ${headers.map(({ name, value }) => value && html`<${Badge}>${name}: ${marked(value.integer ?? value.text, 0, 64, spansOf(hit, "header", value, name))}<//> `)}
           ${hit.value ? preview(hit, "value", hit.value) : html`<${Badge}>tombstone<//>`}
         </div>
       </td>
@@ -92,8 +93,9 @@ class Row extends Component {
  * @param {Highlight["part"]} part
  * @param {Data} data
  */
-function preview(hit, part, data) {
+export function preview(hit, part, data) {
   const spans = spansOf(hit, part, data);
+  if (data.integer) return integer(data, spans);
   const beyondCut = data.is_truncated && !spans.length && hit.highlights?.find((one) => one.part === part);
   if (beyondCut)
     return html`…
@@ -106,7 +108,24 @@ function preview(hit, part, data) {
   const fieldStart = data.text.lastIndexOf(",", first) + 1;
   const start = first < VISIBLE_LENGTH ? 0 : Math.max(fieldStart, first - 60);
   const end = Math.min(data.text.length, start + PREVIEW_LENGTH);
-  return html`${start > 0 && "… "}<${Code} text=${data.text} isJson=${data.format === "json"} spans=${spans} start=${start} end=${end} />`;
+  return html`${start > 0 && "… "}<${Code}
+      text=${data.text}
+      isJson=${data.format === "json"}
+      isLegible
+      spans=${spans}
+      start=${start}
+      end=${end}
+    />`;
+}
+
+/**
+ * Shows a key or header value as its number. The style sheet adds the type, which a copy thus lacks.
+ * @param {Data} data
+ * @param {Span[]} spans
+ */
+export function integer(data, spans) {
+  const digits = marked(data.integer ?? "", 0, Infinity, spans);
+  return html`<span class="integer json-number" data-type=${`int${8 * data.size_bytes}`} title=${hex(bytesOf(data))}>${digits}</span>`;
 }
 
 /**

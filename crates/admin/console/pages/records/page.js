@@ -1,6 +1,7 @@
 // The records page: a search over any topics, or their live tail.
 
 import { useMemo, useState } from "preact/hooks";
+import { NODE_URL } from "../../lib/api.js";
 import { bytes, count, duration, plural } from "../../lib/format.js";
 import { html } from "../../lib/html.js";
 import { useForm } from "../../lib/resource.js";
@@ -16,12 +17,14 @@ import { HitTable, MissingRanges } from "./hits.js";
 import { ProduceDialog } from "./produce.js";
 import { fieldName, narrowed } from "./query.js";
 import { placeOf } from "./record.js";
+import { ResendDialog } from "./resend.js";
 import { PREVIEW_BYTES, SEARCH_PATH, suggestedFacets, useSearch } from "./search.js";
 import { Facets, TimeHistogram } from "./summary.js";
 import { Tail } from "./tail.js";
 
 /** @import { Problem } from "../../lib/api.js" */
 /** @import { Query } from "../../lib/route.js" */
+/** @import { Hit } from "./record.js" */
 /** @import { Answer, Question, Search } from "./search.js" */
 
 const PAGE_HITS = 50;
@@ -53,6 +56,12 @@ export function RecordsPage({ query }) {
   const { dialog, open, close } = useDialog();
   const onlyTopic = topics.length === 1 && !topics[0].includes("*") ? topics[0] : undefined;
   const produce = () => open(html`<${ProduceDialog} topic=${onlyTopic} onDone=${isLive ? () => {} : repeat} onClose=${close} />`);
+  const [mayChange, firstHit] = [useMayChange(), !isLive && found.answer?.hits[0]];
+  const resend = (/** @type {Hit} */ hit, /** @type {Question | undefined} */ all) => {
+    replaceQuery({ record: null });
+    open(html`<${ResendDialog} hit=${hit} question=${all} onDone=${isLive ? () => {} : repeat} onClose=${close} />`);
+  };
+  const searched = { ...question, query: found.answer?.searched_as ?? question.query };
   const shared = { question, showsTopic: !onlyTopic, current: query.get("record") };
   const key = JSON.stringify([question, round]);
   return html`<${Header} title="Records">
@@ -72,7 +81,8 @@ export function RecordsPage({ query }) {
         text=${isLive ? location.href : fixedLink(question, found)}
       />
       <${Button} icon="download" onClick=${() => open(html`<${ExportDialog} question=${question} onClose=${close} />`)}>Export<//>
-      ${useMayChange() && html`<${Button} icon="send" onClick=${produce}>Produce<//>`}
+      ${mayChange && html`<${Button} disabled=${!firstHit} onClick=${() => firstHit && resend(firstHit, searched)}>Send hits<//>`}
+      ${mayChange && html`<${Button} icon="send" onClick=${produce}>Produce<//>`}
     <//>
     <${SearchBar} question=${question} isLive=${isLive} onSearch=${search} />
     ${
@@ -92,7 +102,7 @@ export function RecordsPage({ query }) {
                 : found.isLoading && html`<${Loading} />`
             }`
     }
-    ${place && html`<${RecordDrawer} place=${place} query=${found.problem ? "" : question.query} onNarrow=${narrow} onClose=${() => replaceQuery({ record: null })} />`}
+    ${place && html`<${RecordDrawer} place=${place} query=${found.problem ? "" : question.query} onNarrow=${narrow} onResend=${mayChange ? resend : undefined} onClose=${() => replaceQuery({ record: null })} />`}
     ${dialog}`;
 }
 
@@ -224,10 +234,11 @@ function fixedLink({ from, to }, { beganMs, answer }) {
 
 /** @param {{ question: Question, onClose: () => void }} props */
 function ExportDialog({ question: { query, topics, from, to, order }, onClose }) {
-  const { values, bind } = useForm({ format: "jsonl", limit: "10000" });
+  const { values, bind } = useForm({ format: "jsonl", limit: "10000", order });
+  const command = `chronik-server produce TOPIC ${values.format === "csv" ? "--csv" : "--json"} records.${values.format}`;
   const download = () => {
     const anchor = document.createElement("a");
-    anchor.href = `${SEARCH_PATH}/export${queryString({ ...values, q: query, topic: topics, from, to, order })}`;
+    anchor.href = `${NODE_URL}${SEARCH_PATH}/export${queryString({ ...values, q: query, topic: topics, from, to })}`;
     anchor.download = "";
     anchor.click();
   };
@@ -243,6 +254,15 @@ function ExportDialog({ question: { query, topics, from, to, order }, onClose })
       />
       <${Field} label="Records at most" type="number" min="1" max="1000000" required ...${bind("limit")} />
     </div>
-    <p class="hint">The file has the hits of this search, ${order} first. It says if ranges are missing, or if more records match.</p>
+    <${Field}
+      label="Order"
+      options=${[
+        ["newest", "Newest first"],
+        ["oldest", "Oldest first, to produce them again"],
+      ]}
+      ...${bind("order")}
+    />
+    <p class="hint">The file has the hits of this search. It says if ranges are missing, or if more records match.</p>
+    <p class="hint">To write them to a topic: <code>${command}</code></p>
   <//>`;
 }

@@ -78,7 +78,7 @@ export function ProduceDialog({ topic: given = "", onDone, onClose }) {
  * @param {string} text
  * @param {string} subject
  */
-function dataJson(form, text, subject) {
+export function dataJson(form, text, subject) {
   if (form === "null") return "null";
   if (form !== "schema") return JSON.stringify(form === "base64" ? { base64: text.replace(/\s/g, "") } : text);
   if (!isJson(text)) throw new Problem({ title: "The text is not JSON", fix: `Write it as JSON that fits the schema of ${subject}.` });
@@ -86,7 +86,7 @@ function dataJson(form, text, subject) {
 }
 
 /** @param {string} line */
-function headerOf(line) {
+export function headerOf(line) {
   const [name, ...rest] = line.split("=");
   return { name: name.trim(), value: rest.length ? rest.join("=") : null };
 }

@@ -12,6 +12,7 @@ import { fields, unquoted } from "../../lib/json.js";
  * @property {number} size_bytes
  * @property {boolean} is_truncated
  * @property {string} [base64]
+ * @property {string} [integer] The digits of a key or header value that looks like a big-endian integer.
  * @property {{ id: number | string, type: string }} [schema]
  */
 
@@ -72,7 +73,7 @@ export function spansOf(hit, part, data, name) {
   const highlights = (hit.highlights ?? []).filter((one) => one.part === part && (part !== "header" || one.name === name));
   if (!highlights.length) return [];
   const spans = part === "value" && data.format === "json" ? spansInJson(data.text, highlights) : [];
-  if (!spans.length) spans.push(...highlights.flatMap((highlight) => spansInScalar(data.text, highlight)));
+  if (!spans.length) spans.push(...highlights.flatMap((highlight) => spansInScalar(data.integer ?? data.text, highlight)));
   return spans.sort((a, b) => a[0] - b[0]);
 }
 

@@ -22,7 +22,7 @@ import { oldestFirst } from "./record.js";
  */
 
 /** @typedef {{ interval_ms: number | null, bars: { start_ms: number, count: number }[] }} Histogram */
-/** @typedef {{ field: string, values: { value: string, count: number, query: string }[], other_count: number }} Facet */
+/** @typedef {{ field: string, values: { value: string, integer?: string, count: number, query: string }[], other_count: number }} Facet */
 
 /**
  * @typedef {object} Answer

@@ -74,7 +74,7 @@ export function Facets({ names, facets = [], offered, onChange, onNarrow }) {
 
 /** @param {{ facet: Facet, onNarrow: (condition: string) => void }} props */
 function Values({ facet, onNarrow }) {
-  const shown = facet.values.slice(0, FACET_VALUES);
+  const shown = facet.values.slice(0, FACET_VALUES).map((one) => ({ ...one, value: one.integer ?? one.value }));
   const rest = facet.values.slice(FACET_VALUES).reduce((total, one) => total + one.count, facet.other_count);
   if (!shown.length) return html`<p class="hint">No record has this field.</p>`;
   return html`<ul>

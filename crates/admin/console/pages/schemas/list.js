@@ -1,6 +1,6 @@
 // The list of subjects.
 
-import { call, path } from "../../lib/api.js";
+import { call, NODE_URL, path } from "../../lib/api.js";
 import { count } from "../../lib/format.js";
 import { html } from "../../lib/html.js";
 import { usePolled } from "../../lib/list.js";
@@ -28,7 +28,7 @@ export function SubjectsPage({ query }) {
   const { dialog, open, close } = useDialog();
   const register = () =>
     open(html`<${RegisterDialog} onDone=${(/** @type {string} */ subject) => navigate(link(["schemas", subject]))} onClose=${close} />`);
-  const empty = html`<${Empty} icon="schemas" title="No schemas yet" command=${`schema.registry.url=${location.origin}`}>
+  const empty = html`<${Empty} icon="schemas" title="No schemas yet" command=${`schema.registry.url=${NODE_URL}`}>
     Every node is a schema registry for Avro, Protobuf and JSON Schema. Register a schema here, or give your serializers this setting:
   <//>`;
   return html`<${Header} title="Schemas" badges=${subjects.data && html`<${Badge}>${count(subjects.data.length)}<//>`}>

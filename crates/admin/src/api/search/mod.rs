@@ -10,6 +10,7 @@ mod page;
 mod parameters;
 mod pasted;
 mod record;
+mod resend;
 mod searcher;
 mod topic;
 
@@ -30,6 +31,7 @@ pub(super) const ROUTES: &[Route] = &[
     route!(GET "/api/v1/topics/{topic}/records", Reads, neighbours::answer),
     route!(GET "/api/v1/topics/{topic}/fields", Reads, topic::fields),
     route!(GET "/api/v1/topics/{topic}/index", Reads, topic::index),
+    route!(POST "/api/v1/records:resend", Changes, resend::answer),
 ];
 
 async fn search(request: Request) -> Result<Answer, Problem> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use chronik_query::{Cursor, Fields, Query, ReadingKind, Reason, Suggestion, Tally, Types};
+use chronik_query::{Cursor, Fields, Query, ReadingKind, Reason, Suggestion, Tally, Types, legible};
 use chronik_search::{Answered, PageOptions, Question};
 use hyper::StatusCode;
 use serde_json::{Value, json};
@@ -180,9 +180,24 @@ fn facet(field: &str, tally: &Tally, size: usize) -> Value {
     let top = tally.top(size);
     let other_count =
         tally.counts().map(|(_, count)| count).sum::<u64>() - top.iter().map(|(_, count)| count).sum::<u64>();
-    let value = |(value, count): (&chronik_query::Value, u64)| json!({"value": value.to_string(), "count": count, "query": Query::of_facet(field, value).to_string()});
+    let value = |(value, count): (&chronik_query::Value, u64)| {
+        let query = Query::of_facet(field, value).to_string();
+        let mut entry = json!({"value": value.to_string(), "count": count, "query": query});
+        if let Some(integer) = facet_integer(field, value) {
+            entry["integer"] = integer.to_string().into();
+        }
+        entry
+    };
     let values: Value = top.into_iter().map(value).collect();
     json!({"field": field, "values": values, "other_count": other_count, "left_out": tally.left_out()})
+}
+
+fn facet_integer(field: &str, value: &chronik_query::Value) -> Option<i64> {
+    let chronik_query::Value::Text(bytes) = value else { return None };
+    // A facet does not decode keys, so one that may begin with the id of a schema stays as it is stored.
+    let may_have_schema = matches!(bytes[..], [0, 0, _, _, _, _, _, _]) && bytes[2..5] != [0; 3];
+    let is_header = field == "headers" || field.starts_with("headers.");
+    legible::integer(bytes).filter(|_| is_header || (field == "key" && !may_have_schema))
 }
 
 fn histogram(interval_ms: i64, tally: &Tally) -> Value {

@@ -141,7 +141,7 @@ impl Parameters {
         Ok(parameters)
     }
 
-    fn check(&self) -> Result<(), Problem> {
+    pub(super) fn check(&self) -> Result<(), Problem> {
         if self.topics.len() > TOPIC_NAMES_MAX {
             return Err(Problem::bad_request(format!("a search names at most {TOPIC_NAMES_MAX} topics"))
                 .fix("use a wildcard: `logs-*`"));

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use chronik_query::{Decoder, Highlight, Hit, Location, Missing, OPEN_END, Query};
+use chronik_query::{Decoder, Highlight, Hit, Location, Missing, OPEN_END, Query, legible};
 use chronik_schema_store::{Decoded, Part, SchemaId};
 use hyper::StatusCode;
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::decoding::{Decoding, SchemaReader};
@@ -59,8 +58,12 @@ impl RecordWriter {
         let decoder =
             (key.is_some() || value.is_some()).then(|| self.schemas.decoder(Arc::clone(&place.partition.topic)));
         let header = |(name, value): (&[u8], Option<&[u8]>)| {
-            let value = value.map(|bytes| self.plain(bytes));
-            json!({"name": String::from_utf8_lossy(name), "value": value})
+            let value = value.map(|bytes| with_integer(self.plain(bytes), bytes));
+            let mut header = json!({"name": String::from_utf8_lossy(name), "value": value});
+            if str::from_utf8(name).is_err() {
+                header["name_base64"] = BASE64_STANDARD.encode(name).into();
+            }
+            header
         };
         let mut document = json!({
             "topic": *place.partition.topic,
@@ -70,7 +73,7 @@ impl RecordWriter {
             "timestamp_ms": number(place.timestamp),
         });
         // `json!` would copy them.
-        document["key"] = record.key.map(|bytes| self.part(bytes, key)).into();
+        document["key"] = record.key.map(|bytes| with_integer(self.part(bytes, key), bytes)).into();
         document["value"] = record.value.map(|bytes| self.part(bytes, value)).into();
         document["headers"] = record.headers().take(HEADERS_MAX).map(header).collect();
         match record.headers().skip(HEADERS_MAX).count() {
@@ -96,13 +99,8 @@ impl RecordWriter {
     }
 
     fn plain(&self, bytes: &[u8]) -> Value {
-        let is_control = |byte: &u8| *byte < b' ' && !b"\t\n\r\x1b".contains(byte);
-        match str::from_utf8(bytes).ok().filter(|_| !bytes.iter().any(is_control)) {
-            Some(text)
-                if text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok() =>
-            {
-                self.text("json", text, bytes.len())
-            }
+        match legible::text(bytes) {
+            Some(text) if legible::is_json(text) => self.text("json", text, bytes.len()),
             Some(text) => self.text("text", text, bytes.len()),
             None => {
                 let preview = String::from_utf8_lossy(&bytes[..bytes.len().min(PREVIEW_BYTES_MAX).min(self.bytes_max)]);
@@ -155,6 +153,14 @@ pub(super) fn missing(Missing { partition, offsets, reason }: &Missing) -> Value
         "reason": reason.name(),
         "is_retried": reason.is_retried(),
     })
+}
+
+/// Adds the number that a binary key or header value stands for.
+fn with_integer(mut data: Value, bytes: &[u8]) -> Value {
+    if let Some(integer) = legible::integer(bytes).filter(|_| data["format"] == "binary") {
+        data["integer"] = integer.to_string().into();
+    }
+    data
 }
 
 /// Positions are in UTF-16 units, as in JavaScript's strings.

@@ -62,13 +62,13 @@ pub(crate) struct AddArguments {
     #[arg(conflicts_with_all = ["kafka", "wal", "raft"])]
     addresses: Option<Addresses>,
     /// Address at which clients and nodes reach the new node
-    #[arg(long, value_name = "HOST:PORT", value_parser = address, required = true)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = |text: &str| address(text, "kafka"), required = true)]
     kafka: Option<Address>,
     /// Address at which nodes reach it to replicate records
-    #[arg(long, value_name = "HOST:PORT", value_parser = address, required = true)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = |text: &str| address(text, "wal"), required = true)]
     wal: Option<Address>,
     /// Address at which nodes reach it to replicate metadata
-    #[arg(long, value_name = "HOST:PORT", value_parser = address, required = true)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = |text: &str| address(text, "raft"), required = true)]
     raft: Option<Address>,
     /// Rack or zone of the new node
     #[arg(long)]
@@ -219,8 +219,8 @@ fn addresses(text: &str) -> Result<Addresses, String> {
     Ok(Addresses { kafka: kafka?, wal: wal?, raft: raft? })
 }
 
-fn address(text: &str) -> Result<Address, String> {
-    reachable(chronik_config::Address::parse(text.trim(), false).map_err(explain)?)
+fn address(text: &str, service: &str) -> Result<Address, String> {
+    reachable(chronik_config::Address::parse(text.trim(), false).map_err(|error| explain(error.for_key(service)))?)
 }
 
 fn reachable(parsed: chronik_config::Address) -> Result<Address, String> {

@@ -6,6 +6,7 @@ use chronik_operations::acls::{known_acl, read_acls};
 use chronik_operations::configs::{BROKER, CLIENT_METRICS, GROUP, describe};
 use chronik_operations::credentials;
 use chronik_operations::groups::{self, Wanted};
+use chronik_operations::old_kafka::{FETCH_BY_NAME, predates};
 use chronik_operations::quotas::read_quotas;
 use chronik_operations::transactions::Catalogue;
 use chronik_operations::{OperationError, if_served};
@@ -15,18 +16,13 @@ use super::findings::Findings;
 use super::findings::Level::{Blocker, Note, Warning};
 use crate::link::source::Source;
 
-/// The first version of Fetch with topic ids.
-const FETCH_WITH_IDS: i16 = 13;
-
 pub(super) async fn check(source: &Source, metadata: &Metadata, findings: &mut Findings) {
     let cluster = &source.cluster;
     for id in metadata.brokers.keys() {
-        let version = async {
-            cluster.open(To::Broker(*id)).await?.version(ApiKey::Fetch, Versions::new(FETCH_WITH_IDS, i16::MAX))
-        };
+        let version = async { cluster.open(To::Broker(*id)).await?.version(ApiKey::Fetch, FETCH_BY_NAME) };
         match version.await {
             Err(ClusterError::Version { .. }) => {
-                let detail = "too old: a link needs topic ids in Fetch (version 13, Kafka 3.1)";
+                let detail = "too old: a link needs Kafka 2.4 or later";
                 findings.add_for(
                     Blocker,
                     "broker",
@@ -42,6 +38,25 @@ pub(super) async fn check(source: &Source, metadata: &Metadata, findings: &mut F
     logins(cluster, findings).await;
     settings(cluster, metadata, findings).await;
     transactions(cluster, findings).await;
+    unlisted(source, findings).await;
+}
+
+/// Names the state that an old Kafka may have, and has no API for.
+async fn unlisted(Source { cluster, link, .. }: &Source, findings: &mut Findings) {
+    let quotas = "set those of kafka-configs.sh with chronik-server quota set, and give the link skip = [\"quotas\"]";
+    let users = "create those of kafka-configs.sh here with their passwords: chronik-server user add NAME";
+    let producers = "end all transactions before link promote, and restart transactional producers when they move";
+    for (api, subject, since, fix) in [
+        (ApiKey::DescribeClientQuotas, "quotas", "2.6", quotas),
+        (ApiKey::DescribeUserScramCredentials, "SCRAM users", "2.7", users),
+        (ApiKey::ListTransactions, "transactional ids", "3.0", producers),
+    ] {
+        let is_wanted = link.has_quotas || api != ApiKey::DescribeClientQuotas;
+        if is_wanted && findings.answer(Warning, subject, "a login", predates(cluster, api).await) == Some(true) {
+            let detail = format!("not copied, and the source may have some: Kafka lists them only from {since} on");
+            findings.add(Warning, subject, detail, fix);
+        }
+    }
 }
 
 /// Reads what the link reads in each round.

@@ -1,10 +1,10 @@
-//! Reads records of the source, to find the batches that a link cannot copy. An old format lies at the start of a partition.
+//! Reads records of the source, to find the batches that a link cannot copy.
 
 use std::ops::Range;
 
 use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_client::messages::{FetchRequest, FetchResponse};
-use chronik_client::records::{BatchError, Batches};
+use chronik_client::records::{BatchError, Batches, modernize};
 use chronik_client::{Cluster, OffsetQuery, To, Topic, Versions, message};
 use chronik_operations::{OperationError, offsets};
 use futures_util::{StreamExt, stream};
@@ -49,11 +49,6 @@ pub(super) async fn check(source: &Cluster, topics: &[&Topic], reads_all: bool, 
                     .to_owned(),
                 "to read all of them now, add --all-records",
             ),
-            Ok(Reading::Unreadable(BatchError::Magic { magic, .. })) => (
-                Blocker,
-                format!("it has records in message format v{magic}, and a link copies only v2 (Kafka 0.11)"),
-                "delete these records at the source, or exclude the topic and copy it with MirrorMaker 2",
-            ),
             Ok(Reading::Unreadable(error)) => (Blocker, error.to_string(), "repair or delete the batch at the source"),
             Err(error) => (Warning, format!("not checked: {error}"), "look at the source, and repeat the command"),
         };
@@ -96,7 +91,8 @@ async fn read(
         let response = source.ask(To::Leader { topic, partition }, &request, Versions::new(4, 12), code).await?;
         chronik_operations::check("read the records", code(&response), None)?;
         let answer = response.responses.iter().flat_map(|topic| &topic.partitions).next();
-        match end_of(answer.and_then(|answer| answer.records.as_deref()).unwrap_or_default()) {
+        let records = answer.and_then(|answer| answer.records.clone()).unwrap_or_default();
+        match modernize(&records).and_then(|batches| end_of(&batches)) {
             Ok(end) if end > left.start => left.start = end,
             Ok(_) => return Err(OperationError::NotYet("the source has returned no batch".to_owned())),
             Err(error) => return Ok(Reading::Unreadable(error)),
@@ -120,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_old_or_damaged_batch_is_found_behind_a_sound_one() {
+    fn an_unknown_or_damaged_batch_is_found_behind_a_sound_one() {
         let mut builder = BatchBuilder::default();
         builder.push(&Record::default());
         let sound = builder.seal(Compression::None).finish(-1, -1, -1);
@@ -130,7 +126,7 @@ mod tests {
             end_of(&both)
         };
         assert!(matches!(with_byte(16, 2), Ok(1)));
-        assert!(matches!(with_byte(16, 1), Err(BatchError::Magic { magic: 1, .. })));
+        assert!(matches!(with_byte(16, 3), Err(BatchError::Magic { magic: 3, .. })));
         assert!(matches!(with_byte(62, 9), Err(BatchError::Checksum { .. })));
     }
 }

@@ -73,9 +73,9 @@ pub(super) async fn check<'a>(
         }
         if topic.id.as_bytes() == &[0; 16] {
             add(
-                Blocker,
-                "no topic id, which a link needs",
-                "upgrade the source to Kafka 3.1 or later, with its inter.broker.protocol.version",
+                Note,
+                "no topic id: the link compares records to notice a topic that is created again, and reads up to twice as much",
+                "do not delete and create the topic again during the move",
             );
         }
         if topic_name::validate(&selection.mirror_name(&topic.name, topic.is_internal)).is_err() {
@@ -164,8 +164,9 @@ fn configs(topic: &str, Described { own, effective }: &Described, findings: &mut
     }
     let is_old = |version: &&String| ["0.8", "0.9", "0.10"].iter().any(|old| version.starts_with(old));
     if let Some(version) = effective.get("message.format.version").filter(is_old) {
-        let detail = format!("message.format.version is {version}, and a link cannot copy that format");
-        add(Blocker, &detail, "set it to 0.11.0 or later at the source");
+        let detail =
+            format!("message.format.version is {version}: the link converts the records, and keeps their offsets");
+        add(Note, &detail, "check that its consumers are from Kafka 2.1 or later");
     }
     if is_tiered(effective) {
         let fix = "provide disks for all its records, or set remote.storage.enable=true on the mirror";
@@ -189,7 +190,7 @@ fn names_here(
     findings: &mut Findings,
 ) {
     let mirrored: BTreeSet<&[u8]> = here.status.topics.iter().map(|status| &status.topic.source.topic_id[..]).collect();
-    for topic in topics.iter().filter(|topic| !mirrored.contains(&topic.id.as_bytes()[..])) {
+    for topic in topics.iter().filter(|topic| !source.is_among(topic, &mirrored)) {
         let name = source.link.selection.mirror_name(&topic.name, topic.is_internal);
         if origins.get(topic.name.as_str()).is_some_and(|origin| Some(origin) == here.metadata.cluster_id.as_ref()) {
             let fix = "make this cluster's topic its mirror: chronik-server link reverse";

@@ -30,9 +30,8 @@ pub(super) async fn topics(
     // The link may not have seen a topic yet, or may lack the right to see it.
     let (selection, own_id) = (&source.link.selection, cluster_id(cluster).await?);
     let copied: BTreeSet<&[u8]> = status.topics.iter().map(|found| &found.topic.source.topic_id[..]).collect();
-    let is_missing = |topic: &Topic| {
-        selection.includes(&topic.name, topic.is_internal) && !copied.contains(&topic.id.as_bytes()[..])
-    };
+    let is_missing =
+        |topic: &Topic| selection.includes(&topic.name, topic.is_internal) && !source.is_among(topic, &copied);
     let listed = source.cluster.metadata(Topics::All).await.map_err(at_source)?.topics;
     let topics: Vec<Topic> = listed.into_values().filter(is_missing).collect();
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::str::FromStr;
 
 use chronik_client::records::Record;
+use chronik_query::legible;
 use chronik_units::time;
 
 use crate::record_text::unescape::escape;
@@ -34,7 +35,7 @@ enum Part {
 /// How bytes of records are written.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Style {
-    /// Escape what a terminal would obey.
+    /// Escape what a terminal would obey, and show integers and the escapes of JSON in their [`legible`] forms.
     pub(crate) is_terminal: bool,
     pub(crate) null: String,
 }
@@ -52,7 +53,7 @@ impl Format {
                 Part::Topic => out.extend_from_slice(topic.as_bytes()),
                 Part::Partition => write!(out, "{partition}").expect(MEMORY),
                 Part::Offset => write!(out, "{}", record.offset).expect(MEMORY),
-                Part::Key => style.write(out, record.key),
+                Part::Key => style.write_key(out, record.key),
                 Part::Value => style.write(out, record.value),
                 Part::Headers => write_headers(out, style, record),
                 Part::Time if record.timestamp_ms == NO_TIMESTAMP => style.write(out, None),
@@ -118,10 +119,20 @@ impl Part {
 }
 
 impl Style {
+    /// Writes a key or the value of a header.
+    fn write_key(&self, out: &mut Vec<u8>, bytes: Option<&[u8]>) {
+        match bytes.filter(|_| self.is_terminal).and_then(legible::integer) {
+            Some(number) => write!(out, "{number}").expect(MEMORY),
+            None => self.write(out, bytes),
+        }
+    }
+
     fn write(&self, out: &mut Vec<u8>, bytes: Option<&[u8]>) {
         match bytes {
             None => out.extend_from_slice(self.null.as_bytes()),
-            Some(bytes) if self.is_terminal => write_escaped(out, bytes),
+            Some(bytes) if self.is_terminal => {
+                write_escaped(out, legible::unescaped(bytes).as_ref().map_or(bytes, String::as_bytes));
+            }
             Some(bytes) => out.extend_from_slice(bytes),
         }
     }
@@ -130,8 +141,9 @@ impl Style {
 /// Writes text as it is, with its lines and tabs; control characters and bytes that are no text become `\x1b`.
 fn write_escaped(out: &mut Vec<u8>, bytes: &[u8]) {
     for chunk in bytes.utf8_chunks() {
-        for letter in chunk.valid().chars() {
+        for (at, letter) in chunk.valid().char_indices() {
             match letter {
+                '\r' if chunk.valid()[at..].starts_with("\r\n") => out.push(b'\r'),
                 '\n' | '\t' => out.push(letter as u8),
                 letter if letter.is_control() => write!(out, "\\x{:02x}", letter as u32).expect(MEMORY),
                 letter => out.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes()),
@@ -149,7 +161,7 @@ fn write_headers(out: &mut Vec<u8>, style: &Style, record: &Record<'_>) {
         out.extend_from_slice(if index == 0 { b"" } else { b"," });
         style.write(out, Some(header.key));
         out.push(b'=');
-        style.write(out, header.value);
+        style.write_key(out, header.value);
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use chronik_client::consumer::Fetched;
 use chronik_client::records::{BatchError, Record};
+use chronik_query::legible;
 use chronik_schema::SchemaId;
 use memchr::memmem::Finder;
 
@@ -22,6 +23,8 @@ pub(crate) struct Lines {
     format: Option<Format>,
     style: Style,
     key: Option<Vec<u8>>,
+    /// `key` as a number, if it is written as an integer key is displayed.
+    integer_key: Option<i64>,
     text: Option<Finder<'static>>,
     /// With one, records are chosen and printed as it returns them.
     decoder: Option<Box<Decoder>>,
@@ -31,7 +34,8 @@ impl Lines {
     /// Chooses the records that have `key` and contain `text`. Without a `format`, they are written as JSON.
     pub(crate) fn new(format: Option<Format>, style: Style, key: Option<&str>, text: Option<&str>) -> Lines {
         let text = text.map(|text| Finder::new(text).into_owned());
-        Lines { format, style, key: key.map(Vec::from), text, decoder: None }
+        let integer_key = key.and_then(|key| key.parse::<i64>().ok().filter(|number| number.to_string() == key));
+        Lines { format, style, key: key.map(Vec::from), integer_key, text, decoder: None }
     }
 
     pub(crate) fn with_decoder(self, decoder: Option<Decoder>) -> Lines {
@@ -103,7 +107,8 @@ impl Lines {
     }
 
     fn chooses(&self, record: &Record<'_>) -> bool {
-        let has_key = self.key.as_deref().is_none_or(|key| record.key == Some(key));
+        let has_key = self.key.as_deref().is_none_or(|key| record.key == Some(key))
+            || (self.integer_key.is_some() && record.key.and_then(legible::integer) == self.integer_key);
         has_key && self.text.as_ref().is_none_or(|text| text.find(record.value.unwrap_or_default()).is_some())
     }
 

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use chronik_client::consumer::Fetched;
 use chronik_client::records::BatchError;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::{Receiver, error::TryRecvError};
 use tokio::sync::oneshot;
 
@@ -80,10 +79,7 @@ pub(crate) fn standard_output() -> io::Result<File> {
 
 /// Whether the reader of a pipe is gone. It is told by an error of its own, before anything is written.
 pub(crate) fn is_closed(output: &File) -> bool {
-    let mut descriptors = [PollFd::new(output, PollFlags::empty())];
-    let now = Timespec { tv_sec: 0, tv_nsec: 0 };
-    let is_told = poll(&mut descriptors, Some(&now)).is_ok();
-    is_told && descriptors[0].revents().contains(PollFlags::ERR)
+    chronik_platform::platform().is_pipe_closed(output.as_fd())
 }
 
 impl Printer {

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chronik_client::records::{Header, Record};
+use chronik_query::export::Contents;
+use chronik_schema::{KEY_HEADER, VALUE_HEADER};
 use chronik_units::suggest::closest;
 use chronik_units::time;
 use serde_json::value::RawValue;
@@ -15,6 +17,9 @@ use crate::record_text::encode::{Encoder, Encoders};
 
 const FIELDS: [&str; 8] =
     ["topic", "partition", "offset", "timestamp", "key", "value", "headers", "key_base64 or value_base64"];
+
+/// The fields of a record of the search API, besides its place and time.
+const EXPORTED_FIELDS: [&str; 5] = ["key", "value", "headers", "headers_left_out", "highlights"];
 
 /// Numbers of 8 to 12 digits: seconds, or dates without separators. `consume` writes such times as text.
 const NOT_MILLISECONDS: std::ops::Range<i64> = 10_000_000..1_000_000_000_000;
@@ -35,9 +40,9 @@ struct Names {
 pub(crate) struct Document {
     pub(crate) partition: Option<i32>,
     pub(crate) timestamp_ms: Option<i64>,
-    key: Option<Vec<u8>>,
-    value: Option<Vec<u8>>,
-    headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// The topic and the offset that it was exported from.
+    pub(crate) origin: Option<(String, i64)>,
+    pub(crate) contents: Contents,
 }
 
 impl Document {
@@ -56,15 +61,26 @@ impl Document {
             return Err(format!("`{name}` is given twice"));
         }
         let has_value = fields.contains_key("value") || fields.contains_key("value_base64");
-        fields.remove("topic");
-        fields.remove("offset");
-        let document = Document {
+        let (topic, offset) = (fields.remove("topic").unwrap_or_default(), fields.remove("offset").unwrap_or_default());
+        let mut document = Document {
             partition: fields.remove("partition").map(partition).transpose()?.flatten(),
-            timestamp_ms: fields.remove("timestamp").map(timestamp).transpose()?,
-            key: part(line, &mut fields, KEY, encoders.key.as_ref())?,
-            value: part(line, &mut fields, VALUE, encoders.value.as_ref())?,
-            headers: headers(fields.remove("headers"))?,
+            origin: topic.as_str().map(str::to_owned).zip(offset.as_i64()),
+            ..Document::default()
         };
+        let is_data = |name: &str| fields.get(name).is_some_and(|data| data.get("is_truncated").is_some());
+        if fields.contains_key("timestamp_ms") || (encoders.is_empty() && (is_data("key") || is_data("value"))) {
+            document.take_exported(&mut fields, encoders)?;
+        } else {
+            document.timestamp_ms = fields.remove("timestamp").map(timestamp).transpose()?;
+            let decoded = [(KEY.schema_id, KEY_HEADER), (VALUE.schema_id, VALUE_HEADER)];
+            let outdated = decoded.map(|(field, header)| fields.contains_key(field).then_some(header.as_bytes()));
+            document.contents = Contents {
+                key: part(line, &mut fields, KEY, encoders.key.as_ref())?,
+                value: part(line, &mut fields, VALUE, encoders.value.as_ref())?,
+                headers: headers(fields.remove("headers"))?,
+            };
+            document.contents.headers.retain(|(name, _)| !outdated.contains(&Some(name.as_slice())));
+        }
         match fields.keys().next() {
             Some(unknown) => Err(explain_unknown(unknown)),
             None if has_value => Ok(document),
@@ -73,15 +89,49 @@ impl Document {
         }
     }
 
+    /// Whether the line is the one with which an export names records that it lacks.
+    pub(crate) fn names_missing_records(line: &[u8]) -> bool {
+        let fields = serde_json::from_slice::<Map<String, Json>>(line).unwrap_or_default();
+        fields.len() == 1 && fields.get("missing").is_some_and(|missing| missing["reason"].is_string())
+    }
+
+    /// Encodes the key and the value that have an encoder. `shown` has their JSON, if their bytes are not that.
+    pub(crate) fn encode(&mut self, encoders: &Encoders, shown: [Option<&[u8]>; 2]) -> Result<(), String> {
+        let Contents { key, value, headers } = &mut self.contents;
+        let parts = [("key", key, &encoders.key, KEY_HEADER), ("value", value, &encoders.value, VALUE_HEADER)];
+        for ((name, bytes, encoder, header), json) in parts.into_iter().zip(shown) {
+            if let (Some(bytes), Some(encoder)) = (bytes, encoder) {
+                *bytes = encoder.encode(name, json.unwrap_or(bytes.as_slice()))?;
+                // A reader would prefer the schema that this header names.
+                headers.retain(|(name, _)| name != header.as_bytes());
+            }
+        }
+        Ok(())
+    }
+
     /// The record, with the time `now_ms` if it says none.
     pub(crate) fn record(&self, now_ms: i64) -> Record<'_> {
         Record {
             offset: 0,
             timestamp_ms: self.timestamp_ms.unwrap_or(now_ms),
-            key: self.key.as_deref(),
-            value: self.value.as_deref(),
-            headers: self.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect(),
+            key: self.contents.key.as_deref(),
+            value: self.contents.value.as_deref(),
+            headers: self.contents.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect(),
         }
+    }
+
+    /// Takes the fields of a record of the search API, as the console exports it.
+    fn take_exported(&mut self, fields: &mut Map<String, Json>, encoders: &Encoders) -> Result<(), String> {
+        let milliseconds = |field: Json| {
+            let number = field.as_i64().or_else(|| field.as_str()?.parse().ok());
+            number.ok_or_else(|| format!("`timestamp_ms` is {field}, not a whole number"))
+        };
+        let shown_time = fields.remove("timestamp").map(timestamp);
+        self.timestamp_ms = fields.remove("timestamp_ms").map(milliseconds).or(shown_time).transpose()?;
+        let record = Json::Object(EXPORTED_FIELDS.into_iter().filter_map(|name| fields.remove_entry(name)).collect());
+        self.contents = Contents::of_document(&record)?;
+        let decoded = |name: &str| record[name].get("schema").and(record[name]["text"].as_str()).map(str::as_bytes);
+        self.encode(encoders, [decoded("key"), decoded("value")])
     }
 }
 
@@ -126,7 +176,9 @@ fn part(
             let texts: BTreeMap<String, &RawValue> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
             encoder.encode(plain, texts[plain].get().as_bytes()).map(Some)
         }
-        None if was_decoded => Err(format!("`{plain}` was decoded by a schema; to encode it again, add {flag}")),
+        None if was_decoded => Err(format!(
+            "`{plain}` was decoded by a schema; to encode it again, add {flag}; for its stored bytes, use `search --no-decode`, or `consume` without decoding"
+        )),
         _ => bytes(fields, plain, base64),
     }
 }

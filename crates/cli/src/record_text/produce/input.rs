@@ -60,13 +60,7 @@ pub(super) struct Input {
 impl Input {
     /// Opens a file; `-` is standard input.
     pub(super) fn open(path: &Path, split: &Split) -> Result<Input, InputError> {
-        let is_stdin = path == Path::new("-");
-        let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };
-        let opened = match is_stdin {
-            true => io::stdin().as_fd().try_clone_to_owned().map(File::from),
-            false => File::open(path),
-        };
-        let file = opened.map_err(|source| InputError::Io { name: name.clone(), source })?;
+        let (file, name) = open(path)?;
         Ok(Input::of(file, name, split))
     }
 
@@ -147,7 +141,8 @@ impl Input {
     pub(super) fn is_ready(&self, timeout: Duration) -> bool {
         let mut descriptors = [PollFd::new(&self.file, PollFlags::IN)];
         let timeout = Timespec { tv_sec: timeout.as_secs() as i64, tv_nsec: timeout.subsec_nanos().into() };
-        !matches!(poll(&mut descriptors, Some(&timeout)), Ok(0))
+        // macOS cannot poll some terminals. A typed line must not wait for the next one there.
+        !matches!(poll(&mut descriptors, Some(&timeout)), Ok(0)) && !descriptors[0].revents().contains(PollFlags::NVAL)
     }
 
     pub(super) fn is_whole(&self) -> bool {
@@ -191,6 +186,18 @@ impl Input {
         }
         Ok(())
     }
+}
+
+/// Opens a file, or standard input for `-`, and returns it with its name for messages.
+pub(super) fn open(path: &Path) -> Result<(File, String), InputError> {
+    let is_stdin = path == Path::new("-");
+    let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };
+    let opened = match is_stdin {
+        true => io::stdin().as_fd().try_clone_to_owned().map(File::from),
+        false => File::open(path),
+    };
+    let file = opened.map_err(|source| InputError::Io { name: name.clone(), source })?;
+    Ok((file, name))
 }
 
 /// Files in their order; standard input where none is named.

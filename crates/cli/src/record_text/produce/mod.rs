@@ -5,3 +5,4 @@ pub(crate) mod input;
 pub(crate) mod place;
 pub(crate) mod reader;
 pub(crate) mod text;
+pub(crate) mod warnings;

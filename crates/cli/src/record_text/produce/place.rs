@@ -14,6 +14,11 @@ impl Place {
         Place((file as u64) << LINE_BITS | 1)
     }
 
+    /// Another line of the same file.
+    pub(crate) fn at_line(self, line: u64) -> Place {
+        Place(self.0 - self.line() + line)
+    }
+
     pub(crate) fn file(self) -> usize {
         (self.0 >> LINE_BITS) as usize
     }

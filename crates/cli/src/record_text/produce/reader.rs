@@ -1,15 +1,17 @@
 //! Reads the input on a thread of its own and hands batches to the producer. The channel between them is short: an input
 //! that is larger than memory is read as fast as brokers take it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use chronik_client::records::Record;
 
 use super::batches::{Batches, Closed};
-use super::input::{Input, InputError, Split};
+use super::input::{self, Input, InputError, Split};
 use super::place::Place;
 use super::text::Shape;
+use super::warnings::{self, Warnings};
+use crate::record_text::csv::{CsvError, CsvOptions, Table, TableEntry};
 use crate::record_text::encode::{Encoder, Encoders};
 use crate::record_text::json::Document;
 
@@ -21,6 +23,11 @@ pub(crate) enum Source {
         split: Split,
         format: Format,
     },
+    /// CSV files with a header each.
+    Tables {
+        paths: Vec<PathBuf>,
+        options: CsvOptions,
+    },
     /// Each of them is a line.
     Values(Vec<String>),
     /// One record that deletes its key.
@@ -30,7 +37,7 @@ pub(crate) enum Source {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
     Text,
-    /// Documents as `consume -o json` writes them. Empty lines are skipped.
+    /// Documents as `consume -o json` and the console write them. Empty lines are skipped.
     Json,
 }
 
@@ -39,6 +46,7 @@ pub(crate) enum Format {
 pub(crate) enum ReadError {
     Input(InputError),
     Line { place: Place, what: String },
+    Row { place: Place, what: String, fix: &'static str },
 }
 
 pub(crate) struct Reader {
@@ -51,12 +59,19 @@ pub(crate) struct Reader {
     pub(crate) ignores_partitions: bool,
     pub(crate) partitions: usize,
     pub(crate) sink: Sink,
+    pub(crate) warnings: Warnings,
 }
 
 /// Batches, and the bytes of all keys and values in them.
 pub(crate) struct Sink {
     pub(crate) batches: Batches,
     pub(crate) bytes: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Check,
+    Send,
 }
 
 enum Stop {
@@ -69,6 +84,7 @@ impl Reader {
     pub(crate) fn run(mut self) -> Result<u64, ReadError> {
         let outcome = match std::mem::replace(&mut self.source, Source::Tombstone) {
             Source::Files { paths, split, format } => self.files(&paths, &split, format),
+            Source::Tables { paths, options } => self.tables(&paths, &options),
             Source::Values(values) => self.values(&values),
             Source::Tombstone => self.tombstone(),
         };
@@ -82,6 +98,10 @@ impl Reader {
     fn files(&mut self, paths: &[PathBuf], split: &Split, format: Format) -> Result<(), Stop> {
         for (index, path) in paths.iter().enumerate() {
             let mut next = Place::first(index);
+            let is_plain = format == Format::Text && *split == Split::Lines && self.shape.key_separator.is_none();
+            if is_plain && path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("csv")) {
+                self.warnings.give(next, warnings::CSV_AS_LINES);
+            }
             let outcome = Input::open(path, split)
                 .map_err(|error| Stop::Error(ReadError::Input(error)))
                 .and_then(|mut input| self.file(&mut input, &mut next, format));
@@ -110,6 +130,61 @@ impl Reader {
         Ok(())
     }
 
+    /// Checks the files that can be read twice before it sends a row, so that a corrected file can be sent whole.
+    fn tables(&mut self, paths: &[PathBuf], options: &CsvOptions) -> Result<(), Stop> {
+        for (index, path) in paths.iter().enumerate() {
+            // On macOS, /dev/stdin shares its position with standard input.
+            let is_stream = path == Path::new("-") || path.starts_with("/dev") || (path.exists() && !path.is_file());
+            if !is_stream {
+                self.table(path, options, &mut Place::first(index), Pass::Check)?;
+            }
+        }
+        for (index, path) in paths.iter().enumerate() {
+            let mut next = Place::first(index);
+            let outcome = self.table(path, options, &mut next, Pass::Send);
+            self.sink.batches.flush(next.0)?;
+            outcome?;
+        }
+        Ok(())
+    }
+
+    fn table(&mut self, path: &Path, options: &CsvOptions, next: &mut Place, pass: Pass) -> Result<(), Stop> {
+        let first = *next;
+        let refuse =
+            |CsvError { line, what, fix }| Stop::Error(ReadError::Row { place: first.at_line(line), what, fix });
+        let (file, _) = input::open(path).map_err(|error| Stop::Error(ReadError::Input(error)))?;
+        let mut table = Table::open(file, options).map_err(refuse)?;
+        for (line, text) in table.warnings.drain(..) {
+            self.warnings.give(first.at_line(line), text);
+        }
+        while let Some((line, entry)) = table.read(&self.encoders).map_err(refuse)? {
+            let place = first.at_line(line);
+            for (_, text) in table.warnings.drain(..).filter(|_| pass == Pass::Send) {
+                self.warnings.give(place, text);
+            }
+            match entry {
+                TableEntry::Record(document) => self.document(&document, place, now_ms(), pass)?,
+                _ if pass == Pass::Check => {}
+                TableEntry::Missing => self.warnings.give(place, warnings::INCOMPLETE),
+                TableEntry::Header => self.warnings.give(place, warnings::REPEATED_HEADER),
+            }
+            *next = first.at_line(table.line().max(line + 1));
+        }
+        Ok(())
+    }
+
+    fn document(&mut self, document: &Document, place: Place, now_ms: i64, pass: Pass) -> Result<(), Stop> {
+        let partition = self.partition_of(document).map_err(|what| Stop::Error(ReadError::Line { place, what }))?;
+        if pass == Pass::Check {
+            return Ok(());
+        }
+        self.warnings.watch_order(place, document);
+        let mut record = document.record(now_ms);
+        record.timestamp_ms = self.shape.timestamp_ms.unwrap_or(record.timestamp_ms);
+        record.headers.extend(self.shape.headers());
+        Ok(self.sink.add(&record, partition, place)?)
+    }
+
     fn line(&mut self, line: &[u8], place: Place, now_ms: i64, format: Format) -> Result<(), Stop> {
         let refuse = |what| Stop::Error(ReadError::Line { place, what });
         match format {
@@ -117,15 +192,21 @@ impl Reader {
             Format::Text if line.is_empty() && self.shape.key_separator.is_some() => Ok(()),
             Format::Text if !self.encoders.is_empty() => self.encoded_line(line, place, now_ms),
             Format::Text => {
+                if place.line() == 1 && is_exported(line) {
+                    self.warnings.give(place, warnings::EXPORT_AS_LINES);
+                }
                 let record = self.shape.record(line, now_ms).map_err(refuse)?;
                 Ok(self.sink.add(&record, self.partition, place)?)
             }
             Format::Json if line.trim_ascii().is_empty() => Ok(()),
-            Format::Json => {
-                let document = Document::read(line, &self.encoders).map_err(refuse)?;
-                let partition = self.partition_of(&document).map_err(refuse)?;
-                Ok(self.sink.add(&document.record(now_ms), partition, place)?)
-            }
+            Format::Json => match Document::read(line, &self.encoders) {
+                Ok(document) => self.document(&document, place, now_ms, Pass::Send),
+                Err(_) if Document::names_missing_records(line) => {
+                    self.warnings.give(place, warnings::INCOMPLETE);
+                    Ok(())
+                }
+                Err(what) => Err(refuse(what)),
+            },
         }
     }
 
@@ -178,6 +259,11 @@ impl From<Closed> for Stop {
     fn from(_: Closed) -> Stop {
         Stop::Closed
     }
+}
+
+fn is_exported(line: &[u8]) -> bool {
+    // A large document would take many times its size when it is parsed.
+    line.len() <= 1 << 20 && Document::read(line, &Encoders::default()).is_ok_and(|document| document.origin.is_some())
 }
 
 /// Returns none for null, and without an encoder.

@@ -40,7 +40,7 @@ impl Shape {
         Record { offset: 0, timestamp_ms, key: self.key.as_deref(), value: None, headers: self.headers() }
     }
 
-    fn headers<'a>(&'a self) -> Vec<Header<'a>> {
+    pub(super) fn headers<'a>(&'a self) -> Vec<Header<'a>> {
         let header = |(key, value): &'a (String, Option<String>)| Header {
             key: key.as_bytes(),
             value: value.as_deref().map(str::as_bytes),

@@ -2,25 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
-use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::thread;
 
 use chronik_config::process_variables;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use chronik_platform::{ChildProcess, PLATFORM_VARIABLE, platform};
+use rustix::process::{Pid, Signal};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::place::Place;
 use super::plan::{NodePlan, Plan};
 use crate::print;
 
-/// This program, also after its file was replaced.
-const PROGRAM: &str = "/proc/self/exe";
-
 pub(super) struct Nodes {
-    /// Those that have not ended, by what stays theirs when their number is another's.
-    running: BTreeMap<u16, OwnedFd>,
+    /// The nodes that have not ended.
+    running: BTreeMap<u16, Arc<dyn ChildProcess>>,
     started: BTreeMap<u16, Pid>,
     ended: UnboundedReceiver<(u16, io::Result<ExitStatus>)>,
 }
@@ -28,11 +27,13 @@ pub(super) struct Nodes {
 impl Nodes {
     /// Starts all of them. Called on the process's first thread: a node ends with the thread that started it.
     pub(super) fn start(plan: &Plan, place: &Place, log_level: Option<&str>) -> io::Result<Nodes> {
+        let program = platform().own_program()?;
         let (tell, ended) = unbounded_channel();
         let mut nodes = Nodes { running: BTreeMap::new(), started: BTreeMap::new(), ended };
         for node in &plan.nodes {
-            let spawned =
-                command(plan, place, node, log_level).spawn().and_then(|child| watch(node.id, child, tell.clone()));
+            let spawned = command(&program, plan, place, node, log_level)
+                .spawn()
+                .and_then(|child| watch(node.id, child, tell.clone()));
             match spawned {
                 Ok((pid, process)) => {
                     nodes.running.insert(node.id, process);
@@ -77,23 +78,23 @@ impl Nodes {
 
     fn signal(&self, signal: Signal) {
         for process in self.running.values() {
-            // One that ends just now needs none.
-            let _ = pidfd_send_signal(process, signal);
+            process.signal(signal);
         }
     }
 }
 
-fn command(plan: &Plan, place: &Place, node: &NodePlan, log_level: Option<&str>) -> Command {
-    let mut command = Command::new(PROGRAM);
+fn command(program: &Path, plan: &Plan, place: &Place, node: &NodePlan, log_level: Option<&str>) -> Command {
+    let mut command = Command::new(program);
     command.arg("start").arg("--config").arg(place.file()).arg("--data-dir").arg(place.of_node(node.id));
     command.arg("--child-of").arg(std::process::id().to_string());
     if let Some(level) = log_level {
         command.args(["--log-level", level]);
     }
     // The file says it all: what was meant for a node that is alone would hold for each of them.
-    for (name, _) in process_variables().iter().filter(|(name, _)| name.starts_with("CHRONIK_")) {
+    for (name, _) in process_variables().iter().filter(|(name, _)| name != "RUST_LOG") {
         command.env_remove(name);
     }
+    command.envs(std::env::var_os(PLATFORM_VARIABLE).map(|side| (PLATFORM_VARIABLE, side)));
     command.envs(plan.variables(node));
     // A group of its own: Ctrl-C is for us, and we tell the nodes.
     command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -105,17 +106,11 @@ fn watch(
     id: u16,
     mut child: Child,
     tell: UnboundedSender<(u16, io::Result<ExitStatus>)>,
-) -> io::Result<(Pid, OwnedFd)> {
+) -> io::Result<(Pid, Arc<dyn ChildProcess>)> {
     let pid = Pid::from_child(&child);
-    let process = match pidfd_open(pid, PidfdFlags::empty()) {
-        Ok(process) => process,
-        Err(error) => {
-            let _ = child.kill();
-            let _ = child.wait();
-            return Err(error.into());
-        }
-    };
     let said = [child.stdout.take().map(boxed), child.stderr.take().map(boxed)];
+    let process = platform().share_child(child)?;
+    let child = Arc::clone(&process);
     let hearers: Vec<_> = said.into_iter().flatten().map(|pipe| thread::spawn(move || pass_on(id, pipe))).collect();
     thread::spawn(move || {
         let status = child.wait();

@@ -69,6 +69,7 @@ async fn own_report(request: &Request<'_, ClusterApis>, image: &Image) -> Member
         delays: observations.delays(),
         round_trips: observations.round_trips(),
         foreign: observations.foreign(),
+        unlinked_sites: apis.config.unlinked_sites.clone(),
         hidden: hidden_topics::count(image, |topic| access.sees_topic(topic)),
         ..MemberReport::default()
     };

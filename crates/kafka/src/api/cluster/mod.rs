@@ -4,6 +4,7 @@ pub(crate) mod api_versions;
 pub(crate) mod describe_cluster;
 pub(crate) mod describe_quorum;
 mod hidden_topics;
+pub(crate) mod raft_voters;
 pub(crate) mod telemetry;
 pub(crate) mod unregister_broker;
 pub(crate) mod update_features;

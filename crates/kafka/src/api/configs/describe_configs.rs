@@ -1,4 +1,4 @@
-//! DescribeConfigs (key 32): configs of topics, brokers, groups and client metrics by Kafka's names. Versions 1 to 4.
+//! DescribeConfigs (key 32): configs of topics, brokers, loggers, groups and client metrics by Kafka's names. Versions 1 to 4.
 //!
 //! A topic is described with all configs a topic can have; this broker, by its number, with all it knows; all brokers (the
 //! empty name) with what was set for all of them while they run. Only the names asked for, if any; a name that does not
@@ -8,7 +8,7 @@
 //! version 3 on (KIP-569).
 //!
 //! Errors, each for its resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, INVALID_REQUEST (another broker's
-//! number, loggers, a group or subscription without a name). A kind that does not exist makes the
+//! number, a group or subscription without a name). A kind that does not exist makes the
 //! whole request INVALID_REQUEST.
 
 use chronik_log::Storage;
@@ -27,7 +27,8 @@ use chronik_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
-use super::ConfigApis;
+use super::spelling::spell_as_kafka;
+use super::{ConfigApis, broker_loggers};
 use crate::api::common::topics::topic_configs;
 use crate::api::configs::resources::{acl_resource, resource};
 use crate::authorizer::Operation;
@@ -38,7 +39,7 @@ use crate::request::{Request, serves};
 serves!(DescribeConfigs, ConfigApis, InHandler);
 
 /// The client ids of links, the commands and the console. Up to version 0.11, these recognise a mirror, a closed source and an
-/// unfinished restore only by a config that is set on the topic.
+/// unfinished restore only by a config that is set on the topic. They copy and compare values, and get them as stored.
 const OWN_CLIENTS: [&str; 3] = ["chronik-link", "chronik-server", "chronik-http"];
 
 async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
@@ -61,6 +62,10 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
                 Ok(mut configs) => {
                     if !OWN_CLIENTS.contains(&request.client_id()) {
                         configs.iter_mut().for_each(ConfigDescription::hide_state_from_tools);
+                        // Kafka describes the defaults of all brokers as they were given.
+                        if !resource.resource_name.is_empty() {
+                            configs.iter_mut().for_each(spell_as_kafka);
+                        }
                     }
                     configs.extend(disk_reserve(&request.apis.config, resource));
                     configs.extend(wal_disk_free(&request.apis.storage, resource));
@@ -69,6 +74,7 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
                     configs.extend(super::describe_schema_failure::config(&*request.apis.schema_failure, resource));
                     let mut result = described(&body, request.version(), resource, configs);
                     result.configs.extend(configs_of_listeners(&body, request.version(), &image, resource));
+                    result.configs.extend(broker_loggers::describe(request.apis, resource));
                     result
                 }
                 Err(failure) => refused(resource, failure),
@@ -102,7 +108,9 @@ fn configs(apis: &ConfigApis, image: &Image, asked: &DescribeConfigsResource) ->
         resource::TOPIC => configs_of_topic(apis, image, &asked.resource_name),
         resource::BROKER if asked.resource_name.is_empty() => Ok(configs_of_all_brokers(image)),
         resource::BROKER => configs_of_broker(apis, image, &asked.resource_name),
-        resource::BROKER_LOGGER => refuse("Log levels cannot be read as broker configuration".to_owned()),
+        resource::BROKER_LOGGER => {
+            broker_loggers::check_described_node(apis.config.node_id, &asked.resource_name).map(|()| Vec::new())
+        }
         resource::CLIENT_METRICS if asked.resource_name.is_empty() => {
             refuse("Client metrics subscription name must not be empty".to_owned())
         }

@@ -5,7 +5,7 @@
 //! name twice, a null value, a broker's config that is read at its start only, another broker's number, a kind of resource
 //! that has no configs here), UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION.
 //!
-//! KIP-339.
+//! KIP-339; log levels: KIP-412.
 
 use chronik_state::metadata::record::ConfigResource;
 use chronik_state::metadata::{ConfigChange, ConfigOperation, IncrementalAlterConfigs, ResourceChanges};
@@ -13,9 +13,11 @@ use chronik_wire::messages::incremental_alter_configs_request::AlterConfigsResou
 use chronik_wire::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use chronik_wire::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
+use rustc_hash::FxHashSet;
 
-use super::ConfigApis;
 use super::store_reload::Stores;
+use super::{ConfigApis, broker_loggers};
+use crate::api::configs::resources::resource::BROKER_LOGGER;
 use crate::api::configs::resources::{alterable, merge, tell_without_effect};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
@@ -25,11 +27,31 @@ serves!(IncrementalAlterConfigs, ConfigApis, InHandler);
 
 async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: IncrementalAlterConfigsRequest = request.decode()?;
+    let (loggers, stored): (Vec<_>, Vec<_>) = body.resources.iter().partition(|item| item.resource_type == BROKER_LOGGER);
+    let mut seen = FxHashSet::default();
+    let repeated: FxHashSet<&str> = loggers.iter().map(|item| item.resource_name.as_str()).filter(|name| !seen.insert(*name)).collect();
+    let mut results = alter_stored(&request, &stored, body.validate_only).await.into_iter();
+    let responses = body.resources.iter().map(|item| {
+        let is_repeated = repeated.contains(item.resource_name.as_str());
+        let result = match item.resource_type {
+            BROKER_LOGGER => broker_loggers::alter(&request, item, is_repeated, body.validate_only),
+            _ => results.next().expect("one result for each stored resource"),
+        };
+        response(item, result)
+    });
+    request.reply(&message!(IncrementalAlterConfigsResponse { responses: responses.collect() }))
+}
+
+/// Changes configs that are metadata. Returns a result for each item.
+async fn alter_stored(request: &Request<'_, ConfigApis>, items: &[&AlterConfigsResource], validate_only: bool) -> Vec<Result<(), Failure>> {
+    if items.is_empty() {
+        return Vec::new();
+    }
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
     let stores = Stores { node_id: request.apis.config.node_id, listeners: &request.apis.listeners };
-    for item in &body.resources {
+    for &item in items {
         let values = item.configs.iter().map(|config| (&config.name, &config.value));
-        let resource = alterable(&request, item.resource_type, &item.resource_name, values).await;
+        let resource = alterable(request, item.resource_type, &item.resource_name, values).await;
         match async { without_reloads(stores, changes(item, resource?)?).await }.await {
             Ok(accepted) => {
                 resources.push(accepted);
@@ -38,16 +60,15 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
             Err(failure) => refused.push(Some(failure)),
         }
     }
-    let command = IncrementalAlterConfigs { resources, validate_only: body.validate_only };
+    let command = IncrementalAlterConfigs { resources, validate_only };
     let metadata = &request.apis.metadata;
     let altered = metadata.submit_at(request.thread(), |controller, offset| controller.incremental_alter_configs(&command, offset)).await;
     let results = merge(refused, altered);
-    for (item, _) in body.resources.iter().zip(&results).filter(|(_, result)| result.is_ok() && !body.validate_only) {
+    for (item, _) in items.iter().zip(&results).filter(|(_, result)| result.is_ok() && !validate_only) {
         let names = item.configs.iter().filter(|config| config.value.is_some()).map(|config| config.name.as_str());
         tell_without_effect(item.resource_type, &item.resource_name, names);
     }
-    let responses = body.resources.iter().zip(results).map(|(item, result)| response(item, result)).collect();
-    request.reply(&message!(IncrementalAlterConfigsResponse { responses }))
+    results
 }
 
 fn changes(item: &AlterConfigsResource, resource: ConfigResource) -> Result<ResourceChanges, Failure> {

@@ -46,10 +46,11 @@ fn resources(image: &Image, kind: i8) -> Vec<ConfigResource> {
     let named = |name: StrBytes| message!(ConfigResource { resource_name: name, resource_type: kind });
     match kind {
         resource::TOPIC => image.topics().map(|topic| named(StrBytes::from(&*topic.name))).collect(),
-        resource::BROKER => image.active_brokers().map(|broker| named(broker.id.to_string().into())).collect(),
+        resource::BROKER | resource::BROKER_LOGGER => {
+            image.active_brokers().map(|broker| named(broker.id.to_string().into())).collect()
+        }
         resource::CLIENT_METRICS => image.client_metrics().map(|(name, _)| named(name.into())).collect(),
         resource::GROUP => image.configured_groups().map(|group_id| named(group_id.into())).collect(),
-        // Loggers have no configs.
         _ => Vec::new(),
     }
 }

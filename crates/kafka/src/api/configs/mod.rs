@@ -2,6 +2,7 @@
 
 pub(crate) mod alter_client_quotas;
 pub(crate) mod alter_configs;
+mod broker_loggers;
 pub(crate) mod describe_client_quotas;
 pub(crate) mod describe_configs;
 mod describe_open_ports;
@@ -10,9 +11,10 @@ mod describe_tier_failure;
 pub(crate) mod incremental_alter_configs;
 pub(crate) mod list_config_resources;
 pub(crate) mod resources;
+mod spelling;
 mod store_reload;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use chronik_controller::metadata::Metadata;
 use chronik_coordinator::group_config::GroupConfigManager;
@@ -22,6 +24,7 @@ use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
 
 use crate::listeners::ClientListeners;
+use crate::loggers::LogLevels;
 use crate::protections::ProtectionMonitor;
 
 /// The parts that the handlers of the config and quota APIs use.
@@ -44,4 +47,6 @@ pub struct ConfigApis {
     pub protections: Arc<ProtectionMonitor>,
     /// Describes an invalid record that the schema registry has met.
     pub schema_failure: Arc<dyn Fn() -> Option<String> + Send + Sync>,
+    /// The log filter of the process. It is set before the first request, unless the node runs inside a test.
+    pub log_levels: OnceLock<Arc<dyn LogLevels>>,
 }

@@ -103,6 +103,6 @@ fn check_broker_name(apis: &ConfigApis, name: &str) -> Result<(), Failure> {
     }
 }
 
-fn invalid_request(text: String) -> Failure {
+pub(super) fn invalid_request(text: String) -> Failure {
     Failure { code: ErrorCode::InvalidRequest, message: Some(text) }
 }

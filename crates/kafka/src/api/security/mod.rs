@@ -1,7 +1,8 @@
-//! The APIs for SASL, SCRAM credentials and ACLs.
+//! The APIs for SASL, SCRAM credentials, ACLs and delegation tokens.
 
 pub(crate) mod acls;
 pub(crate) mod alter_user_scram_credentials;
+pub(crate) mod delegation_tokens;
 pub(crate) mod describe_user_scram_credentials;
 pub(crate) mod sasl;
 mod stored_users;

@@ -7,6 +7,7 @@ pub(crate) mod describe;
 pub(crate) mod describe_offsets;
 pub(crate) mod fetch;
 pub(crate) mod heartbeat;
+pub(crate) mod state;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -138,7 +138,11 @@ impl Field {
             Self::Below(wanted) => path == wanted || path.starts_with(&format!("{wanted}.")),
             Self::Key | Self::Header(_) => false,
         });
-        key.into_iter().chain(headers).chain(values.map(|(_, leaf)| leaf.clone())).collect()
+        let with_digits = |leaf: Leaf| {
+            let integer = if let Leaf::Text(bytes) = &leaf { chronik_query::legible::integer(bytes) } else { None };
+            [leaf].into_iter().chain(integer.map(|number| Leaf::Text(number.to_string().into())))
+        };
+        key.into_iter().chain(headers).flat_map(with_digits).chain(values.map(|(_, leaf)| leaf.clone())).collect()
     }
 }
 

@@ -31,7 +31,7 @@ macro_rules! numbered {
 }
 
 numbered! {
-    /// ACLs of the last two types are stored, but no request consults them: there are no delegation tokens.
+    /// ACLs of the last two types are stored, but grant nothing: there are no delegation tokens.
     ResourceType {
         Topic = 2,
         Group = 3,

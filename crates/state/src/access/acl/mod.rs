@@ -46,6 +46,8 @@ pub enum Resource<'a> {
     Topic(&'a str),
     Group(&'a str),
     TransactionalId(&'a str),
+    /// The owner of a delegation token, as `User:name`.
+    User(&'a str),
 }
 
 impl<'a> Resource<'a> {
@@ -55,13 +57,16 @@ impl<'a> Resource<'a> {
             Resource::Topic(_) => ResourceType::Topic,
             Resource::Group(_) => ResourceType::Group,
             Resource::TransactionalId(_) => ResourceType::TransactionalId,
+            Resource::User(_) => ResourceType::User,
         }
     }
 
     pub fn name(self) -> &'a str {
         match self {
             Resource::Cluster => CLUSTER_NAME,
-            Resource::Topic(name) | Resource::Group(name) | Resource::TransactionalId(name) => name,
+            Resource::Topic(name) | Resource::Group(name) | Resource::TransactionalId(name) | Resource::User(name) => {
+                name
+            }
         }
     }
 }

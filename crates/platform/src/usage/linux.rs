@@ -2,14 +2,15 @@
 
 use std::fs;
 
-use chronik_node::ProcessUsage;
 use rustix::process::{Resource, getrlimit};
+
+use super::ProcessUsage;
 
 /// Of the times under `/proc`: the same on every machine (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The present values; none where the system does not tell.
-pub(super) fn usage() -> Option<ProcessUsage> {
+pub fn process_usage() -> Option<ProcessUsage> {
     let read = |path: &str| fs::read_to_string(path).ok();
     let [cpu, started] = times(&read("/proc/self/stat")?)?;
     let status = read("/proc/self/status")?;
@@ -41,24 +42,7 @@ fn number_behind(text: &str, name: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{SystemTime, UNIX_EPOCH};
-
     use super::*;
-
-    #[test]
-    fn this_process_is_described() {
-        let usage = usage().expect("this is Linux");
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs_f64();
-        assert!(
-            usage.start_time_seconds <= now + 2.0 && usage.start_time_seconds > now - 86_400.0,
-            "{usage:?}, now {now}"
-        );
-        assert!(
-            usage.virtual_memory_bytes >= usage.resident_memory_bytes && usage.resident_memory_bytes > 100_000,
-            "{usage:?}"
-        );
-        assert!(usage.open_fds >= 3 && usage.max_fds.is_none_or(|max| max >= usage.open_fds), "{usage:?}");
-    }
 
     #[test]
     fn a_name_with_brackets_moves_no_field() {

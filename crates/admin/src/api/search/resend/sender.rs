@@ -1,0 +1,69 @@
+//! Produces one batch at a time, so that the acknowledged records are always the first ones of the plan.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use chronik_client::Cluster;
+use chronik_client::producer::{Acks, Outgoing, ProduceError, Producer};
+use chronik_client::records::SealedBatch;
+
+use crate::api::Problem;
+
+pub(super) struct Sender<'a> {
+    cluster: &'a Cluster,
+    /// By the number of the target.
+    producers: BTreeMap<u32, Producer>,
+    /// The acknowledged records, with those of earlier requests.
+    pub(super) sent: usize,
+    /// The records after those, which the leader has neither acknowledged nor refused.
+    uncertain: usize,
+}
+
+impl<'a> Sender<'a> {
+    pub(super) fn new(cluster: &'a Cluster, sent: usize) -> Sender<'a> {
+        Sender { cluster, producers: BTreeMap::new(), sent, uncertain: 0 }
+    }
+
+    /// Returns when the batch is acknowledged as with `acks=all`. It is not to be called after an error.
+    pub(super) async fn send(
+        &mut self,
+        target: u32,
+        topic: &str,
+        partition: i32,
+        batch: SealedBatch,
+    ) -> Result<(), Problem> {
+        let producer = match self.producers.entry(target) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Producer::new(self.cluster, topic, Acks::All).await?),
+        };
+        let count = batch.count() as usize;
+        let (input, mut receiver) = tokio::sync::mpsc::channel(1);
+        input.try_send(Outgoing { partition, batch, first_place: 0, handed_over: 0 }).expect("the channel is empty");
+        drop(input);
+        let Err(error) = producer.run(&mut receiver).await else {
+            self.sent += count;
+            return Ok(());
+        };
+        let detail = format!("topic `{topic}`: {error}");
+        if let ProduceError::Refused { code, .. } = error {
+            let kind = Problem::of_kafka(code, None);
+            return Err(
+                Problem::new(kind.status(), kind.code(), detail).fix("check the configs and the ACLs of that topic")
+            );
+        }
+        self.uncertain = count;
+        Err(Problem::unavailable(detail).fix("continue when the cluster is healthy"))
+    }
+
+    pub(super) fn first_offset(&self, target: u32, partition: i32) -> Option<i64> {
+        self.producers.get(&target)?.acknowledged().get(&partition)?.first_offset
+    }
+
+    /// Adds to the cause of a failure how far the request has come with its `count` records.
+    pub(super) fn explain(&self, cause: Problem, count: usize) -> Problem {
+        let Sender { sent, uncertain, .. } = *self;
+        let more = if uncertain > 0 { format!(", and {uncertain} more may have been") } else { String::new() };
+        let title = format!("{sent} of {count} records were sent{more}");
+        cause.title(title).with("count", count).with("sent", sent).with("uncertain", uncertain)
+    }
+}

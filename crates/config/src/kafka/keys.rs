@@ -1,0 +1,204 @@
+//! Translates the properties that stand for one key each, and names or refuses all that are left.
+
+use std::path::Path;
+
+use chronik_state::access::acl::AclSettings;
+use chronik_state::metadata::configs::{TOPIC_CONFIGS, broker_config, topic_config};
+use chronik_units::suggest::{closest, distance};
+
+use super::names;
+use super::quorum::Role;
+use super::translation::{Property, Translation};
+use crate::problem::{Code, Problem, Severity};
+use crate::schema::{self, Key, acl};
+use crate::settings::Origin;
+use crate::{foreign, identity, kafka_directory};
+
+/// Properties whose key has another name, and the same unit.
+const RENAMED: [(&str, &Key); 8] = [
+    ("default.replication.factor", &schema::REPLICATION_FACTOR),
+    ("min.insync.replicas", &schema::MIN_INSYNC_REPLICAS),
+    ("broker.rack", &schema::RACK),
+    ("replica.lag.time.max.ms", &schema::REPLICA_LAG),
+    ("broker.session.timeout.ms", &schema::SESSION_TIMEOUT),
+    ("controlled.shutdown.enable", &schema::LEADERSHIP_TRANSFER),
+    ("controller.quorum.election.timeout.ms", &schema::ELECTION_TIMEOUT),
+    ("max.connections", &schema::MAX_CONNECTIONS),
+];
+const AUTHORIZERS: [&str; 3] = [
+    AclSettings::KAFKA_AUTHORIZER,
+    "kafka.security.authorizer.AclAuthorizer",
+    "kafka.security.auth.SimpleAclAuthorizer",
+];
+/// Kafka's defaults, which ask for nothing.
+const NEUTRAL: [(&str, &str); 5] = [
+    ("max.connections", "2147483647"),
+    ("connections.max.reauth.ms", "0"),
+    ("remote.log.storage.system.enable", "false"),
+    ("ssl.client.auth", "none"),
+    ("principal.builder.class", "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
+];
+
+/// Names the properties without a value. The default of a retention could delete records that were meant to stay.
+pub(super) fn drop_empty(translation: &mut Translation<'_>) {
+    for (name, property) in translation.take_all(|_, property| property.value.is_empty()) {
+        match names::matches("log.retention.* log.cleanup.policy offsets.retention.minutes", &name) {
+            true => translation.refuse(&property, "the value is empty", "give a value, or remove the setting"),
+            false => translation.ignore(&property, "the value is empty"),
+        }
+    }
+}
+
+/// Handles every property that no earlier step has taken.
+pub(super) fn translate(translation: &mut Translation<'_>, role: &Role, strict: bool) {
+    data_directory(translation);
+    cluster_id(translation, role);
+    authorizer(translation);
+    internal_replicas(translation, role);
+    for (name, property) in translation.take_all(|_, _| true) {
+        let renamed = RENAMED.iter().find(|(kafka, _)| *kafka == name).map(|(_, key)| *key);
+        match renamed.or_else(|| kafka_key(&name)) {
+            _ if NEUTRAL.contains(&(name.as_str(), property.value.as_str())) => {
+                translation.ignore(&property, "the value is Kafka's default");
+            }
+            Some(_) if matches!(role, Role::StandIn) => translation.ignore(&property, "this node stays empty"),
+            Some(key) if key.only_in_cluster && matches!(role, Role::Single) => {
+                translation.ignore(&property, "this is a single node");
+            }
+            Some(key) => translation.set(key, &property),
+            None => convert(translation, &name, &property, strict),
+        }
+    }
+}
+
+fn kafka_key(name: &str) -> Option<&'static Key> {
+    schema::find(&format!("{}.{name}", schema::KAFKA))
+}
+
+fn data_directory(translation: &mut Translation<'_>) {
+    let Some(list) = translation.take_first(&["log.dirs", "log.dir"]) else { return };
+    let has_node = |directory: &str| matches!(identity::read(Path::new(directory)), Ok(Some(_)));
+    let directories: Vec<&str> = list.items().collect();
+    let default = schema::DATA_DIR.default.unwrap_or_default();
+    if translation.is_own(&schema::DATA_DIR) {
+        translation.ignore(&list, "the node's own `data_dir` applies");
+        let of_kafka = directories.iter().filter_map(|directory| kafka_directory::check(Path::new(directory)));
+        translation.layer.problems.extend(of_kafka.map(|problem| Problem { severity: Severity::Warning, ..problem }));
+    } else if directories.len() != 1 {
+        translation.refuse(&list, "a node has one data directory", "list one directory, or give --data-dir");
+    } else if matches!(list.origin, Origin::Variable(_)) && has_node(default) && !has_node(directories[0]) {
+        // Earlier releases did not read the variable. The node must not come back empty.
+        let what = format!("the node keeps its data in {default}, where it has run before");
+        translation.warn(&list, &what, "remove the variable, or choose the directory with --data-dir");
+    } else {
+        translation.set(&schema::DATA_DIR, &list.with(directories[0]));
+    }
+}
+
+/// Nodes, links and object stores tell clusters apart by their IDs, and many Compose files have the same one.
+fn cluster_id(translation: &mut Translation<'_>, role: &Role) {
+    let Some(id) = translation.take_first(&["cluster.id", "kraft.cluster.id"]) else { return };
+    let has_partner =
+        [&schema::FOLLOWERS, &schema::RECEIVER, &schema::tier::URL].into_iter().any(|key| translation.is_own(key))
+            || translation.own.iter().any(|layer| !layer.links.is_empty());
+    if has_partner || !matches!(role, Role::Single) {
+        translation.ignore(&id, "only a single node without links and tiering takes a given cluster ID");
+    } else if id.value.len() > 64
+        || !id.value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_=".contains(&byte))
+    {
+        translation.ignore(&id, "a cluster ID has up to 64 letters, digits, `-` and `_`");
+    } else {
+        translation.layer.translated.cluster_id = Some(id.located(id.value.clone()));
+    }
+}
+
+fn authorizer(translation: &mut Translation<'_>) {
+    match translation.take(acl::KAFKA_AUTHORIZER.name) {
+        Some(class) if AUTHORIZERS.contains(&class.value.as_str()) => {
+            translation.set(&acl::KAFKA_AUTHORIZER, &class.with(AclSettings::KAFKA_AUTHORIZER));
+        }
+        Some(class) => {
+            let fix = format!("use {} with ACLs (docs/operate/acls.md)", AclSettings::KAFKA_AUTHORIZER);
+            translation.refuse(&class, "the node cannot load this authorizer", &fix);
+        }
+        // In the node's own file, each of these would enable ACLs.
+        None => {
+            for name in [acl::KAFKA_SUPER_USERS.name, acl::KAFKA_ALLOW_EVERYONE.name] {
+                let Some(unused) = translation.take(name) else { continue };
+                translation.ignore(&unused, "as in Kafka, they need `authorizer.class.name`");
+            }
+        }
+    }
+}
+
+/// Warns if committed offsets get fewer replicas than Kafka would give them.
+fn internal_replicas(translation: &mut Translation<'_>, role: &Role) {
+    let count = |name: &str| translation.peek(name).and_then(|it| Some((it.value.parse::<u16>().ok()?, it)));
+    let wanted = count("offsets.topic.replication.factor").map_or(3, |(count, _)| count);
+    let Some((count, default)) = count("default.replication.factor") else { return };
+    if count < wanted && matches!(role, Role::Member(_)) {
+        let what = format!("it applies to internal topics too, whose replication factor is {count} and not {wanted}");
+        translation.warn(
+            &default,
+            &what,
+            &format!("to keep committed offsets as safe as in Kafka, raise it to {wanted}"),
+        );
+    }
+}
+
+/// Translates a property whose key has another form of value.
+fn convert(translation: &mut Translation<'_>, name: &str, property: &Property, strict: bool) {
+    let value = property.value.to_ascii_lowercase();
+    match name {
+        "connections.max.reauth.ms" => translation.set(&schema::security::SESSION_MAX, &property.with(value + "ms")),
+        "log4j.root.loglevel" if schema::LOG_LEVEL.kind.parse(&value, false).is_ok() => {
+            translation.set(&schema::LOG_LEVEL, property);
+        }
+        "log.message.timestamp.difference.max.ms" => {
+            for newer in ["log.message.timestamp.before.max.ms", "log.message.timestamp.after.max.ms"] {
+                if let Some(key) = kafka_key(newer).filter(|_| translation.peek(newer).is_none()) {
+                    translation.set(key, property);
+                }
+            }
+        }
+        "remote.log.storage.system.enable" if translation.is_own(&schema::tier::URL) => {}
+        "remote.log.storage.system.enable" => {
+            translation.refuse(
+                property,
+                "the node loads no storage plugin",
+                "name the object store in CHRONIK_TIER__URL",
+            );
+        }
+        _ => without_key(translation, name, property, strict),
+    }
+}
+
+fn without_key(translation: &mut Translation<'_>, name: &str, property: &Property, strict: bool) {
+    if let Some(reason) = names::without_effect(name) {
+        return translation.ignore(property, reason);
+    }
+    let known = broker_config(name);
+    if known.is_some_and(|config| config.default == Some(property.value.as_str())) {
+        return translation.ignore(property, "the value is Kafka's default");
+    }
+    let of_topic = topic_config(name).and_then(|config| config.broker_names.first()).map(|it| it.name);
+    let meant = of_topic.or_else(|| closest(name, names::known())).filter(|meant| *meant != name);
+    let is_topic_default = TOPIC_CONFIGS.iter().flat_map(|config| config.broker_names).any(|it| it.name == name);
+    let fix = match (meant, foreign::kafka_elsewhere(name)) {
+        (_, Some(fix)) => format!("set `listeners` with a listener that uses it; or, in the node's own file, {fix}"),
+        (Some(meant), _) => format!("did you mean `{meant}`? Otherwise remove it"),
+        _ if is_topic_default => {
+            format!("set it in the running cluster: chronik-server setting set --cluster {name}=VALUE")
+        }
+        _ => "remove it if the node may run without it (docs/operate/kafka-settings.md)".to_owned(),
+    };
+    if names::is_guarded(name) || meant.is_some_and(|meant| names::is_guarded(meant) && distance(name, meant) <= 2) {
+        translation.refuse(property, "the node cannot apply it, and it concerns security or retention", &fix);
+    } else if known.is_some() {
+        translation.warn(property, "the node does not read it at its start", &fix);
+    } else {
+        let severity = if strict { Severity::Error } else { Severity::Warning };
+        let problem = Problem::error(Code::KafkaSetting, "the node has no such setting, so it has no effect");
+        translation.report(Problem { severity, ..problem }, property, &fix);
+    }
+}

@@ -1,0 +1,181 @@
+//! Confirms that a response comes from the copied topic, where the source lacks topic ids or leader epochs (ADR 0070).
+//!
+//! Each check follows the fetch that it confirms. A deleted topic never returns, so a topic that is still there has answered.
+//!
+//! | the source has | evidence |
+//! |---|---|
+//! | topic ids, but not in Fetch | the id in the metadata of the broker that has answered |
+//! | no topic ids, or no leader epochs | the last confirmed batch, read again; or else records that the mirror has too |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use chronik_client::NodeClient;
+use chronik_client::records::entries;
+use chronik_operations::OperationError;
+use chronik_operations::old_kafka::{FETCH_BEFORE_KAFKA_4, FETCH_BY_NAME};
+use chronik_operations::samples::{self, Likeness, Log};
+use chronik_state::ids::{LogId, Offset, TopicId};
+use chronik_wire::messages::MetadataRequest;
+use chronik_wire::messages::fetch_response::PartitionData;
+use chronik_wire::messages::metadata_request::MetadataRequestTopic;
+use chronik_wire::{ApiKey, ErrorCode, Versions, message};
+use futures_util::future::join_all;
+
+use crate::copy::PartitionCopy;
+use crate::link::Link;
+
+const METADATA_WITH_IDS: Versions = Versions::new(10, 12);
+const PIPELINED_FETCHES: usize = 64;
+const PARALLEL_COMPARISONS: usize = 8;
+/// The time for one request of a comparison. The other partitions of the connection wait meanwhile.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A copy with its part of a fetch response.
+pub(crate) type Answered<'a> = (&'a PartitionCopy, &'a PartitionData);
+/// The offset of a divergence, if there is one. After an error the check has to be repeated.
+pub(crate) type Verdict = Result<Option<Offset>, OperationError>;
+
+/// Returns whether the broker may have partitions without leader epochs.
+pub(crate) fn may_lack_epochs(node: &NodeClient) -> bool {
+    node.version(ApiKey::Fetch, FETCH_BEFORE_KAFKA_4).is_ok()
+}
+
+/// Returns the copies whose answers must not be used, each with the reason.
+pub(crate) async fn reject<'a>(
+    link: &Link,
+    node: &mut NodeClient,
+    mut answered: Vec<Answered<'a>>,
+    is_by_name: bool,
+) -> Result<Vec<(&'a PartitionCopy, Verdict)>, OperationError> {
+    answered.retain(|(copy, answer)| has_news(copy, answer));
+    let (image, mut rejected) = (link.image(), Vec::<(&PartitionCopy, Verdict)>::new());
+    if is_by_name {
+        let ids = listed_ids(node, &answered).await?;
+        let gone = answered.extract_if(.., |(copy, _)| !copy.has_derived_id && !ids.contains(&copy.source.topic_id));
+        let error = OperationError::NotYet("the source's leader does not list the topic".to_owned());
+        rejected.extend(gone.map(|(copy, _)| (copy, Err(error.clone()))));
+    }
+    let (compared, mut confirmed): (Vec<Answered<'a>>, Vec<Answered<'a>>) =
+        answered.into_iter().partition(|(copy, _)| copy.has_derived_id || copy.lacks_epoch(&image));
+    let mut doubtful: Vec<Answered<'a>> = Vec::new();
+    for part in compared.chunks(PIPELINED_FETCHES) {
+        for (entry, is_found) in part.iter().zip(find_last_batches(node, part).await?) {
+            if is_found { confirmed.push(*entry) } else { doubtful.push(*entry) }
+        }
+    }
+    let copies: Vec<&PartitionCopy> = doubtful.iter().map(|(copy, _)| *copy).collect();
+    for (entry, verdict) in doubtful.into_iter().zip(compare(link, &copies).await) {
+        match verdict {
+            Ok(None) => confirmed.push(entry),
+            verdict => rejected.push((entry.0, verdict)),
+        }
+    }
+    for (copy, answer) in confirmed {
+        copy.confirmed_start.set(Some(answer.log_start_offset));
+        if let Some(last) = entries(records(answer)).last() {
+            copy.confirmed_batch.set(last.first_chunk().copied());
+        }
+    }
+    Ok(rejected)
+}
+
+/// Compares the records of each copy with those of its source.
+pub(crate) async fn compare(link: &Link, copies: &[&PartitionCopy]) -> Vec<Verdict> {
+    let (mut verdicts, mut topics) = (Vec::new(), BTreeMap::<TopicId, Result<Likeness, OperationError>>::new());
+    for part in copies.chunks(PARALLEL_COMPARISONS) {
+        for (copy, likeness) in part.iter().zip(join_all(part.iter().map(|copy| compare_own(link, copy))).await) {
+            verdicts.push(match likeness {
+                Ok(Likeness::Differs(offset)) => Ok(Some(offset)),
+                Ok(Likeness::Unknown) if copy.has_derived_id => {
+                    let of_topic = match topics.remove(&copy.partition.id.topic) {
+                        Some(known) => known,
+                        None => compare_others(link, copy).await,
+                    };
+                    topics.insert(copy.partition.id.topic, of_topic.clone());
+                    of_topic.map(|found| matches!(found, Likeness::Differs(_)).then(|| copy.partition.start_offset()))
+                }
+                likeness => likeness.map(|_| None),
+            });
+        }
+    }
+    verdicts
+}
+
+/// Returns the records of an answer.
+pub(crate) fn records(answer: &PartitionData) -> &[u8] {
+    answer.records.as_deref().unwrap_or_default()
+}
+
+/// Returns whether the answer would change the mirror, or is the first after a failure.
+fn has_news(copy: &PartitionCopy, answer: &PartitionData) -> bool {
+    match answer.error_code {
+        0 => !records(answer).is_empty() || copy.confirmed_start.get() != Some(answer.log_start_offset),
+        code => code == ErrorCode::OffsetOutOfRange.code(),
+    }
+}
+
+async fn listed_ids(node: &mut NodeClient, answered: &[Answered<'_>]) -> Result<BTreeSet<TopicId>, OperationError> {
+    let with_ids = answered.iter().filter(|(copy, _)| !copy.has_derived_id);
+    let names: BTreeSet<&str> = with_ids.map(|(copy, _)| copy.source.topic.as_str()).collect();
+    if names.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let topics = names.into_iter().map(|name| message!(MetadataRequestTopic { name: Some(name.into()) }));
+    let request = message!(MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation: false });
+    let response = node.ask(&request, METADATA_WITH_IDS).await?;
+    Ok(response.topics.iter().map(|topic| TopicId(topic.topic_id.to_bytes())).collect())
+}
+
+/// Returns for each copy whether the source still has its last confirmed batch. Each needs a request of its own, because only
+/// the first partition of a response gets a batch of any size.
+async fn find_last_batches(node: &mut NodeClient, answered: &[Answered<'_>]) -> Result<Vec<bool>, OperationError> {
+    let (mut sent, mut found) = (Vec::new(), vec![false; answered.len()]);
+    for (index, (copy, _)) in answered.iter().enumerate() {
+        let Some(head) = copy.confirmed_batch.get() else { continue };
+        let offset = i64::from_be_bytes(std::array::from_fn(|at| head[at]));
+        let request = samples::request(&copy.source.topic, copy.partition.id.partition, offset, 1);
+        sent.push((index, head, node.send(&request, FETCH_BY_NAME).await?));
+    }
+    for (index, head, in_flight) in sent {
+        let response = node.receive(in_flight).await?;
+        found[index] = samples::answer(&response).is_some_and(|answer| records(answer).starts_with(&head));
+    }
+    Ok(found)
+}
+
+async fn compare_own(link: &Link, copy: &PartitionCopy) -> Result<Likeness, OperationError> {
+    match copy.partition.log.log_end_offset() {
+        0 => Ok(Likeness::Unknown),
+        end if copy.partition.high_watermark() < end => {
+            Err(OperationError::NotYet("the copy is compared with its source when it is committed here".to_owned()))
+        }
+        _ => compare_partition(link, copy, copy.partition.id.partition).await,
+    }
+}
+
+/// An empty partition would accept the records of any topic, so the first other partition with evidence decides.
+async fn compare_others(link: &Link, copy: &PartitionCopy) -> Result<Likeness, OperationError> {
+    let (image, LogId { topic, partition: own }) = (link.image(), copy.partition.id);
+    let count = image.topic_by_id(topic).map_or(0, |found| found.partitions.len() as i32);
+    let has_copied = |partition: i32| !image.links().partition(LogId { topic, partition }).marks.is_empty();
+    let mut failure = None;
+    for partition in (0..count).filter(|partition| *partition != own && has_copied(*partition)) {
+        match compare_partition(link, copy, partition).await {
+            Ok(Likeness::Unknown) => {}
+            // One partition may be offline. More failures would hold up the connection for too long.
+            Err(error) if failure.is_none() => failure = Some(error),
+            decided => return decided,
+        }
+    }
+    failure.map_or(Ok(Likeness::Unknown), Err)
+}
+
+async fn compare_partition(link: &Link, copy: &PartitionCopy, partition: i32) -> Result<Likeness, OperationError> {
+    let name = link.image().topic_by_id(copy.partition.id.topic).map(|topic| topic.name.to_string());
+    let name = name.ok_or_else(|| OperationError::NotYet("the mirror was deleted".to_owned()))?;
+    let local = link.local.cluster().await?.with_total_timeout(TIMEOUT);
+    let source = link.source.cluster().await?.with_total_timeout(TIMEOUT);
+    let ours = Log { cluster: &local, topic: &name, partition };
+    Box::pin(samples::compare(ours, Log { cluster: &source, topic: &copy.source.topic, partition })).await
+}

@@ -1,0 +1,28 @@
+//! The system calls that differ between Linux and macOS (docs/adr/0068-portable-platform.md).
+//!
+//! [`Platform`] has two implementations. The Linux side is for production. The portable side runs on macOS, and on Linux
+//! with `CHRONIK_PLATFORM=portable`. The files of `chronik-disk` follow the same choice.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `posix`, `socket_path`, `usage`
+//! - `interface`
+//! - `linux`, `portable`
+//! - `choice`
+
+mod choice;
+mod interface;
+#[cfg(target_os = "linux")]
+mod linux;
+mod portable;
+mod posix;
+mod socket_path;
+#[cfg(test)]
+mod tests;
+mod usage;
+
+pub use choice::{IS_MACOS, PLATFORM_VARIABLE, is_portable, platform, unknown_choice};
+pub use interface::{ChildProcess, PageSize, Platform};
+pub use posix::{host_name, is_hangup_ignored};
+pub use socket_path::SocketPath;
+pub use usage::{ProcessUsage, process_usage};

@@ -1,0 +1,114 @@
+//! The Linux side.
+
+use std::num::NonZero;
+use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, ExitStatus};
+use std::ptr::NonNull;
+use std::sync::Arc;
+use std::{fs, io};
+
+use parking_lot::Mutex;
+use rustix::event::PollFlags;
+use rustix::mm::{Advice, madvise};
+use rustix::process::{Pid, PidfdFlags, Resource, Signal, getrlimit, pidfd_open, pidfd_send_signal};
+
+use crate::interface::{ChildProcess, PageSize, Platform};
+use crate::posix::poll_now;
+use crate::socket_path::SocketPath;
+
+pub(crate) struct Linux;
+
+impl Platform for Linux {
+    fn send_file(
+        &self,
+        socket: BorrowedFd<'_>,
+        file: BorrowedFd<'_>,
+        mut position: u64,
+        bytes: usize,
+    ) -> io::Result<usize> {
+        Ok(rustix::fs::sendfile(socket, file, Some(&mut position), bytes)?)
+    }
+
+    fn socket_path(&self, directory: &Path, name: &str) -> io::Result<SocketPath> {
+        Ok(SocketPath::direct(directory, name))
+    }
+
+    fn abstract_socket(&self, name: &[u8]) -> io::Result<SocketAddr> {
+        SocketAddr::from_abstract_name(name)
+    }
+
+    fn is_pipe_closed(&self, output: BorrowedFd<'_>) -> bool {
+        poll_now(output, PollFlags::empty()).contains(PollFlags::ERR)
+    }
+
+    fn descriptors_max(&self) -> Option<u64> {
+        getrlimit(Resource::Nofile).maximum
+    }
+
+    unsafe fn advise_page_size(&self, start: NonNull<u8>, length: usize, size: PageSize) {
+        let advice = match size {
+            PageSize::Small => Advice::LinuxNoHugepage,
+            PageSize::Large => Advice::LinuxHugepage,
+        };
+        // SAFETY: the caller owns the mapping, and neither advice changes its content.
+        let _ = unsafe { madvise(start.as_ptr().cast(), length, advice) };
+    }
+
+    fn lower_thread_priority(&self, niceness: i32) {
+        let _ = rustix::process::nice(niceness);
+    }
+
+    fn use_precise_timers(&self) -> io::Result<()> {
+        // By default a thread is woken up to 50 µs late.
+        Ok(rustix::thread::set_current_timer_slack(NonZero::new(1))?)
+    }
+
+    fn own_program(&self) -> io::Result<PathBuf> {
+        // This path also works after the file was replaced.
+        Ok("/proc/self/exe".into())
+    }
+
+    fn end_with_parent(&self) -> io::Result<()> {
+        Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?)
+    }
+
+    fn share_child(&self, mut child: Child) -> io::Result<Arc<dyn ChildProcess>> {
+        match pidfd_open(Pid::from_child(&child), PidfdFlags::empty()) {
+            Ok(descriptor) => Ok(Arc::new(PidfdChild { descriptor, child: Mutex::new(child) })),
+            Err(error) => {
+                let _ = child.kill();
+                let _ = child.wait();
+                Err(error.into())
+            }
+        }
+    }
+
+    fn command_lines(&self) -> Vec<Vec<Vec<u8>>> {
+        let (Ok(entries), Ok(own)) = (fs::read_dir("/proc"), fs::metadata("/proc/self")) else { return Vec::new() };
+        let processes = entries.flatten().filter(|entry| {
+            let is_process = entry.file_name().as_encoded_bytes().iter().all(u8::is_ascii_digit);
+            is_process && entry.metadata().is_ok_and(|process| process.uid() == own.uid())
+        });
+        let lines = processes.filter_map(|process| fs::read(process.path().join("cmdline")).ok());
+        lines.map(|line| line.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect()).collect()
+    }
+}
+
+struct PidfdChild {
+    descriptor: OwnedFd,
+    child: Mutex<Child>,
+}
+
+impl ChildProcess for PidfdChild {
+    fn signal(&self, signal: Signal) {
+        let _ = pidfd_send_signal(&self.descriptor, signal);
+    }
+
+    fn wait(&self) -> io::Result<ExitStatus> {
+        self.child.lock().wait()
+    }
+}

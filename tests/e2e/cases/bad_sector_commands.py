@@ -1,0 +1,58 @@
+"""Commands that read the directory of a stopped node, in which the disk cannot read a sector."""
+
+import json
+import os
+import subprocess
+from pathlib import Path
+
+from harness.commands import FAILED, Ended
+from harness.context import equal
+from harness.records import produce_all
+from harness.registry import case
+
+from cases.members_recover import create, recover
+
+SOURCE = Path(__file__).parents[1] / "harness/bad_sector.c"
+
+
+def run(cx, file, position, *arguments, **variables):
+    """Runs a command that cannot read the sector of `file` at `position`."""
+    library = cx.directory / "bad_sector.so"
+    if not library.exists():
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, SOURCE], check=True)
+    variables |= {"LD_PRELOAD": str(library), "BAD_INODE": str(file.stat().st_ino), "BAD_POSITION": str(position // 4096 * 4096)}
+    line = [os.environ["E2E_SERVER"], *arguments]
+    return Ended(subprocess.run(line, env=variables, capture_output=True, text=True, timeout=60, check=False))
+
+
+@case(only_chronik=True)
+def the_configuration_takes_the_node_id_from_the_copy_of_the_identity(cx):
+    node = cx.new_broker("broker", settings={"node.id": "2"}).start()
+    node.stop()
+
+    def show():
+        line = ["config", "show", "-o", "json", "-d", node.data_dir]
+        return run(cx, node.data_dir / "node.properties", 0, *line, CHRONIK_CLUSTER_PEERS="127.0.0.1:1:2:3,127.0.0.1:4:5:6")
+
+    equal(json.loads(show().out)["node_id"], 2)
+    (node.data_dir / ".node.properties.copy").unlink()
+    assert "could be any of [1, 2]" in show().error
+
+
+@case(nodes=2, only_chronik=True)
+def a_dry_run_of_recover_reads_copies_and_gives_up_no_commit(cx):
+    node = cx.cluster[1]
+    create(cx, "orders", [1])
+    produce_all(cx.producer(), "orders", [(None, b"the last commit")])
+    cx.cluster.kill()
+    dry_run = ["cluster", "recover", "--dry-run", "--data-dir", node.data_dir]
+
+    (log,) = (file for file in (node.data_dir / "wal").glob("*.wal") if b"the last commit" in file.read_bytes())
+    before = log.read_bytes()
+    refused = run(cx, log, len(before.rstrip(b"\0")) - 1, *dry_run)
+    assert refused.code == FAILED and log.name in refused.error, refused
+    assert log.read_bytes() == before, "the dry run has changed the write-ahead log"
+    plan = recover(cx, [node], "--dry-run", says="orders 0 1 1 0 yes leads")
+
+    with_copy = run(cx, node.data_dir / "node.properties", 0, *dry_run)
+    assert with_copy.code == 0 and next(line for line in plan.splitlines() if "orders" in line) in with_copy.out, with_copy

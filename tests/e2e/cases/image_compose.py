@@ -1,0 +1,88 @@
+"""Compose files of the kinds that are written for Kafka's images, with Chronik's image in their place."""
+
+import re
+
+from harness.compose import Compose, serves_the_host
+from harness.containers import ROOT
+from harness.context import equal
+from harness.engine import Engine
+from harness.registry import breadth, case
+
+FILES = ROOT / "tests/e2e/compose"
+
+
+@case(only_chronik=True)
+def confluent_with_zookeeper(cx):
+    one_broker(cx, (FILES / "confluent-zookeeper.yaml").read_text())
+
+
+@case(only_chronik=True)
+def bitnami(cx):
+    one_broker(cx, (FILES / "bitnami.yaml").read_text())
+
+
+@case(only_chronik=True)
+def wurstmeister(cx):
+    one_broker(cx, (FILES / "wurstmeister.yaml").read_text())
+
+
+@case(only_chronik=True)
+def a_start_script_with_properties(cx):
+    one_broker(cx, (FILES / "properties.yaml").read_text())
+
+
+@case(only_chronik=True)
+def the_file_of_the_manual(cx):
+    page = (ROOT / "docs/operate/development.md").read_text()
+    one_broker(cx, re.search(r"```yaml\n(services:.*?)```", page, re.DOTALL)[1], "kafka")
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def three_brokers(cx):
+    compose = Compose(cx, (FILES / "three-brokers.yaml").read_text()).up()
+    compose.completed("setup")
+    serves_the_host(cx, compose.engine, 10000, 10001, 10002)
+    equal(compose.engine.stop("broker-0"), 0)
+    equal(compose.engine.shell("broker-2", "chronik-server consume copies-3 --exit"), "first\n")
+
+
+@case(only_chronik=True)
+def a_volume_with_data_of_kafka_stays_untouched(cx):
+    compose = Compose(cx, (FILES / "confluent-zookeeper.yaml").read_text())
+    volume = compose.engine.directory / "records"
+    volume.mkdir()
+    (volume / "meta.properties").write_text("version=0\nbroker.id=1\ncluster.id=q1Sh-9_ISia_zwGINzRvyQ\n")
+    compose.start("broker")
+    assert compose.engine.wait("broker") != 0
+    assert "/var/lib/kafka/data" in compose.engine.log("broker"), compose.engine.log("broker")
+    equal([path.name for path in volume.iterdir()], ["meta.properties"])
+
+
+@case(only_chronik=True)
+def earlier_uses_of_the_image_work(cx):
+    engine = cx.use(cx.use_cluster(Engine(cx.directory, ["node"])))
+    volumes = {engine.image.volume: engine.directory / "own"}
+    engine.run("node", {"KAFKA_PORT": "tcp://10.77.0.1:9092"}, volumes=volumes)
+    engine.shell("node", "kafka-topics --create --topic kept")
+    for command in ("link", "groups", "users", "topic list", "-d data start", "chronik-server"):
+        assert "Usage: chronik-server" in engine.shell("node", f"chronik-entrypoint {command} --help"), command
+    assert "unrecognized subcommand" in engine.execute("node", "chronik-entrypoint", "strat").stderr
+    equal(engine.stop("node"), 0)
+    assert "KafkaServer" not in engine.log("node")
+
+    engine.run("node", volumes=volumes | {"/var/lib/kafka/data": engine.directory / "other"})
+    equal(engine.shell("node", "kafka-topics --list --exclude-internal"), "kept\n", "a node with data keeps its directory")
+
+
+def one_broker(cx, text, name="broker"):
+    """The file creates `orders` with three partitions, publishes port 9092, and has a volume that outlives the container."""
+    compose = Compose(cx, text).up()
+    if "setup" in compose.services:
+        assert "Created topic orders.\n" in compose.completed("setup")
+    topic = serves_the_host(cx, compose.engine, 9092)
+    equal(len(cx.admin().list_topics(timeout=30).topics["orders"].partitions), 3, "partitions")
+    equal(compose.engine.stop(name), 0, "exit code after SIGTERM")
+    compose.start(name)
+    assert topic in compose.engine.shell(name, "kafka-topics --list").split()
+    equal(compose.engine.shell(name, f"chronik-server consume {topic} --exit"), "a record\n")

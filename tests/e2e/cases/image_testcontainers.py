@@ -1,0 +1,127 @@
+"""The image under the Kafka modules of Testcontainers. Each module starts a shell that waits for a script, copies that script into the
+container once it knows the published port, and waits for a line of Kafka's log or for open ports."""
+
+import re
+
+from harness.compose import serves_the_host
+from harness.context import equal, eventually
+from harness.engine import Engine
+from harness.registry import case
+
+NAME, PUBLISHED = "3f2a9c1b7d4e", 30771
+CONFLUENT = "/etc/confluent/docker"
+COMMON = {
+    "KAFKA_LISTENERS": "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092",
+    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+    "KAFKA_INTER_BROKER_LISTENER_NAME": "BROKER",
+    "KAFKA_BROKER_ID": "1",
+    "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1",
+    "KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS": "1",
+    "KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR": "1",
+    "KAFKA_TRANSACTION_STATE_LOG_MIN_ISR": "1",
+    "KAFKA_LOG_FLUSH_INTERVAL_MESSAGES": str(2**63 - 1),
+    "KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS": "0",
+}
+KRAFT = COMMON | {
+    "CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw",
+    "KAFKA_NODE_ID": "1",
+    "KAFKA_PROCESS_ROLES": "broker,controller",
+    "KAFKA_LISTENERS": COMMON["KAFKA_LISTENERS"] + ",CONTROLLER://0.0.0.0:9094",
+    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": COMMON["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"] + ",CONTROLLER:PLAINTEXT",
+    "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+    "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@localhost:9094",
+}
+ADVERTISE = f"export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:{PUBLISHED},BROKER://"
+ZOOKEEPER = ["echo clientPort=2181 > zookeeper.properties", "zookeeper-server-start zookeeper.properties &"]
+FORMAT = [
+    f"sed -i /KAFKA_ZOOKEEPER_CONNECT/d {CONFLUENT}/configure",
+    f"echo 'kafka-storage format --ignore-formatted -t $(kafka-storage random-uuid) -c /etc/kafka/kafka.properties' >> {CONFLUENT}/configure",
+]
+SKIP_CHECKS = f"echo '' > {CONFLUENT}/ensure"
+LAUNCH = [f". {CONFLUENT}/bash-config", f"{CONFLUENT}/configure", f"{CONFLUENT}/launch"]
+RUNNING = "Transitioning from RECOVERY to RUNNING"
+
+
+@case(only_chronik=True)
+def java_for_apache(cx):
+    java(cx, "/etc/kafka/docker/run")
+
+
+@case(only_chronik=True)
+def java_for_confluent(cx):
+    java(cx, f"{CONFLUENT}/run")
+
+
+@case(only_chronik=True)
+def go(cx):
+    variables = KRAFT | {"KAFKA_REST_BOOTSTRAP_SERVERS": KRAFT["KAFKA_LISTENERS"], "CLUSTER_ID": "test-cluster"}
+    script = [f"{ADVERTISE}{NAME}:9092", *FORMAT, SKIP_CHECKS, *LAUNCH]
+    engine = start(cx, variables, "bash /usr/sbin/testcontainers_start.sh", script, entrypoint=["sh"])
+    serves_after(cx, engine, RUNNING)
+
+
+@case(only_chronik=True)
+def python_with_zookeeper(cx):
+    script = [*ZOOKEEPER, "export KAFKA_ZOOKEEPER_CONNECT=localhost:2181", f"{ADVERTISE}$(hostname -i):9092", *LAUNCH]
+    serves_after(cx, start(cx, COMMON, "sh /tc-start.sh", script), r"\[KafkaServer id=\d+\] started")
+
+
+@case(only_chronik=True)
+def python_with_kraft(cx):
+    script = [*FORMAT, f"{ADVERTISE}$(hostname -i):9092", *LAUNCH]
+    serves_after(cx, start(cx, KRAFT, "sh /tc-start.sh", script), "Kafka Server started")
+
+
+@case(only_chronik=True)
+def node_with_zookeeper(cx):
+    engine = node(cx, COMMON | {"KAFKA_ZOOKEEPER_CONNECT": "localhost:2181"}, ZOOKEEPER, [9093, 2181])
+    user = "--entity-type users --entity-name app --add-config 'SCRAM-SHA-512=[password=secret]'"
+    engine.shell(NAME, f"kafka-configs --alter --zookeeper localhost:2181 {user}")
+    assert re.search(r"app +SCRAM-SHA-512", engine.shell(NAME, "chronik-server user list -b localhost:9092"))
+
+
+@case(only_chronik=True)
+def node_with_kraft(cx):
+    node(cx, KRAFT, FORMAT, [9093])
+
+
+def java(cx, run):
+    """With `withListener("kafka:19092")`."""
+    variables = KRAFT | {
+        "KAFKA_LISTENERS": "CONTROLLER://:9094,TC-0://kafka:19092,BROKER://:9093,PLAINTEXT://:9092",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "TC-0:PLAINTEXT," + KRAFT["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"],
+    }
+    del variables["KAFKA_BROKER_ID"]
+    script = [f"{ADVERTISE}{NAME}:9093,TC-0://kafka:19092", run]
+    engine = start(cx, variables, "/tmp/testcontainers_start.sh", script, port=9092)
+    topic = serves_after(cx, engine, RUNNING, port=9092)
+    equal(engine.shell(NAME, f"chronik-server consume {topic} --exit -b kafka:19092"), "a record\n")
+
+
+def node(cx, variables, steps, ports):
+    variables = variables | {"KAFKA_CONFLUENT_SUPPORT_METRICS_ENABLE": "false", "KAFKA_ADVERTISED_LISTENERS": "BROKER://localhost:9092"}
+    script = [f"{ADVERTISE}{NAME}:9092", SKIP_CHECKS, *steps, f"{CONFLUENT}/run"]
+    engine = start(cx, variables, "/testcontainers_start.sh", script, entrypoint=["sh"])
+    eventually(lambda: all(is_open(engine, port) for port in ports), f"the ports {ports} are open")
+    serves_the_host(cx, engine, PUBLISHED)
+    return engine
+
+
+def start(cx, variables, call, script, entrypoint=None, port=9093):
+    """`call` runs the script. Unlike in the modules, a failed line ends it."""
+    engine = cx.use(cx.use_cluster(Engine(cx.directory, [NAME], {"kafka": NAME})))
+    path = call.split()[-1]
+    command = ["-c", f"while [ ! -f {path} ]; do sleep 0.1; done; {call}"]
+    engine.run(NAME, variables, command if entrypoint else ["sh", *command], entrypoint, ports={PUBLISHED: port})
+    engine.copy(NAME, path, "\n".join(["#!/bin/bash", "set -e", *script]))
+    return engine
+
+
+def serves_after(cx, engine, line, port=9093):
+    eventually(lambda: re.search(line, engine.log(NAME)) or not engine.running[NAME].running(), f"the log has {line}")
+    assert is_open(engine, port), "the line came before the port was open"
+    return serves_the_host(cx, engine, PUBLISHED)
+
+
+def is_open(engine, port):
+    return engine.execute(NAME, "/bin/bash", "-c", f"</dev/tcp/localhost/{port}").returncode == 0
