@@ -29,6 +29,13 @@ pub async fn predates(cluster: &Cluster, api: ApiKey) -> Result<bool, OperationE
         && serves(cluster, ApiKey::Fetch, FETCH_BEFORE_KAFKA_4).await?)
 }
 
+/// Returns whether the cluster is a Kafka 4.0, which has group configs and cannot list them (KIP-1142).
+pub async fn hides_group_configs(cluster: &Cluster) -> Result<bool, OperationError> {
+    Ok(serves(cluster, ApiKey::ListConfigResources, Versions::new(0, 0)).await?
+        && !serves(cluster, ApiKey::ListConfigResources, Versions::new(1, 1)).await?
+        && !serves(cluster, ApiKey::Fetch, FETCH_BEFORE_KAFKA_4).await?)
+}
+
 /// Returns the log end offset of a partition that keeps no leader epochs, as with the message formats 0 and 1.
 pub async fn log_end(cluster: &Cluster, topic: &str, partition: &Partition) -> Result<i64, OperationError> {
     let leader = partition.leader.ok_or_else(|| not_yet("a partition has no leader"))?;

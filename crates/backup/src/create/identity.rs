@@ -1,10 +1,45 @@
 //! Finds the topics that were deleted or created again during a backup that has to fetch them by their names (ADR 0070).
 
+use std::collections::BTreeMap;
+
+use chronik_client::Cluster;
 use chronik_operations::samples::{Likeness, Log, Sample};
+use chronik_operations::topics::named::select;
 
 use super::source::{Naming, Source};
 use crate::error::Error;
 use crate::requests::patiently;
+
+/// The index and the last records of one partition, by the name of its topic.
+type TopicSamples = BTreeMap<String, (i32, Sample)>;
+
+/// Samples each chosen topic that has records and no ID, before the backup reads its configs, bounds and group offsets.
+pub(super) async fn sample_topics(cluster: &Cluster, chosen: &[String]) -> Result<TopicSamples, Error> {
+    patiently(cluster, async || {
+        let (topics, mut samples) = (select(cluster, chosen).await?.topics, TopicSamples::new());
+        for topic in topics.iter().filter(|topic| topic.id.to_bytes() == [0; 16]) {
+            for partition in 0..topic.partitions.len() as i32 {
+                let log = Log { cluster, topic: &topic.name, partition };
+                if let Some(sample) = log.last_sample().await? {
+                    samples.insert(topic.name.clone(), (partition, sample));
+                    break;
+                }
+            }
+        }
+        Ok(samples)
+    })
+    .await
+}
+
+/// Fails if a topic was replaced since [`sample_topics`]. Its records would get the configs and group offsets of the old one.
+pub(super) async fn confirm_point(planned: Vec<Source<'_>>, samples: &TopicSamples) -> Result<(), Error> {
+    for source in planned {
+        if let Some((_, sample)) = samples.get(&source.topic.name).filter(|(index, _)| *index == source.index) {
+            is_confirmed(source, Some(sample)).await?;
+        }
+    }
+    Ok(())
+}
 
 /// Returns the last records of a partition without a topic id. All partitions are sampled before the first is copied.
 pub(super) async fn sample(source: Source<'_>) -> Result<Option<Sample>, Error> {

@@ -50,7 +50,8 @@ async fn create(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Outcome, Error> {
-    let mut manifest = point::take(&options.transfer, cluster, observer).await?;
+    let before_point = Box::pin(identity::sample_topics(cluster, &options.transfer.topics)).await?;
+    let mut manifest = point::take(&options.transfer, cluster).await?;
     let (earlier, inventory) = match options.full {
         true => (BTreeMap::new(), Inventory::new()),
         false => (earlier_topics(repository, &manifest, observer).await?, repository.inventory().await?),
@@ -71,6 +72,8 @@ async fn create(
         source.unless_deleted(Box::pin(PartitionCopy::plan(source, earlier.get(&source.topic.id), &destination)))
     });
     let copies: Vec<Option<PartitionCopy>> = plans.buffer_unordered(parallel).try_collect().await?;
+    let planned = copies.iter().flatten().map(|copy| copy.source);
+    Box::pin(identity::confirm_point(planned.collect(), &before_point)).await?;
     if options.transfer.dry_run {
         let sizes = || copies.iter().flatten().map(|copy| copy.estimated_bytes);
         let puts = 1 + sizes().map(|bytes| bytes.div_ceil(CHUNK_BYTES as u64)).sum::<u64>();

@@ -8,7 +8,7 @@ use chronik_client::messages::{DescribeQuorumRequest, ListTransactionsRequest};
 use chronik_client::{ApiKey, Cluster, OffsetQuery, To, Topics, Versions, leader_silence, message};
 use chronik_operations::acls::read_acls;
 use chronik_operations::groups::{self, Wanted};
-use chronik_operations::old_kafka::predates;
+use chronik_operations::old_kafka::{hides_group_configs, predates};
 use chronik_operations::quotas::read_quotas;
 use chronik_operations::topics::named::select;
 use chronik_operations::{ask_coordinators, check, if_served, offsets};
@@ -22,22 +22,16 @@ use chronik_units::time::rfc3339;
 
 use crate::error::Error;
 use crate::options::{Part, TransferOptions};
-use crate::progress::Observer;
 use crate::requests::{not_yet, patiently};
 use crate::{access, configs, schemas};
 
-pub(super) async fn take(
-    options: &TransferOptions,
-    cluster: &Cluster,
-    observer: &dyn Observer,
-) -> Result<Manifest, Error> {
+pub(super) async fn take(options: &TransferOptions, cluster: &Cluster) -> Result<Manifest, Error> {
     if is_read_only_follower(cluster).await? {
         return Err(Error::ReadOnlyFollower);
     }
     if let Some((_, error)) = select(cluster, &options.topics).await?.missing.pop() {
         return Err(error.into());
     }
-    let unlisted = unlisted_parts(options, cluster, observer).await?;
     let point_ms = now_ms();
     // A topic that is deleted meanwhile makes this start again.
     let (contents, lacks) = patiently(cluster, async || contents(options, cluster).await).await?;
@@ -48,7 +42,7 @@ pub(super) async fn take(
         point_ms,
         cluster_id: cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
         selection: sorted(options.topics.iter().cloned().collect()),
-        skipped: sorted(options.skip.iter().chain(&unlisted).map(|part| part.name().to_owned()).collect()),
+        skipped: sorted(options.skip.iter().map(|part| part.name().to_owned()).collect()),
         lacks,
         topics: 0,
         size_bytes: 0,
@@ -56,27 +50,23 @@ pub(super) async fn take(
     Ok(Manifest { summary, contents })
 }
 
-/// Returns the wanted parts that an old Kafka keeps in ZooKeeper, and has no API for.
-async fn unlisted_parts(
-    options: &TransferOptions,
-    cluster: &Cluster,
-    observer: &dyn Observer,
-) -> Result<Vec<Part>, Error> {
-    let mut unlisted = Vec::new();
-    for (part, api, since) in [
-        (Part::Quotas, ApiKey::DescribeClientQuotas, "2.6"),
-        (Part::Users, ApiKey::DescribeUserScramCredentials, "2.7"),
+/// Returns a line for each wanted part that an older Kafka may have, and has no API to list.
+async fn unlisted_parts(options: &TransferOptions, cluster: &Cluster) -> Result<Vec<String>, Error> {
+    let mut lines = Vec::new();
+    for (part, noun, since, is_unlisted) in [
+        (Part::Quotas, "quotas", "2.6", predates(cluster, ApiKey::DescribeClientQuotas).await?),
+        (Part::Users, "SCRAM users", "2.7", predates(cluster, ApiKey::DescribeUserScramCredentials).await?),
+        (Part::Settings, "group configs", "4.1", hides_group_configs(cluster).await?),
     ] {
-        if !options.skip.contains(&part) && predates(cluster, api).await? {
-            observer.remark(&format!(
-                "warning: the backup skips the {}, because Kafka lists them only from {since} on; if kafka-configs.sh shows \
-                 any, create them again after a restore",
+        if is_unlisted && !options.skip.contains(&part) {
+            lines.push(format!(
+                "any {noun}, which Kafka lists only from {since} on: note those that kafka-configs.sh shows, and create the \
+                 backup with --skip {}",
                 part.name()
             ));
-            unlisted.push(part);
         }
     }
-    Ok(unlisted)
+    Ok(lines)
 }
 
 /// Such a node advertises itself as the only broker and the leader of all partitions, however far it is behind.
@@ -121,6 +111,7 @@ async fn contents(options: &TransferOptions, cluster: &Cluster) -> Result<(Conte
     let mut lacks: Vec<_> =
         unfinished.map(|topic| format!("topic `{}`, whose restore is not complete", topic.name)).collect();
     lacks.extend(super::hidden::find(options, cluster).await?);
+    lacks.extend(unlisted_parts(options, cluster).await?);
     Ok((contents, lacks))
 }
 
