@@ -1,5 +1,7 @@
 //! `link failover`: names the loss, asks, and opens the mirrors without a word to the source.
 
+use std::collections::BTreeSet;
+
 use chronik_client::Cluster;
 use chronik_client::links::Action;
 use chronik_operations::links::{MirrorStatus, gather, is_mirror};
@@ -23,8 +25,12 @@ pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Resul
     for mirror in &closed {
         let name = escaped(&mirror.topic.name);
         print::remark(&format!("topic `{name}` loses {}", loss::of(&[mirror])));
-        if let Some(trouble) = &mirror.trouble {
-            print::remark(&format!("  {}: {}", mirror.state, escaped(&trouble.detail)));
+        // In an outage the state is UNREACHABLE, which would hide that the copy is stale or has missed offsets.
+        let of_partitions = mirror.topic.partitions.iter().filter_map(|partition| partition.trouble.as_ref());
+        let troubles = mirror.trouble.iter().chain(&mirror.topic.trouble).chain(of_partitions);
+        let mut named = BTreeSet::new();
+        for trouble in troubles.filter(|trouble| named.insert(trouble.cause())) {
+            print::remark(&format!("  {}: {}", trouble.cause().name(), escaped(&trouble.detail)));
         }
     }
     remarks::print_all(&closed, "warning", |remarks| &remarks.group_conflicts);

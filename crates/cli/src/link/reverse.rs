@@ -78,6 +78,7 @@ async fn reverse_all(arguments: &ReverseArguments, old: &OldFlags, cluster: &Clu
     let plans = plans.into_iter().collect::<Result<Vec<Plan>, Failure>>()?;
     let output = arguments.output.output;
     list_dropped(pairs.iter().zip(&plans), output);
+    pairs.iter().zip(&plans).for_each(|(pair, plan)| warn_of_heads(pair, plan));
 
     let mut changed: Vec<Changed> = done.iter().map(|pair| (row(pair, None), Ok("already reversed"))).collect();
     changed.extend(excluded.iter().map(|pair| (row(pair, None), Err(not_selected(pair)))));
@@ -257,6 +258,18 @@ fn list_dropped<'a>(plans: impl Iterator<Item = (&'a Pair, &'a Plan)>, output: O
         [left("TOPIC"), right("PARTITION"), left("OFFSETS"), right("RECORDS"), left("OLDEST"), left("NEWEST")];
     let text = format!("Records to drop, which the other cluster may lack:\n{}", print::aligned(&columns, &rows));
     if output == Output::Table { print::out(&format!("{text}\n")) } else { print::remark(&text) }
+}
+
+/// These need no consent: retention gives two clusters different log starts all the time.
+fn warn_of_heads(pair: &Pair, plan: &Plan) {
+    for partition in plan.partitions.iter().filter(|partition| !partition.head.is_empty()) {
+        let (name, index, head) = (escaped(&pair.name), partition.index, &partition.head);
+        print::remark(&format!(
+            "warning: the other cluster has deleted offsets {} to {} of {name}-{index}, so the mirror deletes them too",
+            head.start,
+            head.end - 1
+        ));
+    }
 }
 
 fn row(pair: &Pair, plan: Option<&Plan>) -> Json {

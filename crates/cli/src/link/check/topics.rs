@@ -167,6 +167,10 @@ fn configs(topic: &str, Described { own, effective }: &Described, findings: &mut
         let detail =
             format!("message.format.version is {version}: the link converts the records, and keeps their offsets");
         add(Note, &detail, "check that its consumers are from Kafka 2.1 or later");
+        if effective.get("retention.bytes").is_some_and(|bytes| !bytes.starts_with('-')) {
+            let detail = "a converted record grows by about 40 bytes, so retention.bytes keeps fewer records here";
+            add(Warning, detail, "raise retention.bytes at the source before the move");
+        }
     }
     if is_tiered(effective) {
         let fix = "provide disks for all its records, or set remote.storage.enable=true on the mirror";

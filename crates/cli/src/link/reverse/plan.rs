@@ -32,6 +32,8 @@ pub(super) struct Plan {
 pub(super) struct PartitionPlan {
     pub(super) index: i32,
     pub(super) tail: Tail,
+    /// The offsets before the log start of the opened topic. The mirror follows that start.
+    pub(super) head: Range<i64>,
     kept: Option<link::Kept>,
     leader_epoch: i32,
 }
@@ -185,11 +187,14 @@ async fn plan_partitions(
         }
         let tail = tails.remove(&index).unwrap_or_default();
         former.has_transactions_in_tail = tail.has_marker || stable[&index] < former.offsets.end;
+        let reversal = plan_reversal(opened.get(&index).copied(), &former);
+        let opened_start = opened.get(&index).map_or(0, |found| found.start_offset);
         partitions.push(PartitionPlan {
             index,
             tail,
+            head: former.offsets.start..opened_start.min(reversal.dropped.start),
             leader_epoch: former.leader_epoch,
-            kept: plan_reversal(opened.get(&index).copied(), &former).kept,
+            kept: reversal.kept,
         });
     }
     Ok((partitions, is_true(&configs, READ_ONLY_CONFIG)))
