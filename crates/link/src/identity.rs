@@ -8,14 +8,13 @@
 //! | no topic ids, or no leader epochs | the last confirmed batch, read again; or else records that the mirror has too |
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use chronik_client::NodeClient;
 use chronik_client::records::entries;
 use chronik_operations::OperationError;
 use chronik_operations::old_kafka::{FETCH_BEFORE_KAFKA_4, FETCH_BY_NAME};
-use chronik_operations::samples::{self, Likeness, Log};
-use chronik_state::ids::{LogId, Offset, TopicId};
+use chronik_operations::samples::{self, Likeness};
+use chronik_state::ids::{Offset, TopicId};
 use chronik_wire::messages::MetadataRequest;
 use chronik_wire::messages::fetch_response::PartitionData;
 use chronik_wire::messages::metadata_request::MetadataRequestTopic;
@@ -24,12 +23,10 @@ use futures_util::future::join_all;
 
 use crate::copy::PartitionCopy;
 use crate::link::Link;
+use crate::replacement::{PARALLEL_COMPARISONS, compare_partition, compare_topic};
 
 const METADATA_WITH_IDS: Versions = Versions::new(10, 12);
 const PIPELINED_FETCHES: usize = 64;
-const PARALLEL_COMPARISONS: usize = 8;
-/// The time for one request of a comparison. The other partitions of the connection wait meanwhile.
-const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A copy with its part of a fetch response.
 pub(crate) type Answered<'a> = (&'a PartitionCopy, &'a PartitionData);
@@ -87,10 +84,11 @@ pub(crate) async fn compare(link: &Link, copies: &[&PartitionCopy]) -> Vec<Verdi
         for (copy, likeness) in part.iter().zip(join_all(part.iter().map(|copy| compare_own(link, copy))).await) {
             verdicts.push(match likeness {
                 Ok(Likeness::Differs(offset)) => Ok(Some(offset)),
+                // An empty partition would accept the records of any topic, so the other partitions decide.
                 Ok(Likeness::Unknown) if copy.has_derived_id => {
                     let of_topic = match topics.remove(&copy.partition.id.topic) {
                         Some(known) => known,
-                        None => compare_others(link, copy).await,
+                        None => compare_topic(link, copy.partition.id.topic, Some(copy.partition.id.partition)).await,
                     };
                     topics.insert(copy.partition.id.topic, of_topic.clone());
                     of_topic.map(|found| matches!(found, Likeness::Differs(_)).then(|| copy.partition.start_offset()))
@@ -150,32 +148,6 @@ async fn compare_own(link: &Link, copy: &PartitionCopy) -> Result<Likeness, Oper
         end if copy.partition.high_watermark() < end => {
             Err(OperationError::NotYet("the copy is compared with its source when it is committed here".to_owned()))
         }
-        _ => compare_partition(link, copy, copy.partition.id.partition).await,
+        _ => compare_partition(link, copy.partition.id).await,
     }
-}
-
-/// An empty partition would accept the records of any topic, so the first other partition with evidence decides.
-async fn compare_others(link: &Link, copy: &PartitionCopy) -> Result<Likeness, OperationError> {
-    let (image, LogId { topic, partition: own }) = (link.image(), copy.partition.id);
-    let count = image.topic_by_id(topic).map_or(0, |found| found.partitions.len() as i32);
-    let has_copied = |partition: i32| !image.links().partition(LogId { topic, partition }).marks.is_empty();
-    let mut failure = None;
-    for partition in (0..count).filter(|partition| *partition != own && has_copied(*partition)) {
-        match compare_partition(link, copy, partition).await {
-            Ok(Likeness::Unknown) => {}
-            // One partition may be offline. More failures would hold up the connection for too long.
-            Err(error) if failure.is_none() => failure = Some(error),
-            decided => return decided,
-        }
-    }
-    failure.map_or(Ok(Likeness::Unknown), Err)
-}
-
-async fn compare_partition(link: &Link, copy: &PartitionCopy, partition: i32) -> Result<Likeness, OperationError> {
-    let name = link.image().topic_by_id(copy.partition.id.topic).map(|topic| topic.name.to_string());
-    let name = name.ok_or_else(|| OperationError::NotYet("the mirror was deleted".to_owned()))?;
-    let local = link.local.cluster().await?.with_total_timeout(TIMEOUT);
-    let source = link.source.cluster().await?.with_total_timeout(TIMEOUT);
-    let ours = Log { cluster: &local, topic: &name, partition };
-    Box::pin(samples::compare(ours, Log { cluster: &source, topic: &copy.source.topic, partition })).await
 }

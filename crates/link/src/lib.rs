@@ -10,6 +10,7 @@
 //! - `status`
 //! - `clients`
 //! - `link`
+//! - `replacement`
 //! - `access`, `copy`, `offsets`
 //! - `identity`
 //! - `fetcher`
@@ -28,6 +29,7 @@ mod link;
 mod observation;
 mod offsets;
 mod promotion;
+mod replacement;
 mod session;
 mod status;
 mod supervisor;

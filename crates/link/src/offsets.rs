@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::link::{GroupOffsets, Link, Written};
 use crate::observation::printable;
+use crate::replacement;
 
 /// Unchanged offsets are committed again at this interval, so that they do not expire here.
 const RENEW_EVERY: Duration = Duration::from_secs(3600);
@@ -95,7 +96,7 @@ pub(crate) async fn copy(
     view.retain(|log, state| state.checked_epoch.is_some() || !lacks_id(log));
     inherit(written, &groups, topics);
     let renews = is_final || written.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
-    let mut changed = Vec::new();
+    let mut changed: Vec<(&str, bool, GroupOffsets)> = Vec::new();
     for (name, sides) in groups.iter().filter(|(name, _)| !theirs.denied.contains_key(**name)) {
         if is_final {
             check_complete(name, sides, &view)?;
@@ -107,6 +108,11 @@ pub(crate) async fn copy(
         });
         changed.extend((!offsets.is_empty()).then_some((*name, sides.is_share_group, offsets)));
     }
+    // The leader's last comparison may be older than these offsets. The last round of a promotion has just made its own.
+    let logs = changed.iter().flat_map(|(.., offsets)| offsets.keys()).filter(|log| !is_final && lacks_id(log));
+    let unconfirmed: BTreeSet<TopicId> = logs.map(|log| log.topic).collect();
+    let doubts = replacement::doubts(link, Vec::from_iter(unconfirmed)).await;
+    changed.iter_mut().for_each(|(.., offsets)| offsets.retain(|log, _| !doubts.contains_key(&log.topic)));
     let mut failures = write_all(link, &local, changed, written).await;
     if let Some(failure) = failures.pop_if(|_| is_final) {
         return Err(failure);

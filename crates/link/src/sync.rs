@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use chronik_client::{Cluster, Topics};
+use chronik_controller::metadata::SubmitError;
 use chronik_operations::OperationError;
 use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::old_kafka::FETCH_BY_NAME;
@@ -12,6 +13,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_id;
 use chronik_state::ids::TopicId;
 use chronik_state::link::{self, Finding, OtherCluster, Phase, Selection, SourceCluster, SourceTopic};
+use chronik_state::metadata::Decision;
 use chronik_state::metadata::record::Record;
 use chronik_wire::links::{Cause, Remarks, Trouble};
 use chronik_wire::{ApiKey, ErrorCode};
@@ -22,6 +24,7 @@ use crate::access;
 use crate::link::{Link, Written, source_trouble};
 use crate::observation::{printable, trouble};
 use crate::offsets;
+use crate::replacement;
 use crate::status::{Round, trouble_of};
 
 /// A node looks at this interval whether it has become the metadata leader, and repeats a round that has failed.
@@ -73,9 +76,17 @@ async fn round(link: &Link) -> Result<Option<Round>, Trouble> {
         );
         return Err(trouble(Cause::Unsupported, detail));
     }
-    let (cluster, source) = read_source(link).await.map_err(source_trouble)?;
+    let (cluster, mut source) = read_source(link).await.map_err(source_trouble)?;
     if !(1..=CLUSTER_ID_BYTES_MAX).contains(&source.cluster_id.len()) {
         return Err(trouble(Cause::Unsupported, "the source has no cluster id"));
+    }
+    if link.image().mirrors_of(&config.name).any(|(_, mirror)| mirror.source.has_derived_id()) {
+        let asked = link.links.metadata.submit(link.appender.reactor(), |controller| Decision {
+            records: Vec::new(),
+            reply: controller.mirrors_to_compare(&config.name, &source),
+        });
+        let Some(mirrors) = unless_deposed(asked.await)? else { return Ok(None) };
+        source.doubts = replacement::doubts(link, mirrors).await;
     }
     // Denials have to hold before a new mirror shows its records.
     let access = access::copy(link, &cluster, &source.cluster_id).await;
@@ -122,13 +133,15 @@ async fn round(link: &Link) -> Result<Option<Round>, Trouble> {
             findings: findings.collect(),
             access: access.clone(),
         };
-        chronik_state::metadata::Decision { records: decision.records, reply: round }
+        Decision { records: decision.records, reply: round }
     });
-    match decided.await {
-        Ok(round) => Ok(Some(round)),
-        Err(
-            chronik_controller::metadata::SubmitError::NotController | chronik_controller::metadata::SubmitError::Lost,
-        ) => Ok(None),
+    unless_deposed(decided.await)
+}
+
+fn unless_deposed<T>(submitted: Result<T, SubmitError>) -> Result<Option<T>, Trouble> {
+    match submitted {
+        Ok(reply) => Ok(Some(reply)),
+        Err(SubmitError::NotController | SubmitError::Lost) => Ok(None),
         Err(error) => Err(trouble(Cause::Refused, error)),
     }
 }

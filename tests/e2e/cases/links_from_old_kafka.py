@@ -18,7 +18,7 @@ KAFKA = {"message.max.bytes": "10000000", "log.retention.hours": "-1", "log.clea
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "1500", "min.cleanable.dirty.ratio": "0"}
 TOPICS = {
     "v0": {FORMAT: V0},
-    "v1": {FORMAT: V1},
+    "v1": {FORMAT: V1, "retention.bytes": "1000000000"},
     "v0-compacted": {FORMAT: V0, **COMPACTED},
     "v1-compacted": {FORMAT: V1, **COMPACTED},
     "append-time": {FORMAT: V1, "message.timestamp.type": "LogAppendTime"},
@@ -26,6 +26,7 @@ TOPICS = {
     "upgraded": {FORMAT: V1},
     "orders": {"message.timestamp.difference.max.ms": "172800000"},
 }
+INCOMPLETE = 11
 CODECS = ("none", "gzip", "snappy", "lz4")
 
 
@@ -36,7 +37,10 @@ def kafka_2_4_has_no_topic_ids(cx):
     kafka = filled(cx, "2.4.1")
     checked = commands.run(kafka, "link", "check", "--all-records", "--source", kafka.bootstrap, code=None).out
     assert all(text in checked for text in ("no topic id", "only from 2.6 on", "only from 2.7 on", "only from 3.0 on")), checked
-    assert "the backup skips the quotas" in move_offline(cx, kafka)
+    assert "retention.bytes keeps fewer records" in " ".join(checked.split()), checked
+    lacking = commands.run(kafka, "backup", "create", "--store", cx.directory / "incomplete", code=INCOMPLETE).out
+    assert "--skip quotas" in lacking and "--skip users" in lacking, lacking
+    move_offline(cx, kafka, "--skip", "quotas,users")
     move_online(cx, kafka, "DIVERGED", skip=["quotas"])
 
 
@@ -107,12 +111,11 @@ def create(kafka, topic, partitions, rounds):
     write(kafka, [topic] * rounds)
 
 
-def move_offline(cx, kafka):
-    """Returns the warnings of `backup create`."""
+def move_offline(cx, kafka, *options):
     (store := cx.directory / "store").mkdir()
     for rounds in (1, 1, 2):
         create(kafka, "replaced", 1, rounds)
-        created = commands.run(kafka, "backup", "create", "--store", store)
+        commands.run(kafka, "backup", "create", "--store", store, *options)
     node = Site(cx, "offline").start()
     restored = commands.run(node, "backup", "restore", "--store", store)
     assert f"{FORMAT}={V0} is left out" in restored.error, restored
@@ -120,7 +123,6 @@ def move_offline(cx, kafka):
         wait_until_equal(kafka, node, topic)
     check_moved(node)
     node.stop()
-    return created.error
 
 
 def move_online(cx, kafka, state_of_replaced, **keys):

@@ -261,3 +261,41 @@ def a_link_is_removed_from_the_file(cx):
     west.write(topic, "here")
     equal(west.values(topic), ["copied", "here"])
     is_well(west, topic, "FAILED_OVER")
+
+
+@case(**OWN)
+def a_link_that_reaches_its_own_cluster_resyncs_nothing(cx):
+    """As when the name of a lost site is pointed at the surviving one."""
+    east, west = linked(cx)
+    east.write(topic := east.topic(), "only copy")
+    wait_until_equal(east, west, topic)
+    west.link_to(east, bootstrap=[west.bootstrap]).restart().wait_for_link("east", "OTHER_CLUSTER")
+    west.link("resync", topic, "--yes", code=commands.REFUSED)
+    equal(west.values(topic), ["only copy"])
+
+
+@breadth
+@case(**OWN)
+def a_failover_in_an_outage_names_missed_offsets(cx):
+    east, west = linked(cx)
+    east.write(topic := east.topic(), "copied")
+    wait_until_equal(east, west, topic)
+    west.stop()
+    east.write(topic, "missed", "left")
+    delete_before(east, topic, 2)
+    west.start().wait_for_state(topic, "OVERTAKEN")
+    east.stop()
+    west.wait_for_state(topic, "UNREACHABLE")
+    said = west.link("failover", topic, "--dry-run").error
+    assert "UNREACHABLE" in said and "OVERTAKEN" in said, said
+
+
+@case(**OWN)
+def a_reversal_names_the_first_records_that_it_gives_up(cx):
+    east, west = linked(cx, both_ways=True)
+    east.write(topic := east.topic(), *"abc")
+    wait_until_equal(east, west, topic)
+    west.link("promote", topic)
+    assert "has deleted" not in east.link("reverse", topic, "--dry-run").error
+    delete_before(west, topic, 2)
+    assert "has deleted offsets 0 to 1" in east.link("reverse", topic, "--dry-run").error

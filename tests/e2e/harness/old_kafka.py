@@ -15,6 +15,7 @@ from harness.context import OwnProcess
 from harness.links import Site
 
 FETCH, METADATA, API_VERSIONS = 1, 3, 18
+UNKNOWN_API = 20_000
 # The highest versions of the APIs that carry topic ids.
 WITHOUT_IDS = {FETCH: 11, METADATA: 9}
 IDS_IN_METADATA = {FETCH: 12, METADATA: 11}
@@ -80,6 +81,8 @@ class OldVersions:
 
     def __init__(self, site, highest):
         self.node, self.highest = site.broker, highest
+        # With APIs in this set, the node looks like a Kafka from before them.
+        self.lacking = set()
         self._hold, self._holding = None, threading.Lock()
         self.listener = socket.create_server((self.node.host, free_port()))
         self.address = f"{self.node.host}:{self.listener.getsockname()[1]}"
@@ -91,10 +94,10 @@ class OldVersions:
         self.listener.close()
 
     @contextlib.contextmanager
-    def holding(self, part=b""):
-        """Holds back the fetches of those clients that contain `part`. Yields an event that is set when one waits."""
+    def holding(self, part=b"", api=FETCH):
+        """Holds back the requests of those clients that contain `part`. Yields an event that is set when one waits."""
         with self._holding:
-            self._hold = part, threading.Event()
+            self._hold = part, threading.Event(), api
             yield self._hold[1]
             self._hold = None
 
@@ -108,7 +111,7 @@ class OldVersions:
             while True:
                 request = read_frame(client)
                 api, is_ours = struct.unpack_from(">h", request, 4)[0], request[14:].startswith(b"chronik")
-                if is_ours and api == FETCH and (hold := self._hold) and hold[0] in request:
+                if is_ours and (hold := self._hold) and api == hold[2] and hold[0] in request:
                     hold[1].set()
                     with self._holding:
                         pass
@@ -119,8 +122,10 @@ class OldVersions:
     def _lower(self, response):
         """An entry of ApiVersions v3 has 7 bytes. The length, the correlation id, the error code and the count precede the first."""
         for at in range(11, 11 + 7 * (response[10] - 1), 7):
-            api, _, highest = struct.unpack_from(">hhh", response, at)
-            struct.pack_into(">h", response, at + 4, self.highest.get(api, highest))
+            api, lowest, highest = struct.unpack_from(">hhh", response, at)
+            shown = api + UNKNOWN_API if api in self.lacking else api
+            lowest = 0 if self.lacking and api == FETCH else lowest
+            struct.pack_into(">hhh", response, at, shown, lowest, self.highest.get(api, highest))
         return response
 
 

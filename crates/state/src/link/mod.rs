@@ -39,7 +39,7 @@ pub use mirror::{Cut, LinkRecord, Links, Mark, Mirror, MirrorPartition, Phase, S
 pub use promotion::{Fence, Next, Obstacle, PartitionEnds, Promotion, QUIET_MS, copied_group_offset, missing_head};
 pub use reversal::{FormerPartition, OpenedPartition, PartitionReversal, plan_reversal};
 pub use selection::Selection;
-pub use topics::{Finding, OtherCluster, SourceCluster, SourceTopic};
+pub use topics::{Doubt, Finding, OtherCluster, SourceCluster, SourceTopic};
 
 /// The level of `chronik.version` that links need.
 pub const LEVEL: i16 = 9;

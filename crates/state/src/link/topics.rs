@@ -1,6 +1,7 @@
 //! Creates the mirrors of a link, and keeps their partitions and configs equal to those of the source.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
@@ -32,6 +33,15 @@ pub struct SourceCluster {
     pub topics: Vec<SourceTopic>,
     /// The names whose metadata or configs the link may not read.
     pub denied: BTreeSet<String>,
+    /// Those of [`Controller::mirrors_to_compare`] whose source may be another topic by now.
+    pub doubts: BTreeMap<TopicId, Doubt>,
+}
+
+/// The reason why a source topic without an id may not be the copied one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Doubt {
+    OtherRecords,
+    NotCompared(String),
 }
 
 /// One topic of the source.
@@ -84,6 +94,23 @@ impl Image {
 }
 
 impl Controller {
+    /// Returns the mirrors without a source id that the round would change, or that are about to open. The configs of a later
+    /// topic could delete their records.
+    pub fn mirrors_to_compare(&self, link: &str, source: &SourceCluster) -> Vec<TopicId> {
+        let by_name: BTreeMap<&str, &SourceTopic> = source.topics.iter().map(|topic| (&*topic.name, topic)).collect();
+        let mut ids = Vec::new();
+        for (topic, mirror) in self.image().mirrors_of(link).filter(|(_, mirror)| mirror.source.has_derived_id()) {
+            let Some(found) = by_name.get(&*mirror.source.topic) else { continue };
+            let added = found.partitions - topic.partitions.len() as i32;
+            let is_stopped = added < 0 || self.image().has_diverged(topic.id);
+            let changes = added > 0 || self.followed_configs(topic, found) != *topic.configs;
+            if !is_stopped && (changes || mirror.phase == Phase::Promoting) {
+                ids.push(topic.id);
+            }
+        }
+        ids
+    }
+
     /// Decides one round of a link, at `next_offset` of the metadata log. Replies with the findings by local topic name.
     pub fn sync_topics(
         &self,
@@ -104,7 +131,9 @@ impl Controller {
         let by_name: BTreeMap<&str, &SourceTopic> = source.topics.iter().map(|topic| (&*topic.name, topic)).collect();
         for (topic, mirror) in image.mirrors_of(link) {
             let found = by_name.get(&*mirror.source.topic);
-            let successor = || found.map(|found| found.as_successor(&source.cluster_id));
+            // A link that reaches this cluster finds the mirror itself, which `link resync` must not take for a source.
+            let is_elsewhere = image.cluster_id() != Some(source.cluster_id.as_str());
+            let successor = || found.filter(|_| is_elsewhere).map(|found| found.as_successor(&source.cluster_id));
             let finding = match found {
                 _ if is_refused && mirror.source.cluster_id != source.cluster_id => {
                     Some(Finding::OtherCluster(successor()))
@@ -114,6 +143,12 @@ impl Controller {
                     Some(Finding::SourceGone(successor()))
                 }
                 Some(_) if mirror.source.has_derived_id() && image.has_diverged(topic.id) => None,
+                Some(_) if source.doubts.contains_key(&topic.id) => Some(match &source.doubts[&topic.id] {
+                    Doubt::OtherRecords => Finding::SourceGone(successor()),
+                    Doubt::NotCompared(why) => {
+                        Finding::Refused(format!("the source's topic has no id, and is not compared yet: {why}"))
+                    }
+                }),
                 Some(found) if mirror.source.accepts_id(found.id.0) || !upheld(Rule::MirrorsKeepTheirSource) => {
                     let follows = mirror.phase.copies().then(|| round.follow(topic, found, next_offset));
                     follows.and_then(Result::err).map(refused)
@@ -181,6 +216,14 @@ impl Controller {
         Ok(records)
     }
 
+    /// Returns all configs of a mirror that has followed its source.
+    fn followed_configs(&self, topic: &Topic, source: &SourceTopic) -> ConfigMap {
+        let mut configs = ConfigMap::clone(&topic.configs);
+        configs.retain(|name, _| is_local(name));
+        configs.extend(self.copied_configs(source));
+        configs
+    }
+
     /// Returns the configs that a mirror takes from its source.
     fn copied_configs(&self, topic: &SourceTopic) -> ConfigMap {
         let inherited = topic.effective.iter().filter(|(name, value)| {
@@ -245,9 +288,7 @@ impl Round<'_> {
             self.take(self.controller.grow(&wanted, 0)?.into_iter().map(Record::Partition).collect());
             self.partitions += added;
         }
-        let mut configs = ConfigMap::clone(&topic.configs);
-        configs.retain(|name, _| is_local(name));
-        configs.extend(self.controller.copied_configs(source));
+        let configs = self.controller.followed_configs(topic, source);
         if configs != *topic.configs {
             let resource = ConfigResource { kind: ConfigResourceKind::Topic, name };
             let configs = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();

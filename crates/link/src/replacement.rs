@@ -1,0 +1,61 @@
+//! Tells by their records whether the source has replaced the topics of mirrors that have no topic id (ADR 0070).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chronik_operations::OperationError;
+use chronik_operations::samples::{self, Likeness, Log};
+use chronik_state::ids::{LogId, TopicId};
+use chronik_state::link::Doubt;
+use futures_util::{StreamExt, stream};
+
+use crate::link::Link;
+use crate::observation::printable;
+
+pub(crate) const PARALLEL_COMPARISONS: usize = 8;
+/// The time for one request of a comparison. The other partitions of the connection or the round wait meanwhile.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the mirrors that must not take the configs or group offsets that were read before this call.
+pub(crate) async fn doubts(link: &Link, mirrors: Vec<TopicId>) -> BTreeMap<TopicId, Doubt> {
+    let compared = stream::iter(mirrors).map(|id| async move {
+        match compare_topic(link, id, None).await {
+            Ok(Likeness::Same | Likeness::Unknown) => None,
+            Ok(Likeness::Differs(_)) => Some((id, Doubt::OtherRecords)),
+            Err(error) => Some((id, Doubt::NotCompared(printable(&error)))),
+        }
+    });
+    compared.buffer_unordered(PARALLEL_COMPARISONS).collect::<Vec<_>>().await.into_iter().flatten().collect()
+}
+
+/// Returns the result of the first partition with evidence, apart from `except`.
+pub(crate) async fn compare_topic(
+    link: &Link,
+    topic: TopicId,
+    except: Option<i32>,
+) -> Result<Likeness, OperationError> {
+    let image = link.image();
+    let count = image.topic_by_id(topic).map_or(0, |found| found.partitions.len() as i32);
+    let logs = (0..count).filter(|partition| Some(*partition) != except).map(|partition| LogId { topic, partition });
+    let mut failure = None;
+    for log in logs.filter(|log| !image.links().partition(*log).marks.is_empty()) {
+        match compare_partition(link, log).await {
+            Ok(Likeness::Unknown) => {}
+            // One partition may be offline. More failures would hold up the caller for too long.
+            Err(error) if failure.is_none() => failure = Some(error),
+            decided => return decided,
+        }
+    }
+    failure.map_or(Ok(Likeness::Unknown), Err)
+}
+
+/// Compares the committed records of a mirror partition with those of its source.
+pub(crate) async fn compare_partition(link: &Link, log: LogId) -> Result<Likeness, OperationError> {
+    let (image, partition) = (link.image(), log.partition);
+    let found = image.topic_by_id(log.topic).zip(image.links().mirror(log.topic));
+    let (topic, mirror) = found.ok_or_else(|| OperationError::NotYet("the mirror was deleted".to_owned()))?;
+    let local = link.local.cluster().await?.with_total_timeout(TIMEOUT);
+    let source = link.source.cluster().await?.with_total_timeout(TIMEOUT);
+    let ours = Log { cluster: &local, topic: &topic.name, partition };
+    Box::pin(samples::compare(ours, Log { cluster: &source, topic: &mirror.source.topic, partition })).await
+}
