@@ -59,7 +59,11 @@ impl DiskFile for PortableFile {
         if failure.is_none() {
             *failure = full_sync(&self.file).err();
         }
-        failure.map_or(Ok(()), |errno| Err(errno.into()))
+        let Some(errno) = *failure else { return Ok(()) };
+        // Linux marks pages that it could not write as clean. They must go, or the next process would take them for durable.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+        Err(errno.into())
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {
