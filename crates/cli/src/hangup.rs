@@ -5,8 +5,6 @@ use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::process;
 
-pub(crate) use chronik_platform::is_hangup_ignored as is_ignored;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hangup {
     /// Nothing, as `nohup` asked for.
@@ -31,6 +29,11 @@ impl Hangup {
             (false, ..) => Hangup::Stops,
         }
     }
+}
+
+/// Whether this process was started with SIGHUP ignored, as `nohup` does.
+pub(crate) fn is_ignored() -> bool {
+    chronik_platform::platform().is_hangup_ignored()
 }
 
 /// Whether it reads from or writes to a terminal, or belongs to one that it does not use.

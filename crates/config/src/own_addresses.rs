@@ -47,7 +47,7 @@ impl Machine {
                 socket.connect(target).and_then(|()| socket.local_addr()).ok().map(|local| local.ip())
             },
             interfaces: interfaces.filter(|it| !it.is_loopback() && !it.is_link_local()).map(|it| it.ip()).collect(),
-            host_name: chronik_platform::host_name(),
+            host_name: chronik_platform::platform().host_name(),
             stored_host: read(&Path::new(settings.text(&DATA_DIR)).join(HOST_FILE)),
         }
     }

@@ -25,6 +25,10 @@ pub trait Platform: Sync {
     fn is_pipe_closed(&self, output: BorrowedFd<'_>) -> bool;
     /// Returns the number to which the process can raise its limit of file descriptors; none means no limit.
     fn descriptors_max(&self) -> Option<u64>;
+    /// Returns the name of this machine, or an empty text if the system does not tell it.
+    fn host_name(&self) -> String;
+    /// Returns unpredictable bytes. Panics if the system has no source of them.
+    fn random_bytes(&self) -> [u8; 16];
 
     /// Asks for pages of this size in a mapping. The system may ignore it.
     ///
@@ -38,6 +42,8 @@ pub trait Platform: Sync {
 
     /// Returns the path that starts this program again.
     fn own_program(&self) -> io::Result<PathBuf>;
+    /// Returns whether this process ignores SIGHUP, as it does under `nohup`.
+    fn is_hangup_ignored(&self) -> bool;
     /// Kills this process when its present parent ends.
     fn end_with_parent(&self) -> io::Result<()>;
     /// Makes a child usable from several threads. After an error the child has been killed.

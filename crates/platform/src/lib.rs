@@ -23,6 +23,5 @@ mod usage;
 
 pub use choice::{IS_MACOS, PLATFORM_VARIABLE, is_portable, platform, unknown_choice};
 pub use interface::{ChildProcess, PageSize, Platform};
-pub use posix::{host_name, is_hangup_ignored};
 pub use socket_path::SocketPath;
 pub use usage::{ProcessUsage, process_usage};

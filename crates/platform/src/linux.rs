@@ -49,6 +49,17 @@ impl Platform for Linux {
         getrlimit(Resource::Nofile).maximum
     }
 
+    fn host_name(&self) -> String {
+        fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
+    }
+
+    fn random_bytes(&self) -> [u8; 16] {
+        let mut bytes = [0; 16];
+        let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
+        assert_eq!(filled, Ok(bytes.len()), "the system's source of randomness answers small requests whole");
+        bytes
+    }
+
     unsafe fn advise_page_size(&self, start: NonNull<u8>, length: usize, size: PageSize) {
         let advice = match size {
             PageSize::Small => Advice::LinuxNoHugepage,
@@ -70,6 +81,13 @@ impl Platform for Linux {
     fn own_program(&self) -> io::Result<PathBuf> {
         // This path also works after the file was replaced.
         Ok("/proc/self/exe".into())
+    }
+
+    fn is_hangup_ignored(&self) -> bool {
+        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+        // A mask in which SIGHUP, the first signal, is the lowest bit.
+        ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
     }
 
     fn end_with_parent(&self) -> io::Result<()> {

@@ -15,7 +15,7 @@ use rustix::io::{pread, retry_on_intr, write};
 use rustix::process::{Pid, Resource, Signal, geteuid, getpid, getppid, getrlimit, kill_process};
 
 use crate::interface::{ChildProcess, PageSize, Platform};
-use crate::posix::poll_now;
+use crate::posix::{self, poll_now};
 use crate::socket_path::SocketPath;
 
 /// The bytes that a full socket does not take are read again, so one copy is smaller than a socket's buffer.
@@ -62,6 +62,16 @@ impl Platform for Portable {
         Some(wanted.min(limit.maximum.unwrap_or(u64::MAX)))
     }
 
+    fn host_name(&self) -> String {
+        posix::host_name()
+    }
+
+    fn random_bytes(&self) -> [u8; 16] {
+        let mut bytes = [0; 16];
+        getrandom::fill(&mut bytes).expect("the system has a source of randomness");
+        bytes
+    }
+
     unsafe fn advise_page_size(&self, _start: NonNull<u8>, _length: usize, _size: PageSize) {}
 
     /// Does nothing: outside Linux, each call of `nice` would slow the whole process further.
@@ -73,6 +83,10 @@ impl Platform for Portable {
 
     fn own_program(&self) -> io::Result<PathBuf> {
         std::env::current_exe()
+    }
+
+    fn is_hangup_ignored(&self) -> bool {
+        posix::is_hangup_ignored()
     }
 
     fn end_with_parent(&self) -> io::Result<()> {

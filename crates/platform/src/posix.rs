@@ -1,4 +1,4 @@
-//! Calls that are the same on both sides, and that the standard library lacks.
+//! Calls of POSIX that the standard library lacks.
 
 use std::ffi::CStr;
 use std::os::fd::BorrowedFd;
@@ -6,7 +6,7 @@ use std::os::fd::BorrowedFd;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Returns the name of this machine, or an empty text if the system does not tell it.
-pub fn host_name() -> String {
+pub(crate) fn host_name() -> String {
     let mut buffer = [0_u8; 256];
     // SAFETY: the call writes no more bytes than the buffer has.
     let result = unsafe { libc::gethostname(buffer.as_mut_ptr().cast(), buffer.len()) };
@@ -15,7 +15,7 @@ pub fn host_name() -> String {
 }
 
 /// Returns whether this process ignores SIGHUP, as it does under `nohup`.
-pub fn is_hangup_ignored() -> bool {
+pub(crate) fn is_hangup_ignored() -> bool {
     // SAFETY: zero is a valid value of each field.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     // SAFETY: without a new action, the call only writes the present one to `action`.

@@ -10,8 +10,8 @@ use std::{fs, thread};
 use parking_lot::Mutex;
 use rustix::process::{Resource, Rlimit, Signal, getpriority_process, getrlimit, setrlimit};
 
+use crate::Platform;
 use crate::portable::Portable;
-use crate::{Platform, host_name};
 
 const SIDES: &[&dyn Platform] = &[
     &Portable,
@@ -114,5 +114,23 @@ fn a_child_is_listed_and_gets_a_signal_while_another_thread_waits() {
 fn the_host_name_is_that_of_the_system() {
     let _children = CHILDREN.lock();
     let printed = Command::new("uname").arg("-n").output().unwrap().stdout;
-    assert_eq!(host_name().as_bytes(), printed.trim_ascii());
+    for side in SIDES {
+        assert_eq!(side.host_name().as_bytes(), printed.trim_ascii());
+    }
+}
+
+#[test]
+fn random_bytes_do_not_repeat() {
+    for side in SIDES {
+        assert_ne!(side.random_bytes(), side.random_bytes());
+    }
+}
+
+#[test]
+fn an_ignored_hangup_is_recognised() {
+    for (action, is_ignored) in [(libc::SIG_DFL, false), (libc::SIG_IGN, true)] {
+        // SAFETY: neither action runs code of this process.
+        unsafe { libc::signal(libc::SIGHUP, action) };
+        assert!(SIDES.iter().all(|side| side.is_hangup_ignored() == is_ignored));
+    }
 }

@@ -6,9 +6,7 @@ pub fn random_id() -> [u8; 16] {
     if let Some(id) = crate::harness::next_id() {
         return id;
     }
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).expect("the system has a source of randomness");
-    bytes
+    chronik_platform::platform().random_bytes()
 }
 
 /// Returns an unpredictable number.
