@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from harness import commands, http
-from harness.broker import PORTS, in_use, reserve
+from harness.broker import free_ports, in_use
 from harness.context import equal, eventually
 from harness.registry import CASES, Skipped, case, name_of
 from harness.wire import Connection
@@ -92,9 +92,10 @@ def a_node_runs_in_a_deep_directory_that_the_finder_has_shown(cx):
 @case(fresh=True, only_chronik=True)
 def the_nodes_of_dev_are_found_and_end_with_their_parent(cx):
     choose_portable()
-    first = next(port for port in PORTS[:-12] if all(reserve(each) and not in_use(each) for each in range(port, port + 12)))
-    equal(stopped(start_dev(cx, first)[0]), 0)
-    dev, card = start_dev(cx, first)
+    first_ports = [free_ports(3) for _ in range(4)]
+    first = first_ports[0]
+    equal(stopped(start_dev(cx, first_ports)[0]), 0)
+    dev, card = start_dev(cx, first_ports)
     os.kill(int(re.search(rf"^ *1 +127.0.0.1:{first} .* (\d+) +/", card, re.MULTILINE)[1]), 9)
     eventually(lambda: not in_use(first), "the first node has ended")
     # The command knows only the port of the dead node, and finds the others among the processes.
@@ -104,9 +105,9 @@ def the_nodes_of_dev_are_found_and_end_with_their_parent(cx):
     eventually(lambda: not any(map(in_use, range(first, first + 3))), "all nodes have ended")
 
 
-def start_dev(cx, first_port):
+def start_dev(cx, first_ports):
     """Returns the process of `start --dev` and its output, once the cluster is ready."""
-    ports = ":".join(str(first_port + offset) for offset in (0, 3, 6, 9))
+    ports = ":".join(map(str, first_ports))
     command = [os.environ["E2E_SERVER"], "start", "--dev", "--first-ports", ports, "--data-dir", cx.directory / "my data", "--log-level", "info"]
     log = cx.directory / "dev.log"
     with open(log, "wb") as output:

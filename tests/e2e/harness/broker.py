@@ -53,6 +53,17 @@ def free_port():
     raise BrokerFailed("no free port")
 
 
+def free_ports(count):
+    """Returns the first of `count` consecutive free ports, and reserves only those."""
+    held = len(_reserved)
+    for first in PORTS[:-count]:
+        if all(reserve(port) and not in_use(port) for port in range(first, first + count)):
+            return first
+        while len(_reserved) > held:
+            _reserved.pop().close()
+    raise BrokerFailed(f"no {count} consecutive free ports")
+
+
 def reserve(port):
     directory = Path(tempfile.gettempdir()) / "chronik-e2e-ports"
     directory.mkdir(exist_ok=True)
