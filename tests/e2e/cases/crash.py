@@ -4,10 +4,12 @@ import os
 import subprocess
 import time
 
-from harness import checker
+from harness import checker, frozen
 from harness.context import equal, eventually
 from harness.flow import Flow, order, read_all, verdict
-from harness.registry import breadth, case
+from harness.registry import Skipped, breadth, case
+
+from cases.large_batches import Stream
 
 ROUNDS = int(os.environ.get("E2E_CRASH_ROUNDS", "10"))
 PARTITIONS = 3
@@ -112,6 +114,23 @@ def a_clean_stop_and_start(cx):
     read = read_all(cx, topic, PARTITIONS)
     verdict(checker.check(flow.acked, read, sent=sent) + order(read))
     equal(len(read), len(sent))
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def acknowledged_records_survive_power_cuts(cx):
+    """Unlike a kill, a power cut also loses the page cache. After a clean stop only the segments have the records."""
+    if not frozen.available():
+        raise Skipped("only root can mount a disk of its own, where there are loop devices")
+    node = cx.use(cx.new_broker("node", hanging_disk=True)).start()
+    stream = Stream(cx, segment_bytes="5000000")
+    for end, unacknowledged_max in [(node.kill, 0), (node.kill, 10), (node.stop, 0), (node.kill, 0)]:
+        stream.send(31)
+        stream.wait_until(unacknowledged_max)
+        end()
+        node.disk.cut_power()
+        node.start()
+        stream.check()
 
 
 def kill_rounds(cx, acknowledged, rounds=None, go_on=lambda: True):

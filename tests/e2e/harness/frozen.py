@@ -2,8 +2,10 @@
 write to it wait until it is thawed, as a write waits for a device that does not answer. That takes root and loop devices; where they are
 not to be had, nothing here can be used, and who wants it says so."""
 
+import fcntl
 import functools
 import os
+import struct
 import subprocess
 import tempfile
 from pathlib import Path
@@ -12,6 +14,8 @@ from pathlib import Path
 IMAGE_BYTES = 2 << 30
 # A disk answers again after this, whatever became of who froze it: a process that waits for it cannot even be killed.
 THAWED_AFTER_S = 120
+# The request that stops an ext4, and its flag to write neither the data nor the journal.
+EXT4_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
 
 
 @functools.cache
@@ -61,6 +65,18 @@ class HangingDisk:
             self.guard.kill()
             self.guard.wait()
             self.guard = None
+
+    def cut_power(self):
+        """Loses all that has not reached the image, and mounts it again. The node must have been killed."""
+        assert self.mounted.is_mount(), "the request would stop the file system of this machine"
+        directory = os.open(self.mounted, os.O_RDONLY)
+        fcntl.ioctl(directory, EXT4_IOC_SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
+        os.close(directory)
+        self.let_go()
+        # The mount namespace of another case may still hold the stopped file system, and the same file would lead to it.
+        image, copy = self.mounted.with_suffix(".img"), self.mounted.with_suffix(".copy")
+        run("cp", "--sparse=always", image, copy)
+        run("mount", "-o", "loop", copy.replace(image), self.mounted)
 
     def let_go(self):
         self.thaw()
