@@ -47,6 +47,8 @@ jobs:
 
   # The rest of the gate needs Linux: namespaces, loop devices and /proc.
   macos:
+    # A release has no package for macOS, so it does not wait for this job.
+    if: github.ref_type != 'tag'
     runs-on: macos-15
     timeout-minutes: 90
     env:

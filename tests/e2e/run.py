@@ -1,8 +1,8 @@
 """Runs the end-to-end cases: each in a process group of its own, against a fresh broker, several at a time.
 
 Called by `cargo xtask test`, which prepares everything that the environment variables name:
-E2E_SERVER, E2E_KAFKA_JARS, E2E_GO_CASES, E2E_NODE_MODULES, E2E_TOXIPROXY, and for cases with `@needs` E2E_CONSOLE_TOOLS, E2E_HELM, E2E_PACKAGES
-and E2E_REGISTRIES.
+E2E_SERVER, E2E_KAFKA_JARS, E2E_GO_CASES, E2E_NODE_MODULES, E2E_TOXIPROXY, and for cases with `@needs` E2E_CONSOLE_TOOLS, E2E_HELM, E2E_PACKAGES,
+E2E_OLD_KAFKA and E2E_REGISTRIES.
 """
 
 import argparse
@@ -220,7 +220,8 @@ def end_group(child):
     """Ends whatever the case has left behind: its process group is its own."""
     try:
         os.killpg(child.pid, signal.SIGKILL)
-    except ProcessLookupError:
+    except (ProcessLookupError, PermissionError):
+        # macOS refuses a signal to a group that has only zombies.
         pass
     child.wait()
 
