@@ -79,7 +79,8 @@ impl Admission {
     /// Tells whether a client at this address can log in with credentials of this kind.
     pub(crate) fn offers(&self, kind: CredentialKind) -> bool {
         let security = &self.gateway.config().security;
-        let has_keys = security.oauth.is_some() && security.mechanisms.contains(&Mechanism::OauthBearer);
+        let has_tokens = self.listeners.iter().any(|listener| listener.mechanisms.contains(&Mechanism::OauthBearer));
+        let has_keys = security.oauth.is_some() && has_tokens;
         match kind {
             CredentialKind::Password => self.takes_logins() && self.accepts(kind),
             CredentialKind::Token => self.takes_logins() && self.accepts(kind) && has_keys,

@@ -75,6 +75,8 @@ fn security_and_retention_are_never_dropped() {
         "KAFKA_LOG_RETENTON_HOURS=-1",
         "KAFKA_RETENTION_MS=-1",
         "KAFKA_LOG_RETENTION_MS=",
+        "KAFKA_CFG_LISTENERS_FILE=listeners",
+        "KAFKA_SSL_KEYSTORE_PASSWORD_FILE=a KAFKA_CFG_LISTENERS=SSL://:1",
         "KAFKA_SASL_ENABLED_MECHANISMS=GSSAPI",
         "KAFKA_AUTHORIZER_CLASS_NAME=com.example.Own",
         "KAFKA_PRINCIPAL_BUILDER_CLASS=com.example.Own",
@@ -110,6 +112,9 @@ fn own_settings_override_those_of_kafka() {
     assert_eq!(at(&found, "/node_id"), 7);
     assert_eq!(at(&show_file("a.toml", b"kafka_variables = false", "KAFKA_NODE_ID=3"), "/node_id"), 1);
     assert_eq!(at(&show_file("a.properties", b"node.id=7", "KAFKA_NODE_ID=3"), "/node_id"), 3);
+    let in_other_unit = show_file("a.toml", b"[kafka]\n\"log.retention.hours\" = -1", "KAFKA_LOG_RETENTION_MS=1");
+    in_other_unit.says(0, &["`log.retention.hours` overrides it"]);
+    assert_eq!(at(&in_other_unit, "/kafka/log.retention.ms"), Value::Null);
     show("CHRONIK_SECURITY__PROTOCOL=SASL_PLAINTEXT KAFKA_LISTENERS=PLAINTEXT://:1").says(3, &["in one place"]);
 }
 
@@ -123,6 +128,9 @@ fn several_brokers_do_not_silently_run_alone() {
         broker(first, "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3").says(3, &["each would run alone"]);
         assert_eq!(at(&broker(2, VOTERS), "/peers/2/raft"), "c:9093", "the fix of the message");
     }
+    show("KAFKA_NODE_ID=1 KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3")
+        .says(0, &["runs as a SINGLE node"]);
+    show("KAFKA_CFG_NODE_ID=1 KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND=a").says(3, &["would run alone"]);
     show(&format!("KAFKA_NODE_ID=5 {VOTERS}")).says(3, &["no voter has the ID"]);
     let controller = show(&format!("KAFKA_PROCESS_ROLES=controller KAFKA_LISTENERS=CONTROLLER://:9093 {VOTERS}"));
     controller.says(0, &["this node stays empty"]);
@@ -200,7 +208,53 @@ fn a_directory_in_which_a_node_has_run_stays_in_use() {
     for name in ["data/node.properties", "data/meta.properties"] {
         fs::write(workplace.path().join(name), "version=2\ncluster.id=old\nnode.id=1\ndirectory.id=d\n").unwrap();
     }
-    let found = run(&workplace, SHOW, "KAFKA_NODE_ID=1 KAFKA_LOG_DIRS=other CLUSTER_ID=new");
+    let found =
+        run(&workplace, SHOW, "KAFKA_NODE_ID=1 KAFKA_LOG_DIRS=other CLUSTER_ID=new CHRONIK_KAFKA_VARIABLES=true");
     found.says(0, &["keeps its data in ./data", "keeps its cluster ID old"]);
     assert_eq!(at(&found, "/data_dir"), "./data");
+}
+
+#[test]
+fn a_forgotten_retention_does_not_reach_earlier_records() {
+    let workplace = Workplace::new();
+    fs::create_dir(workplace.path().join("data")).unwrap();
+    let identity = "version=2\ncluster.id=old\nnode.id=1\ndirectory.id=d\n";
+    fs::write(workplace.path().join("data/node.properties"), identity).unwrap();
+    let variables = "KAFKA_LOG_RETENTION_MS=1 KAFKA_BROKER_ID=2 KAFKA_ZOOKEEPER_CONNECT=z:1 KAFKA_LOG_DIRS=other";
+    assert_eq!(at(&run(&workplace, SHOW, variables), ""), at(&run(&workplace, SHOW, ""), ""));
+
+    // The image finds a mounted file by itself.
+    fs::write(workplace.path().join("server.properties"), "log.cleanup.policy=compact").unwrap();
+    run(&workplace, SHOW, "CHRONIK_CONFIG=server.properties").says(3, &["could delete records"]);
+
+    let with_new_volume = "CHRONIK_NODE_ID=1 CHRONIK_CLUSTER_PEERS=127.0.0.1:1:2:3,127.0.0.1:4:5:6,127.0.0.1:7:8:9";
+    let member = |more: &str| show(&format!("{with_new_volume} KAFKA_LOG_RETENTION_MS={more}"));
+    member("1").says(3, &["could delete records"]);
+    assert_eq!(at(&member("1 CHRONIK_KAFKA_VARIABLES=true"), "/kafka/log.retention.ms"), 1);
+    assert_eq!(at(&member("-1"), "/kafka/log.retention.ms"), -1);
+}
+
+#[test]
+fn a_placeholder_in_a_jaas_entry_is_no_login() {
+    let file = "listeners=SASL_PLAINTEXT://:1\nlistener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=\
+        org.apache.kafka.common.security.scram.ScramLoginModule required username=a password=b;";
+    let users = |variables: &str| at(&show_file("a.properties", file.as_bytes(), variables), "/sasl/allowed_users");
+    assert_eq!(
+        [users(""), users("KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=SCRAM-SHA-256")],
+        [json!([]), json!(["a"])]
+    );
+
+    let workplace = Workplace::new();
+    let jaas = "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_a=\"${b}\"; };";
+    fs::write(workplace.path().join("jaas"), jaas).unwrap();
+    run(&workplace, SHOW, &format!("{SASL} KAFKA_OPTS=-Djava.security.auth.login.config=jaas"))
+        .says(3, &["placeholder"]);
+}
+
+#[test]
+fn a_listener_does_not_accept_the_audience_of_another() {
+    let variables = "KAFKA_LISTENERS=A://:1,B://:2 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT \
+        KAFKA_SASL_ENABLED_MECHANISMS=OAUTHBEARER KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL=file:/keys \
+        KAFKA_LISTENER_NAME_A_SASL_OAUTHBEARER_EXPECTED_AUDIENCE=a";
+    run(&Workplace::new(), &["config", "import"], variables).says(3, &["the listeners have different values"]);
 }

@@ -34,7 +34,7 @@ pub fn import(
     secrets_dir: &Path,
 ) -> Result<Imported, Vec<Problem>> {
     let mut layers = vec![environment::read(variables, false)];
-    let translated = kafka::read(file, variables, &layers, false);
+    let translated = kafka::read(file, variables, &layers, kafka::Purpose::Import);
     if file.is_none() && translated.assignments.is_empty() && translated.problems.is_empty() {
         let problem =
             Problem::error(Code::Missing, "no file is given, and no variable has a setting of a Kafka broker");

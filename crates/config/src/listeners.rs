@@ -15,7 +15,7 @@ use crate::value::{Address, Kind, Value};
 /// The name of the list of listeners in the file.
 pub const LISTENERS_TABLE: &str = "listeners";
 pub(crate) const REQUIRED: [&str; 3] = ["name", "address", "protocol"];
-pub(crate) const FIELDS: [(&str, Kind); 14] = [
+pub(crate) const FIELDS: [(&str, Kind); 16] = [
     ("name", Kind::Text),
     ("address", Kind::Address),
     ("advertise", Kind::Address),
@@ -28,6 +28,8 @@ pub(crate) const FIELDS: [(&str, Kind); 14] = [
     ("key_password_file", Kind::Path),
     ("keystore_password_file", Kind::Path),
     ("truststore_password_file", Kind::Path),
+    ("mechanisms", keys::MECHANISMS.kind),
+    ("allowed_users", keys::ALLOWED_USERS.kind),
     ("connections_max", Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" }),
     ("connection_rate_max", Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" }),
 ];
@@ -96,17 +98,19 @@ impl Listener {
     }
 }
 
-/// Adds the listeners to `broker`. A missing TLS field has its value from `[tls]`.
+/// Adds the listeners to `broker`. A missing field has its value from `[tls]` or `[sasl]`.
 pub(crate) fn add(broker: &mut Config, settings: &Settings, problems: &mut Vec<Problem>, resolve: Resolve) {
     for listener in &settings.listeners {
-        let tls = security::TlsKeys { settings, listener: Some(listener) };
+        let own = security::ListenerKeys { settings, listener: Some(listener) };
         let config = ListenerConfig {
             name: listener.checked_name(broker, problems),
             listen: listener.checked_addresses(broker, problems, resolve),
             advertise: listener.checked_advertise(broker, problems),
-            protocol: tls.protocol(),
-            tls: tls.files(),
-            client_certificates: tls.client_certificates(),
+            protocol: own.protocol(),
+            tls: own.files(),
+            client_certificates: own.client_certificates(),
+            mechanisms: own.mechanisms(),
+            allowed_users: own.allowed_users(),
             connection_rate_max: listener.text("connection_rate_max").and_then(|number| number.parse().ok()),
             connections_max: listener.text("connections_max").and_then(|number| number.parse().ok()),
         };

@@ -28,6 +28,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         program: Config::default().program,
         node_id: number(settings.integer(&schema::NODE_ID)),
         node_id_is_chosen: settings.entry(&schema::NODE_ID).origin != Origin::Default,
+        accepts_kafka_variables: settings.translated.accepts_variables,
         new_cluster_id: settings.translated.cluster_id.as_ref().map(|id| id.value.clone()),
         data_dir: PathBuf::from(settings.text(&schema::DATA_DIR)),
         wal_dir: wal_dir(settings, problems),

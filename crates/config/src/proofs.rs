@@ -143,6 +143,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("sasl.admin_user", NEWCOMER),
     ("sasl.admin_password_file", NEWCOMER),
     ("sasl.users_file", ("tests/e2e/cases/kafka_settings.py", "users_and_key_stores_apply_before_and_after_an_import")),
+    ("sasl.allowed_users", ("tests/e2e/cases/kafka_settings.py", "each_listener_has_its_own_users_and_mechanisms")),
     ("kafka_variables", ("crates/cli/tests/kafka_settings.rs", "own_settings_override_those_of_kafka")),
     ("oauth.jwks", TOKENS),
     ("oauth.issuer", TOKENS),

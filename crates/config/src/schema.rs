@@ -109,7 +109,7 @@ pub(crate) const RACK: Key = Key {
     ..key("", "rack")
 };
 pub(crate) const KAFKA_VARIABLES: Key = Key {
-    default: Some("true"),
+    unset: "true, except in a data directory from before 0.12",
     about: "Whether the node reads the `KAFKA_*` variables of [Kafka's images](kafka-settings.md).",
     ..key("", "kafka_variables")
 };
@@ -565,6 +565,7 @@ pub static KEYS: &[&Key] = &[
     &security::ADMIN_USER,
     &security::ADMIN_PASSWORD_FILE,
     &security::USERS_FILE,
+    &security::ALLOWED_USERS,
     &security::JWKS,
     &security::ISSUER,
     &security::AUDIENCE,

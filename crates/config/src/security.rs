@@ -19,12 +19,12 @@ use crate::settings::{Listener, Settings, invalid, text};
 use crate::value::{Value, listed};
 
 /// The keys that a named listener can override.
-pub(crate) struct TlsKeys<'a> {
+pub(crate) struct ListenerKeys<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) listener: Option<&'a Listener>,
 }
 
-impl TlsKeys<'_> {
+impl ListenerKeys<'_> {
     pub(crate) fn protocol(&self) -> Protocol {
         self.text(&keys::PROTOCOL).and_then(|name| Protocol::from_name(&name)).expect("the schema has only these names")
     }
@@ -51,6 +51,18 @@ impl TlsKeys<'_> {
         }
     }
 
+    pub(crate) fn mechanisms(&self) -> Vec<Mechanism> {
+        match self.text(&keys::MECHANISMS) {
+            Some(names) => listed(&names).filter_map(Mechanism::from_name).collect(),
+            None => Mechanism::ALL.to_vec(),
+        }
+    }
+
+    pub(crate) fn allowed_users(&self) -> Option<Vec<String>> {
+        let own = self.listener.and_then(|listener| listener.field(keys::ALLOWED_USERS.name)).map(|it| &it.value);
+        own.or(self.settings.entry(&keys::ALLOWED_USERS).value.as_ref()).map(|names| names.items(|_| true))
+    }
+
     fn text(&self, key: &Key) -> Option<String> {
         self.listener.and_then(|listener| listener.text(key.name)).or_else(|| text(self.settings, key))
     }
@@ -58,7 +70,7 @@ impl TlsKeys<'_> {
 
 /// Returns the settings without the named listeners and without the contents of files.
 pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> SecurityConfig {
-    let tls = TlsKeys { settings, listener: None };
+    let own = ListenerKeys { settings, listener: None };
     let is_true = |key| settings.entry(key).value == Some(Value::Boolean(true));
     let principal_rules = PrincipalRules::parse(settings.text(&keys::PRINCIPAL_RULES)).unwrap_or_else(|error| {
         let fix = "write rules such as 'RULE:^CN=([^,]+).*$/$1/,DEFAULT'";
@@ -80,16 +92,15 @@ pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         let problem = invalid(settings, key, &format!("it needs `{}`", needed.path()));
         problems.push(problem.fix(format!("set `{}` in [{}], or remove `{}`", needed.name, needed.table, key.name)));
     }
-    let mechanisms =
-        text(settings, &keys::MECHANISMS).map(|names| listed(&names).filter_map(Mechanism::from_name).collect());
     SecurityConfig {
-        protocol: tls.protocol(),
-        tls: tls.files(),
-        client_certificates: tls.client_certificates(),
+        protocol: own.protocol(),
+        tls: own.files(),
+        client_certificates: own.client_certificates(),
         listeners: Vec::new(),
         principal_rules,
         reserved_user: crate::acl::reserved_user(settings),
-        mechanisms: mechanisms.unwrap_or_else(|| Mechanism::ALL.to_vec()),
+        mechanisms: own.mechanisms(),
+        allowed_users: own.allowed_users(),
         allows_plain_without_tls: is_true(&keys::PLAIN_WITHOUT_TLS),
         session_max_ms: settings.delay_ms(&keys::SESSION_MAX),
         admin: None,
@@ -98,7 +109,7 @@ pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         ignores_stored_acls: crate::acl::is_disabled_explicitly(settings),
         has_audit_trail: is_true(&crate::schema::audit::ENABLED),
         oauth: oauth(settings, problems),
-        nodes: node_security::nodes(settings, tls.files(), problems),
+        nodes: node_security::nodes(settings, own.files(), problems),
         http: node_security::http(settings, problems),
         is_insecure: is_true(&keys::INSECURE),
     }
@@ -130,7 +141,7 @@ pub(crate) fn check_listeners(broker: &Config, problems: &mut Vec<Problem>) {
             let fix = "set `cert_file` and `key_file` in [tls]; `chronik-server certs create` makes these files";
             problems.push(lacks("certificate").fix(fix));
         }
-        if protocol.has_sasl() && broker.security.mechanisms_of(protocol).is_empty() {
+        if protocol.has_sasl() && broker.security.mechanisms_of(&listener).is_empty() {
             let why = "PLAIN needs TLS or `sasl.allow_plain_without_tls = true`, and OAUTHBEARER needs `oauth.jwks`";
             problems.push(lacks("mechanism").why(why).fix("set these keys, or add SCRAM-SHA-256 to `sasl.mechanisms`"));
         }

@@ -19,6 +19,8 @@ pub(crate) const INLINE: &str = "inline:";
 pub(crate) struct Translated {
     /// Passwords and keys, by the paths that stand for them in the keys.
     pub(crate) secrets: BTreeMap<PathBuf, Secret>,
+    /// The data directory is new, or the operator has accepted the variables for it.
+    pub(crate) accepts_variables: bool,
     /// The ID for a new single node.
     pub(crate) cluster_id: Option<Located<String>>,
     /// The source of the advertised address. As in Kafka, its host need not resolve on this machine.

@@ -5,10 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_controller::control::Contradicted;
 use chronik_controller::metadata;
-use chronik_log::disk::Disk;
-use chronik_log::{CopyEvent, CopyingDisk, Identity, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark};
+use chronik_log::disk::{Disk, OpenMode};
+use chronik_log::{
+    CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark,
+};
 use chronik_runtime::clock::now_ms;
-use chronik_runtime::config::Config;
+use chronik_runtime::config::{Config, KAFKA_VARIABLES_FILE};
 use chronik_runtime::ids::{random_id, readable_id};
 use chronik_state::discovery::UNNUMBERED;
 use tracing::{error, info, warn};
@@ -40,6 +42,7 @@ pub(crate) fn open_directory(
     }
     if let Some(found) = &found {
         check_marks(&storage, config, found)?;
+        accept_kafka_variables(storage.disk(), config)?;
     }
     storage.load_damaged_segments();
     // A cluster of several gets its id when it is founded, a follower from its leader.
@@ -62,6 +65,10 @@ pub(crate) fn open_directory(
                 founded_alone: config.cluster.is_none(),
             };
             let is_empty = storage.log_ids().is_empty() && metadata::is_untouched(storage.disk(), &config.data_dir)?;
+            if is_empty {
+                // Before the identity: after a crash the directory must not look like one of an earlier release.
+                accept_kafka_variables(storage.disk(), config)?;
+            }
             // With discovery, the directory gets its node ID when it joins: until then the operator can correct `node_id`.
             let node_id = if discovers(config) { UNNUMBERED } else { config.node_id };
             Identity { node_id, ..fresh.clone() }.format(storage.disk(), &config.data_dir, is_empty)?;
@@ -69,6 +76,16 @@ pub(crate) fn open_directory(
         }
     };
     Ok((identity, storage, recovered))
+}
+
+/// Records that Kafka's variables apply to later starts too.
+fn accept_kafka_variables(disk: &dyn Disk, config: &Config) -> Result<(), IdentityError> {
+    let path = config.data_dir.join(KAFKA_VARIABLES_FILE);
+    if !config.accepts_kafka_variables || disk.open(&path, OpenMode::Read).is_ok() {
+        return Ok(());
+    }
+    let created = disk.open(&path, OpenMode::Write).and_then(|_| disk.sync_directory(&config.data_dir));
+    created.map_err(|source| IdentityError::Io { path, source })
 }
 
 /// Fails if the directory has a mark that keeps its node from starting.

@@ -1,17 +1,19 @@
 """Nodes that run with Kafka's server.properties and with the variables of its images."""
 
+import base64
+import http.client
 import os
 import subprocess
 
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, ConfigResource
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 from harness.broker import Broker, free_port
 from harness.commands import DENIED, run
 from harness.context import equal, eventually
-from harness.identities import Authority, write_private
-from harness.logins import write_properties
+from harness.identities import AUDIENCE, ISSUER, Authority, TokenIssuer, write_private
+from harness.logins import JAVA, TOKEN_URL, write_properties
 from harness.registry import case
 
 OWN = {"fresh": True, "only_chronik": True}
@@ -78,7 +80,7 @@ def three_brokers(cx, quorum):
 
     for host, ports in ("localhost", outside), ("127.0.0.1", [node.port for node in nodes]):
         wanted = [(index, host, port) for index, port in enumerate(ports)]
-        eventually(lambda wanted=wanted: brokers(wanted[0][2]) == wanted, f"the brokers {wanted}")
+        eventually(lambda wanted=wanted: all(brokers(port) == wanted for *_, port in wanted), f"the brokers {wanted}")
     nodes[0].execute("topic", "create", "orders", "--replication-factor", 3)
 
 
@@ -155,3 +157,113 @@ def users_and_key_stores_apply_before_and_after_an_import(cx):
     equal({file.stat().st_mode & 0o777 for file in (node.directory / "secrets").iterdir()}, {0o600})
     (node.directory / "chronik.toml").write_text(imported.stdout)
     check("chronik.toml", "after")
+
+
+def http_status(port, user, password):
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
+    credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
+    connection.request("GET", "/api/v1/topics", headers={"Authorization": f"Basic {credentials}"})
+    return connection.getresponse().status
+
+
+@case(**OWN)
+def each_listener_has_its_own_users_and_mechanisms(cx):
+    node, outside, scram = cx.own(Node(cx.directory / "node")), free_port(), free_port()
+    (node.directory / "server.properties").write_text(f"""
+        listeners=IN://{node.bootstrap},OUT://127.0.0.1:{outside},HASHED://127.0.0.1:{scram},CONTROLLER://:9093
+        listener.security.protocol.map=IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT,HASHED:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT
+        sasl.enabled.mechanisms=PLAIN
+        listener.name.hashed.sasl.enabled.mechanisms=SCRAM-SHA-256
+        listener.name.in.plain.sasl.jaas.config={PLAIN} user_root="pencil-root";
+        listener.name.out.plain.sasl.jaas.config={PLAIN} user_alice="pencil-alice";
+        listener.name.controller.plain.sasl.jaas.config={PLAIN} user_voter="pencil-voter";
+    """)
+    node.begin(CHRONIK_CONFIG="server.properties").ready()
+    run(cx, "user", "add", "stored", "-c", node.directory / "server.properties", bootstrap=False, stdin="pencil-stored")
+    (node.directory / "chronik.toml").write_text(node.execute("config", "import", "server.properties", "--secrets-dir", "secrets").stdout)
+
+    def check():
+        for port, mechanism, allowed in (node.port, "PLAIN", "root"), (outside, "PLAIN", "alice"), (scram, "SCRAM-SHA-256", "stored"):
+            for user in "root", "alice", "stored":
+                login(cx, port, user, f"pencil-{user}", code=0 if user == allowed else DENIED, mechanism=mechanism)
+        login(cx, node.port, "voter", "pencil-voter", code=DENIED)
+        login(cx, outside, "stored", "pencil-stored", code=DENIED, mechanism="SCRAM-SHA-256")
+        node.stop()
+
+    check()
+    node.begin(CHRONIK_CONFIG="chronik.toml").ready()
+    check()
+
+
+@case(**OWN)
+def http_accepts_only_the_users_of_a_listener(cx):
+    node, port = cx.own(Node(cx.directory / "node")), free_port()
+    node.begin(
+        CHRONIK_BIND=node.bootstrap,
+        CHRONIK_HTTP__ENABLED="true",
+        CHRONIK_NODE__ADDRESSES__HTTP=f"127.0.0.1:{port}",
+        CHRONIK_SECURITY__PROTOCOL="SASL_PLAINTEXT",
+        CHRONIK_SASL__USERS_FILE=write_private(cx.directory / "users", b"alice=a\nbob=b\n"),
+        CHRONIK_SASL__ALLOWED_USERS="bob",
+    ).ready()
+    eventually(lambda: http_status(port, "bob", "b") == 200, "the API serves bob")
+    equal(http_status(port, "alice", "a"), 401)
+
+
+@case(**OWN)
+def tokens_password_files_and_acls_apply(cx):
+    node, outside, issuer = cx.own(Node(cx.directory / "node")), free_port(), TokenIssuer()
+    node.begin(
+        KAFKA_LISTENERS=f"IN://{node.bootstrap},OUT://127.0.0.1:{outside}",
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP="IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT",
+        KAFKA_INTER_BROKER_USER="root",
+        KAFKA_INTER_BROKER_PASSWORD_FILE=write_private(cx.directory / "root", b"r\n"),
+        KAFKA_CLIENT_USERS="bob",
+        KAFKA_CLIENT_PASSWORDS_FILE=write_private(cx.directory / "clients", b"b\r\n"),
+        KAFKA_LISTENER_NAME_OUT_SASL_ENABLED_MECHANISMS="OAUTHBEARER,PLAIN",
+        KAFKA_LISTENER_NAME_OUT_OAUTHBEARER_SASL_JAAS_CONFIG=f"{JAVA}.oauthbearer.OAuthBearerLoginModule required;",
+        KAFKA_LISTENER_NAME_OUT_OAUTHBEARER_SASL_SERVER_CALLBACK_HANDLER_CLASS=f"{JAVA}.oauthbearer.OAuthBearerValidatorCallbackHandler",
+        KAFKA_LISTENER_NAME_OUT_SASL_OAUTHBEARER_EXPECTED_AUDIENCE=f"first,{AUDIENCE}",
+        KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL=write_private(cx.directory / "the keys", issuer.jwks().encode()).as_uri(),
+        KAFKA_SASL_OAUTHBEARER_TOKEN_ENDPOINT_URL="file:/unused",
+        KAFKA_SASL_OAUTHBEARER_EXPECTED_ISSUER=ISSUER,
+        KAFKA_SASL_OAUTHBEARER_SUB_CLAIM_NAME="name",
+        KAFKA_AUTHORIZER_CLASS_NAME="org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND="false",
+        KAFKA_SUPER_USERS="User:root; User:CN=ops,O=Example;",
+    ).ready()
+    node.execute("topic", "create", "orders")
+
+    def with_token(port, code, signer=issuer, **claims):
+        token = write_private(cx.directory / "token", signer.token("root", **{"name": "CN=ops,O=Example", **claims}).encode())
+        properties = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "OAUTHBEARER", TOKEN_URL: token.as_uri()}
+        file = write_properties(cx.directory / "token.properties", properties)
+        return run(cx, "topic", "list", "--client-config", file, bootstrap=f"127.0.0.1:{port}", code=code)
+
+    assert "orders" in with_token(outside, 0).out
+    for without_rights in with_token(outside, None, name="carol"), login(cx, outside, "bob", "b", code=None):
+        assert without_rights.code != DENIED and "orders" not in without_rights.out, without_rights
+    for wrong in {"aud": "other"}, {"iss": "other"}, {"signer": TokenIssuer()}:
+        with_token(outside, DENIED, **wrong)
+    with_token(node.port, DENIED)
+    login(cx, outside, "root", "r", code=DENIED)
+
+
+@case(**OWN)
+def an_upgraded_node_applies_variables_only_on_request(cx):
+    node = cx.own(Node(cx.directory / "node"))
+
+    def retention_hours(**variables):
+        node.begin(CHRONIK_BIND=node.bootstrap, KAFKA_LOG_RETENTION_HOURS=1, **variables).ready()
+        admin = AdminClient({"bootstrap.servers": node.bootstrap, "log_level": 0})
+        (answer,) = admin.describe_configs([ConfigResource("broker", "1")]).values()
+        hours = int(answer.result(60)["log.retention.hours"].value)
+        node.stop()
+        return hours
+
+    equal([retention_hours(), retention_hours()], [1, 1])
+    # As earlier releases have left their directories.
+    (node.data_dir / "kafka-variables").unlink()
+    equal([retention_hours(), retention_hours(CHRONIK_KAFKA_VARIABLES="false"), retention_hours()], [168] * 3)
+    assert "not applied: KAFKA_LOG_RETENTION_HOURS" in node.log_tail(200)
+    equal([retention_hours(CHRONIK_KAFKA_VARIABLES="true"), retention_hours()], [1, 1])

@@ -63,7 +63,11 @@ fn login(node: &Settings) -> Result<Option<(String, Secret)>, Problem> {
         return Ok(Some((text(&keys::ADMIN_USER).unwrap_or_default(), password)));
     }
     let super_users = acl_settings(node, &mut Vec::new()).super_users;
-    Ok(configured_users(node)?.into_iter().min_by_key(|(name, _)| !super_users.contains(&format!("User:{name}"))))
+    let mut users = configured_users(node)?;
+    if let Some(Value::Names(allowed)) = &node.entry(&keys::ALLOWED_USERS).value {
+        users.retain(|name, _| allowed.contains(name));
+    }
+    Ok(users.into_iter().min_by_key(|(name, _)| !super_users.contains(&format!("User:{name}"))))
 }
 
 /// Returns settings without addresses; none if the configuration allows no login.

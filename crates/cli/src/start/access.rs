@@ -25,7 +25,7 @@ pub(super) fn lines(config: &Config) -> Vec<String> {
 }
 
 fn line(config: &Config, listener: &ListenerConfig) -> String {
-    let mechanisms = config.security.mechanisms_of(listener.protocol);
+    let mechanisms = config.security.mechanisms_of(listener);
     let mechanisms = mechanisms.iter().map(|mechanism| mechanism.name()).collect::<Vec<_>>().join(", ");
     let needs_certificate = listener.protocol.has_tls() && listener.client_certificates == ClientCertificates::Required;
     let clients = match (listener.protocol.has_sasl(), needs_certificate) {

@@ -65,13 +65,26 @@ pub(super) fn translate(translation: &mut Translation<'_>, role: &Role, strict: 
             Some(key) if key.only_in_cluster && matches!(role, Role::Single) => {
                 translation.ignore(&property, "this is a single node");
             }
-            Some(key) => translation.set(key, &property),
+            Some(key) => match own_synonym(translation, &name).filter(|own| *own != name) {
+                Some(own) => {
+                    let what = format!("the node's own `{own}` overrides it");
+                    translation.warn(&property, &what, "remove one of the two settings");
+                }
+                None => translation.set(key, &property),
+            },
             None => convert(translation, &name, &property, strict),
         }
     }
 }
 
-fn kafka_key(name: &str) -> Option<&'static Key> {
+/// Returns the name under which the node's own configuration has this setting, perhaps in another unit.
+pub(super) fn own_synonym(translation: &Translation<'_>, name: &str) -> Option<&'static str> {
+    let group = TOPIC_CONFIGS.iter().map(|config| config.broker_names).find(|all| all.iter().any(|it| it.name == name));
+    let synonyms = group.into_iter().flatten().filter_map(|it| kafka_key(it.name));
+    kafka_key(name).into_iter().chain(synonyms).find(|key| translation.is_own(key)).map(|key| key.name)
+}
+
+pub(super) fn kafka_key(name: &str) -> Option<&'static Key> {
     schema::find(&format!("{}.{name}", schema::KAFKA))
 }
 
@@ -160,6 +173,10 @@ fn convert(translation: &mut Translation<'_>, name: &str, property: &Property, s
                     translation.set(key, property);
                 }
             }
+        }
+        "controller.quorum.voters.command" | "controller.quorum.voters.file" => {
+            let fix = "give the list itself as `controller.quorum.voters`";
+            translation.refuse(property, "the node cannot take its voters from there, and would run alone", fix);
         }
         "remote.log.storage.system.enable" if translation.is_own(&schema::tier::URL) => {}
         "remote.log.storage.system.enable" => {

@@ -35,6 +35,8 @@ pub(super) struct Listener {
     pub(super) protocol: Protocol,
     /// Its values for the keys of `[tls]`.
     pub(super) tls: Vec<(&'static Key, Property)>,
+    /// Its values for the keys of `[sasl]`.
+    pub(super) sasl: Vec<(&'static Key, Value)>,
 }
 
 /// One `NAME://host:port`.
@@ -98,7 +100,7 @@ pub(super) fn read(translation: &mut Translation<'_>) -> Option<Listeners> {
             return None;
         };
         let advertised = advertised.iter().find(|it| it.name == bound.name).cloned();
-        let listener = Listener { bound, advertised, protocol, tls: Vec::new() };
+        let listener = Listener { bound, advertised, protocol, tls: Vec::new(), sasl: Vec::new() };
         match is_for_controllers {
             true => listeners.controller = listeners.controller.or(Some(listener)),
             false => listeners.clients.push(listener),
@@ -127,6 +129,9 @@ pub(super) fn apply(translation: &mut Translation<'_>, listeners: &[Listener], o
     for (key, property) in &main.tls {
         translation.set(key, property);
     }
+    for (key, value) in &main.sasl {
+        translation.assign(key, value.clone(), &main.bound.source);
+    }
     for listener in named {
         let Endpoint { name, source, .. } = &listener.bound;
         let name = if RESERVED.contains(&name.as_str()) { format!("KAFKA_{name}") } else { name.clone() };
@@ -143,8 +148,27 @@ pub(super) fn apply(translation: &mut Translation<'_>, listeners: &[Listener], o
             let property = values.iter().find(|(name, _)| name == field)?.1.as_ref()?;
             Some((*field, property.located(translation.parse(*kind, property)?)))
         });
-        let fields = fields.collect();
+        let mut fields: Vec<_> = fields.collect();
+        for (key, value) in &listener.sasl {
+            match translation.is_own(key) {
+                true => translation.warn(
+                    source,
+                    &format!("the node's own `{}` applies to listener {}", key.path(), listener.bound.name),
+                    "remove that key to give each listener the value from Kafka's settings",
+                ),
+                false => fields.push((key.name, source.located(value.clone()))),
+            }
+        }
         translation.layer.listeners.push(settings::Listener { fields });
+    }
+}
+
+/// Names the properties of the controller's listener. A single node has no such port, and a cluster has its secret.
+pub(super) fn ignore_controller(translation: &mut Translation<'_>, controller: &Listener) {
+    let patterns =
+        ["ssl.*", "sasl.*", "plain.*", "scram.*", "oauthbearer.*"].map(|it| controller.own_name(it)).join(" ");
+    for (_, unused) in translation.take_all(|name, _| names::matches(&patterns, name)) {
+        translation.ignore(&unused, "nodes connect to each other on their own ports");
     }
 }
 

@@ -11,6 +11,7 @@ mod quorum;
 mod sasl;
 mod tls;
 mod translation;
+mod upgrade;
 mod variables;
 
 use std::path::Path;
@@ -23,24 +24,44 @@ use crate::layer::{Layer, given};
 use crate::schema::KAFKA_VARIABLES;
 use crate::value::Value;
 
+/// The use of a translation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// A node, or a command beside it. With `strict`, an unknown name is an error.
+    Run { strict: bool },
+    /// `config import`, whose result does not depend on stored records.
+    Import,
+}
+
 /// Returns the layer of a `server.properties` and of the `KAFKA_*` variables, which override it. `own` are the layers
-/// above. With `strict`, an unknown name is an error.
-pub(crate) fn read(file: Option<&Path>, variables: &[(String, String)], own: &[Layer], strict: bool) -> Layer {
-    let (mut properties, mut problems) = (Properties::new(), Vec::new());
+/// above.
+pub(crate) fn read(file: Option<&Path>, variables: &[(String, String)], own: &[Layer], purpose: Purpose) -> Layer {
+    let (mut properties, mut layer) = (Properties::new(), Layer::default());
     if let Some(path) = file {
-        match file::read(path, &mut problems) {
+        match file::read(path, &mut layer.problems) {
             Some(found) => properties = found,
-            None => return Layer { problems, ..Layer::default() },
+            None => return layer,
         }
     }
-    if given(own, &KAFKA_VARIABLES).pop() != Some(&Value::Boolean(false)) {
-        variables::add(&mut properties, variables, file.is_some(), &mut problems);
+    let choice = given(own, &KAFKA_VARIABLES).pop().map(|value| *value == Value::Boolean(true));
+    if choice != Some(false) {
+        variables::add(&mut properties, variables, file.is_some(), &mut layer.problems);
     }
-    let is_empty = properties.is_empty();
-    let mut translation = Translation::new(properties, own, Layer { problems, ..Layer::default() });
-    if !is_empty {
-        translate(&mut translation, strict);
+    let earlier = upgrade::earlier_directory(own, &properties);
+    layer.translated.accepts_variables = earlier.is_none() || choice == Some(true);
+    if properties.is_empty() {
+        return layer;
     }
+    let may_be_forgotten = choice.is_none() && purpose != Purpose::Import;
+    if let Some(directory) = earlier.as_ref().filter(|_| may_be_forgotten && file.is_none()) {
+        layer.problems.push(upgrade::not_applied(directory, &properties));
+        return layer;
+    }
+    let mut translation = Translation::new(properties, own, layer);
+    if may_be_forgotten && (earlier.is_some() || upgrade::may_inherit_records(own)) {
+        upgrade::refuse_deletion(&mut translation);
+    }
+    translate(&mut translation, purpose == Purpose::Run { strict: true });
     translation.finish()
 }
 
@@ -53,7 +74,10 @@ fn translate(translation: &mut Translation<'_>, strict: bool) {
         listeners.clients = listeners.controller.take().into_iter().collect();
     }
     tls::translate(translation, &mut listeners.clients);
-    sasl::translate(translation, &listeners.clients);
+    sasl::translate(translation, &mut listeners.clients);
     listeners::apply(translation, &listeners.clients, role.host());
+    if let Some(controller) = &listeners.controller {
+        listeners::ignore_controller(translation, controller);
+    }
     keys::translate(translation, &role, strict);
 }

@@ -16,7 +16,7 @@ const ONLY_OF_BROKERS: &str = "ssl.client.auth sasl.enabled.mechanisms listener.
 /// Security and retention: a node does not start with one of these that it cannot apply.
 const GUARDED: &str = "*ssl* *sasl* tls.* *.tls.* *security* *authoriz* *authentic* *acl* *principal* *jaas* *password* \
     *oauth* *super.user* *retention* *cleanup.policy* *.policy.class.name delegation.token.* listeners \
-    listener.name.* config.providers*";
+    listeners.* advertised.listeners.* listener.name.* config.providers* *compaction.lag*";
 
 /// Properties without a meaning here, and the reason.
 const WITHOUT_EFFECT: &[(&str, &str)] = &[
@@ -47,6 +47,7 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
          replica.selector.class",
         "all group protocols and fetches from followers are enabled",
     ),
+    ("sasl.oauthbearer.scope.claim.name", "as with Kafka's authorizers, a token's scope gives no rights"),
     ("metric.reporters metrics.* kafka.metrics.* confluent.metrics.*", "the node serves its metrics at /metrics"),
     (
         "rest.* kafka.rest.* schema.registry.* confluent.schema.registry.* confluent.support.* confluent.license* \
@@ -54,8 +55,9 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "they belong to Confluent Platform",
     ),
     (
-        "sasl.mechanism.* inter.broker.user inter.broker.password controller.user controller.password \
-         ssl.endpoint.identification.algorithm sasl.login.* sasl.client.*",
+        "sasl.mechanism.* inter.broker.user* inter.broker.password* controller.user* controller.password* \
+         ssl.endpoint.identification.algorithm sasl.login.* sasl.client.* sasl.oauthbearer.token.endpoint.url \
+         sasl.oauthbearer.client.credentials.*",
         "nodes connect to each other on their own ports",
     ),
     (

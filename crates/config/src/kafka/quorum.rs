@@ -7,6 +7,7 @@ use chronik_security::Protocol;
 
 use super::listeners::{self, Listener, Listeners};
 use super::translation::{Property, Translation};
+use crate::layer::{Layer, given};
 use crate::one_address::WAL_PORT;
 use crate::one_host::is_loopback;
 use crate::schema::{self, nodes};
@@ -15,6 +16,7 @@ use crate::value::{Address, Kind, Value};
 
 const AS_VOTERS: &str = "for a cluster, give each broker the list of all brokers as `controller.quorum.voters`, with a \
                          free port:\nKAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka1:5001,2@kafka2:5001,3@kafka3:5001";
+const ALONE: &str = "It runs as a SINGLE node: it forms no cluster with other brokers, and each record has one copy";
 /// A value above 1 needs several brokers.
 const REPLICA_COUNTS: [&str; 4] = [
     "default.replication.factor",
@@ -58,7 +60,7 @@ pub(super) fn translate(translation: &mut Translation<'_>, listeners: &Listeners
         "initial.controllers",
         "controller.quorum.bootstrap.servers",
     ]);
-    if has_own_cluster(translation) {
+    if has_own_cluster(translation.own) {
         for property in roles.iter().chain(&quorum) {
             translation.ignore(property, "the node's own configuration describes the cluster");
         }
@@ -84,7 +86,12 @@ pub(super) fn translate(translation: &mut Translation<'_>, listeners: &Listeners
     });
     let has_ids = voters[0].id.is_some();
     match own {
-        Some(_) if voters.len() == 1 => return Role::Single,
+        Some(_) if voters.len() == 1 => {
+            if let Some(sign) = several_replicas(translation) {
+                translation.warn(&quorum, &format!("{sign}, but this node is the only voter. {ALONE}"), AS_VOTERS);
+            }
+            return Role::Single;
+        }
         None if is_controller && has_ids && id.is_none() && voters.len() == 1 => return Role::Single,
         None if is_controller && has_ids => {
             translation.refuse(&quorum, "no voter has the ID of this node", "set `node.id` to the ID of a voter");
@@ -111,10 +118,11 @@ fn node_id(translation: &mut Translation<'_>) -> Option<i32> {
     i32::try_from(own.or(translation.layer.node_id())?).ok()
 }
 
-fn has_own_cluster(translation: &Translation<'_>) -> bool {
-    let mode = crate::layer::given(translation.own, &schema::DISCOVERY_MODE).pop().map(Value::to_string);
+/// Tells whether the node's own configuration describes a cluster.
+pub(super) fn has_own_cluster(own: &[Layer]) -> bool {
+    let mode = given(own, &schema::DISCOVERY_MODE).pop().map(Value::to_string);
     mode.is_some_and(|mode| mode != "static")
-        || translation.own.iter().any(|layer| layer.peers.is_some() || layer.raft_peers.is_some())
+        || own.iter().any(|layer| layer.peers.is_some() || layer.raft_peers.is_some())
 }
 
 /// Parses `ID@HOST:PORT[:DIRECTORY],…` or `HOST:PORT,…`. Returns at least one voter, or none after an error.
@@ -151,11 +159,8 @@ fn is_at(controller: &Listener, listeners: &Listeners, address: &Address) -> boo
 
 /// Reports that `coordinator`, which is ZooKeeper or the list of other `voters`, leads to no other broker.
 fn run_alone(translation: &mut Translation<'_>, coordinator: &Property, id: Option<i32>, voters: &[Voter]) {
-    let mut counts = REPLICA_COUNTS.iter().filter_map(|name| translation.peek(name));
-    let count = counts.find(|count| count.value.parse::<i64>().is_ok_and(|count| count > 1));
-    let count = count.map(|count| format!("{} is {}", count.written, count.value));
     let later = id.filter(|id| is_later_broker(*id, voters)).map(|id| format!("this is broker {id}"));
-    match count.or(later) {
+    match several_replicas(translation).or(later) {
         Some(sign) => translation.refuse(
             coordinator,
             &format!("it names no other broker, but there seem to be several ({sign}); each would run alone"),
@@ -163,10 +168,17 @@ fn run_alone(translation: &mut Translation<'_>, coordinator: &Property, id: Opti
         ),
         None => translation.warn(
             coordinator,
-            "the node does not connect there. It runs as a SINGLE node, and shares no topics with other brokers",
+            &format!("the node does not connect there. {ALONE}"),
             &format!("nothing, if this is the only broker; {AS_VOTERS}"),
         ),
     }
+}
+
+/// Describes a setting that needs several brokers.
+fn several_replicas(translation: &Translation<'_>) -> Option<String> {
+    let mut counts = REPLICA_COUNTS.iter().filter_map(|name| translation.peek(name));
+    let count = counts.find(|count| count.value.parse::<i64>().is_ok_and(|count| count > 1))?;
+    Some(format!("{} is {}", count.written, count.value))
 }
 
 /// Tells whether an ID continues a series of brokers. A series begins at 0, 1, 11, 101 and so on, or after the voters.

@@ -13,6 +13,7 @@ use crate::jaas::{self, LoginModule};
 use crate::properties;
 use crate::schema::{Key, security as keys};
 use crate::secret_file::unusable_file;
+use crate::value::Value;
 
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 const BITNAMI_JAAS: [&str; 2] = ["/opt/bitnami/kafka/config/kafka_jaas.conf", "/bitnami/kafka/config/kafka_jaas.conf"];
@@ -28,10 +29,19 @@ type Users = BTreeSet<(String, String)>;
 /// The sections of a JAAS file, and the variable that names it.
 type JaasFile = (Property, BTreeMap<String, Vec<LoginModule>>);
 
-/// Sets the keys of `[sasl]` and `[oauth]`, which hold for all listeners with SASL.
-pub(super) fn translate(translation: &mut Translation<'_>, all: &[Listener]) {
-    let listeners: Vec<&Listener> = all.iter().filter(|listener| listener.protocol.has_sasl()).collect();
-    let Some(source) = listeners.first().map(|first| &first.bound.source) else {
+/// The logins that the properties of one listener describe.
+#[derive(Default)]
+struct Logins {
+    mechanisms: BTreeSet<&'static str>,
+    /// The users of its JAAS entry for PLAIN, if it has one.
+    plain: Option<Users>,
+    /// The broker's own login for SCRAM, with the source of the entry.
+    scram: Vec<(Property, (String, String))>,
+}
+
+/// Gives each listener with SASL its mechanisms and users, and sets the keys that hold for all of them.
+pub(super) fn translate(translation: &mut Translation<'_>, all: &mut [Listener]) {
+    let Some(source) = all.iter().find(|it| it.protocol.has_sasl()).map(|first| first.bound.source.clone()) else {
         let is_unused = |name: &str, _: &Property| {
             !all.is_empty() && names::matches("sasl.* client.users* client.passwords*", name)
         };
@@ -40,35 +50,68 @@ pub(super) fn translate(translation: &mut Translation<'_>, all: &[Listener]) {
         }
         return;
     };
-    let (file, mut users) = (jaas_file(translation), bitnami_users(translation));
-    let mut enabled: BTreeSet<&str> = BTreeSet::new();
-    let (mut offers, mut has_open_plain) = (BTreeSet::new(), false);
-    for listener in &listeners {
-        let mechanisms = mechanisms(translation, listener);
-        let own_users = jaas_users(translation, listener, &mechanisms, file.as_ref());
+    let file = jaas_file(translation);
+    let logins: Vec<Logins> = all.iter().map(|listener| logins_of(translation, listener, file.as_ref())).collect();
+    let users = users_by_listener(translation, &logins);
+    let mut with_tokens: Vec<&Listener> = Vec::new();
+    let mut has_open_plain = false;
+    for (index, listener) in all.iter_mut().enumerate().filter(|(_, it)| it.protocol.has_sasl()) {
+        let mechanisms = &logins[index].mechanisms;
+        listener.sasl.push((&keys::MECHANISMS, Value::Text(Vec::from_iter(mechanisms.iter().copied()).join(","))));
+        // The node's own file of users replaces Kafka's users.
+        if !translation.is_own(&keys::USERS_FILE) {
+            let names = users[index].iter().map(|(name, _)| name.clone()).collect();
+            listener.sasl.push((&keys::ALLOWED_USERS, Value::Names(names)));
+        }
         has_open_plain |= mechanisms.contains("PLAIN") && !listener.protocol.has_tls();
-        enabled.extend(mechanisms.iter().copied());
-        users.extend(own_users.iter().cloned());
-        offers.insert((mechanisms, own_users));
-    }
-    if offers.len() > 1 {
-        let what = "the listeners have different users or mechanisms; here each SASL listener accepts those of all";
-        translation.warn(source, what, "limit the users with ACLs (docs/operate/acls.md)");
+        if mechanisms.contains("OAUTHBEARER") {
+            with_tokens.push(listener);
+        }
     }
     if has_open_plain {
         translation.set(&keys::PLAIN_WITHOUT_TLS, &source.with("true"));
     }
-    if enabled.contains("OAUTHBEARER") {
-        oauth(translation, &listeners, source);
+    let users: Users = users.into_iter().flatten().collect();
+    if !with_tokens.is_empty() {
+        oauth(translation, &with_tokens, &source);
     } else if users.is_empty() && !translation.is_own(&keys::ADMIN_USER) && !translation.is_own(&keys::USERS_FILE) {
+        let what = "no user is configured, so only users that the cluster stores can log in, with SCRAM";
         let fix =
             "list users in the listener's `sasl.jaas.config`, or in KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS";
-        translation.warn(source, "no user is configured, so only users that the cluster stores can log in", fix);
+        translation.warn(&source, what, fix);
     }
-    if !enabled.is_empty() {
-        translation.set(&keys::MECHANISMS, &source.with(Vec::from_iter(enabled).join(",")));
+    set_users(translation, &users, &source);
+}
+
+/// As in Kafka, the users of PLAIN belong to one listener, and those of SCRAM to all. The first of `logins` is that of
+/// the listener between brokers.
+fn users_by_listener(translation: &mut Translation<'_>, logins: &[Logins]) -> Vec<Users> {
+    let clients = bitnami_users(translation, "client.users", "client.passwords");
+    let mut of_first = clients.clone();
+    if !logins[0].mechanisms.is_empty() {
+        of_first.extend(bitnami_users(translation, "inter.broker.user", "inter.broker.password"));
     }
-    set_users(translation, &users, source);
+    let mut scram = clients.clone();
+    // Kafka must have stored the user with which its brokers log in. Any other entry may be a placeholder.
+    let between_brokers = translation.peek("sasl.mechanism.inter.broker.protocol");
+    if between_brokers.is_some_and(|it| it.value.to_ascii_uppercase().starts_with("SCRAM")) {
+        scram.extend(of_first.iter().chain(logins[0].scram.iter().map(|(_, user)| user)).cloned());
+    }
+    for (source, (name, _)) in logins.iter().flat_map(|it| &it.scram).filter(|(_, user)| !scram.contains(user)) {
+        let what = format!("as in Kafka, the entry for SCRAM does not create user {name}");
+        translation.warn(source, &what, "to create it, list it in KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS");
+    }
+    let of_listener = |(index, own): (usize, &Logins)| {
+        let mut users = Users::new();
+        if own.mechanisms.contains("PLAIN") {
+            users.extend(own.plain.as_ref().unwrap_or(if index == 0 { &of_first } else { &clients }).iter().cloned());
+        }
+        if own.mechanisms.iter().any(|mechanism| mechanism.starts_with("SCRAM")) {
+            users.extend(scram.iter().cloned());
+        }
+        users
+    };
+    logins.iter().enumerate().map(of_listener).collect()
 }
 
 fn mechanisms(translation: &mut Translation<'_>, listener: &Listener) -> BTreeSet<&'static str> {
@@ -109,13 +152,12 @@ fn jaas_file(translation: &mut Translation<'_>) -> Option<JaasFile> {
 }
 
 /// As in Kafka, a property for the listener and mechanism replaces the listener's section, and that the general one.
-fn jaas_users(
-    translation: &mut Translation<'_>,
-    listener: &Listener,
-    mechanisms: &BTreeSet<&'static str>,
-    file: Option<&JaasFile>,
-) -> Users {
-    let mut users = Users::new();
+fn logins_of(translation: &mut Translation<'_>, listener: &Listener, file: Option<&JaasFile>) -> Logins {
+    let mut logins = Logins::default();
+    if !listener.protocol.has_sasl() {
+        return logins;
+    }
+    let mechanisms = mechanisms(translation, listener);
     for mechanism in Mechanism::NAMES {
         let property =
             translation.take(&listener.own_name(&format!("{}.{}", names::dotted(mechanism), jaas::PROPERTY)));
@@ -124,7 +166,7 @@ fn jaas_users(
                 translation.ignore(&property, "the listener does not enable this mechanism");
             }
             (Some(property), _) => match jaas::login_module(&property.value) {
-                Some(module) => users.extend(users_of(translation, &module, mechanism, &property)),
+                Some(module) => logins.add(translation, &module, mechanism, &property),
                 None => {
                     let fix = "write MODULE required user_NAME=\"PASSWORD\"; with straight quotes";
                     translation.malformed(&property, "the value is not one JAAS entry", fix);
@@ -133,7 +175,12 @@ fn jaas_users(
             (None, Some((source, sections))) if mechanisms.contains(mechanism) => {
                 let own = format!("{}.KafkaServer", listener.bound.name.to_ascii_lowercase());
                 for module in sections.get(&own).or(sections.get("KafkaServer")).into_iter().flatten() {
-                    users.extend(users_of(translation, module, mechanism, source));
+                    logins.add(translation, module, mechanism, source);
+                    // Java replaces it. Here the placeholder itself would be the password.
+                    if module.options.values().any(|it| it.split_once("${").is_some_and(|(_, it)| it.contains('}'))) {
+                        let what = "the JAAS file has a placeholder ${…}, which the node does not replace";
+                        translation.refuse(source, what, "write the value itself into the file");
+                    }
                 }
             }
             (None, _) => {}
@@ -144,50 +191,45 @@ fn jaas_users(
             translation.ignore(&general, "a broker reads only `listener.name.NAME.MECHANISM.sasl.jaas.config`");
         }
     }
-    users
+    Logins { mechanisms, ..logins }
 }
 
-fn users_of(translation: &mut Translation<'_>, module: &LoginModule, mechanism: &str, source: &Property) -> Users {
-    let LoginModule { class, options } = module;
-    match class.strip_prefix("org.apache.kafka.common.security.") {
-        Some("plain.PlainLoginModule") if mechanism == "PLAIN" => options
-            .iter()
-            .filter_map(|(name, password)| Some((name.strip_prefix("user_")?.to_owned(), password.clone())))
-            .collect(),
-        // The broker's own user, which a Kafka cluster gets when its storage is formatted.
-        Some("scram.ScramLoginModule") if mechanism.starts_with("SCRAM") => {
-            options.get("username").cloned().zip(options.get("password").cloned()).into_iter().collect()
-        }
-        Some("plain.PlainLoginModule" | "scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule") => {
-            Users::new()
-        }
-        _ => {
-            let fix = "use Kafka's PlainLoginModule, ScramLoginModule or OAuthBearerLoginModule";
-            translation.refuse(source, &format!("the node has no login module {class}"), fix);
-            Users::new()
+impl Logins {
+    fn add(&mut self, translation: &mut Translation<'_>, module: &LoginModule, mechanism: &str, source: &Property) {
+        let LoginModule { class, options } = module;
+        match class.strip_prefix("org.apache.kafka.common.security.") {
+            Some("plain.PlainLoginModule") if mechanism == "PLAIN" => {
+                let users =
+                    options.iter().filter_map(|(name, it)| Some((name.strip_prefix("user_")?.to_owned(), it.clone())));
+                self.plain.get_or_insert_default().extend(users);
+            }
+            Some("scram.ScramLoginModule") if mechanism.starts_with("SCRAM") => {
+                let user = options.get("username").cloned().zip(options.get("password").cloned());
+                self.scram.extend(user.map(|user| (source.clone(), user)));
+            }
+            Some("plain.PlainLoginModule" | "scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule") => {}
+            _ => {
+                let fix = "use Kafka's PlainLoginModule, ScramLoginModule or OAuthBearerLoginModule";
+                translation.refuse(source, &format!("the node has no login module {class}"), fix);
+            }
         }
     }
 }
 
 /// Bitnami's image has a well-known default password. The node has none.
-fn bitnami_users(translation: &mut Translation<'_>) -> Users {
-    let mut users = Users::new();
-    for (names, passwords) in [("client.users", "client.passwords"), ("inter.broker.user", "inter.broker.password")] {
-        let is_list = names == "client.users";
-        let split = |it: &Property| -> Vec<String> {
-            it.value.split(|letter| is_list && matches!(letter, ',' | ';')).map(|it| it.trim().to_owned()).collect()
-        };
-        let (names, passwords) = (value_or_file(translation, names), value_or_file(translation, passwords));
-        let Some(source) = names.as_ref().or(passwords.as_ref()) else { continue };
-        let listed = names.as_ref().map_or(vec!["user".to_owned()], split);
-        match passwords.as_ref().map(split).filter(|passwords| passwords.len() == listed.len()) {
-            Some(passwords) => users.extend(listed.into_iter().zip(passwords)),
-            None => {
-                translation.refuse(source, "the numbers of users and passwords differ", "give each user a password")
-            }
-        }
-    }
-    users
+fn bitnami_users(translation: &mut Translation<'_>, names: &str, passwords: &str) -> Users {
+    let is_list = names == "client.users";
+    let split = |it: &Property| -> Vec<String> {
+        it.value.split(|letter| is_list && matches!(letter, ',' | ';')).map(|it| it.trim().to_owned()).collect()
+    };
+    let (names, passwords) = (value_or_file(translation, names), value_or_file(translation, passwords));
+    let Some(source) = names.as_ref().or(passwords.as_ref()) else { return Users::new() };
+    let listed = names.as_ref().map_or(vec!["user".to_owned()], split);
+    let Some(split) = passwords.as_ref().map(split).filter(|passwords| passwords.len() == listed.len()) else {
+        translation.refuse(source, "the numbers of users and passwords differ", "give each user a password");
+        return Users::new();
+    };
+    listed.into_iter().zip(split).collect()
 }
 
 fn value_or_file(translation: &mut Translation<'_>, name: &str) -> Option<Property> {
@@ -230,12 +272,10 @@ fn oauth(translation: &mut Translation<'_>, listeners: &[&Listener], source: &Pr
             values.extend(translation.take(&listener.own_name(&format!("oauthbearer.{name}"))).or(general));
         }
         match values.first() {
-            Some(first) if values.iter().any(|other| other.value != first.value) => {
+            Some(first) if values.len() < listeners.len() || values.iter().any(|other| other.value != first.value) => {
                 translation.refuse(first, "the listeners have different values", "give all of them the same value");
             }
-            Some(first) => {
-                translation.set(key, &first.with(first.value.trim_start_matches("file://").trim_start_matches("file:")))
-            }
+            Some(first) => translation.set(key, first),
             None if key.name == keys::JWKS.name && !translation.is_own(key) => {
                 translation.refuse(source, "OAUTHBEARER accepts only signed tokens here", &format!("set `{name}`"));
             }

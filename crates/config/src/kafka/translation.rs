@@ -134,6 +134,11 @@ impl<'a> Translation<'a> {
     /// Gives `key` the value of `property`.
     pub(super) fn set(&mut self, key: &'static Key, property: &Property) {
         let Some(value) = self.parse(key.kind, property) else { return };
+        self.assign(key, value, property);
+    }
+
+    /// Gives `key` a value that follows from `property`.
+    pub(super) fn assign(&mut self, key: &'static Key, value: Value, property: &Property) {
         let mut above = self.own.iter().flat_map(|layer| &layer.assignments);
         if let Some(own) = above.rfind(|own| own.key.path() == key.path()).filter(|own| own.value != value) {
             let what = format!("{} overrides it", own.origin.name());

@@ -126,6 +126,14 @@ pub const USERS_FILE: Key = Key {
             super users. A password that the cluster stores for a name replaces that of the file.",
     ..key("sasl", "users_file")
 };
+/// The key `sasl.allowed_users`.
+pub const ALLOWED_USERS: Key = Key {
+    kind: Kind::Names,
+    unset: "all users",
+    about: "Users whose passwords the listeners accept. `admin_user` needs no entry, and a stored user needs one only \
+            for PLAIN. An entry of `[[listeners]]` can have its own list.",
+    ..key("sasl", "allowed_users")
+};
 pub(crate) const JWKS: Key = Key {
     kind: Kind::Text,
     unset: "OAUTHBEARER is off",

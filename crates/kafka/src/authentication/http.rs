@@ -207,6 +207,13 @@ impl Authenticator {
             (Some(HttpLogin::Basic(user, password)), _) => {
                 password_digest = self.password_digest(user);
                 let principal = self.check_password(user, password.clone()).await.map_err(|error| error.to_string())?;
+                let allows = |listener: &&ListenerConfig| {
+                    listener.mechanisms.iter().any(|mechanism| self.allows_password(listener, *mechanism, user))
+                };
+                let allowing: Vec<ListenerConfig> = listeners.iter().filter(allows).cloned().collect();
+                if !is_accepted_kind(&self.config, &allowing, kind, client.certificate.is_some()) {
+                    return Err("`allowed_users` of the listeners lacks this user".to_owned());
+                }
                 // The session must end with the password that was checked, not with an earlier or a later one.
                 if self.password_digest(user) != password_digest {
                     return Err("the password has changed during the login".to_owned());
@@ -253,8 +260,7 @@ pub fn is_accepted_kind(
         || listeners.iter().any(|listener| {
             let needs_certificate =
                 listener.protocol.has_tls() && listener.client_certificates == ClientCertificates::Required;
-            config.security.mechanisms_of(listener.protocol).iter().any(fits)
-                && (!needs_certificate || is_certified(listener))
+            config.security.mechanisms_of(listener).iter().any(fits) && (!needs_certificate || is_certified(listener))
         })
 }
 

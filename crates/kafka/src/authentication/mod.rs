@@ -56,8 +56,8 @@ pub struct CredentialFiles {
 impl CredentialFiles {
     /// Reads the files, and watches them for changes.
     pub fn open(config: &Config) -> Result<Self, FileError> {
-        let oauth =
-            config.security.oauth.clone().filter(|_| config.security.mechanisms.contains(&Mechanism::OauthBearer));
+        let has_tokens = config.listeners().iter().any(|it| it.mechanisms.contains(&Mechanism::OauthBearer));
+        let oauth = config.security.oauth.clone().filter(|_| has_tokens);
         Ok(CredentialFiles {
             passwords: passwords::Passwords::new(&config.security)?,
             tokens: oauth.map(TokenVerifier::start).transpose()?,

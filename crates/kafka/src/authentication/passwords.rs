@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use chronik_runtime::blocking::on_another_thread;
-use chronik_runtime::config::security::SecurityConfig;
-use chronik_security::sasl::LoginError;
+use chronik_runtime::config::security::{ListenerConfig, SecurityConfig};
+use chronik_security::sasl::{LoginError, Mechanism};
 use chronik_security::scram::{Hash, Verifier};
 use chronik_security::seal::sha256;
 use chronik_security::{FileError, PasswordFile, Secret};
@@ -77,6 +77,14 @@ impl Authenticator {
             verifier.accepts(hash, &password)
         };
         on_another_thread(check).await.then(|| Principal::user(user)).ok_or(LoginError::Credentials)
+    }
+
+    /// Tells whether `listener` accepts the password of `user`. As in Kafka, stored users have SCRAM on every listener.
+    pub(super) fn allows_password(&self, listener: &ListenerConfig, mechanism: Mechanism, user: &str) -> bool {
+        let is_stored = |hash: Hash| self.metadata.image().users().credential(user, hash as i8).is_some();
+        listener.allowed_users.as_ref().is_none_or(|allowed| allowed.iter().any(|name| name == user))
+            || self.config.security.admin.as_ref().is_some_and(|(admin, _)| admin == user)
+            || matches!(mechanism, Mechanism::Scram(hash) if is_stored(hash))
     }
 
     /// Returns a digest that changes when the user gets a new password or is deleted.

@@ -119,6 +119,7 @@ impl Authenticator {
         message: &[u8],
     ) -> Result<Challenge, Failure> {
         let illegal = |text: &str| Failure { code: ErrorCode::IllegalSaslState, message: Some(text.to_owned()) };
+        let listener = &self.listeners.of(connection).config;
         let sasl = connection.sasl.as_mut().ok_or_else(|| illegal("This listener has no authentication."))?;
         let (mechanism, awaited) = sasl.exchange.take().ok_or_else(|| illegal("A login starts with SaslHandshake."))?;
         let deadline = Instant::now() + REFUSAL_DELAY;
@@ -129,6 +130,14 @@ impl Authenticator {
                 // Some clients close the connection instead of confirming.
                 error.inspect(|error| self.report_failure(connection, None, error));
                 return Ok(Challenge { message, session_lifetime_ms: None });
+            }
+            // The client must not learn that the password is right for another listener.
+            Ok((_, Step::Proven { principal, .. }))
+                if mechanism != Mechanism::OauthBearer
+                    && !self.allows_password(listener, mechanism, principal.name()) =>
+            {
+                let why = "the user is not among those of this listener (`allowed_users`, or its JAAS entry)";
+                (Some(why.to_owned()), refusal(mechanism, LoginError::Credentials))
             }
             Ok((message, Step::Proven { principal, expiry_unix_ms })) => {
                 let session_max_ms = self.config.security.session_max_ms.map(u64::cast_signed);

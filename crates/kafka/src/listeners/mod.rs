@@ -50,7 +50,7 @@ impl ClientListeners {
                 certificates: files
                     .map(|files| Certificates::watch(files, listener.client_certificates))
                     .transpose()?,
-                mechanisms: config.security.mechanisms_of(listener.protocol),
+                mechanisms: config.security.mechanisms_of(&listener),
                 config: listener,
                 connections: AtomicUsize::new(0),
                 accepted: Default::default(),

@@ -15,6 +15,9 @@ use chronik_state::metadata::sites::Site;
 
 use crate::config::security::SecurityConfig;
 
+/// An empty file in the data directory: Kafka's variables apply. The directories of releases that ignored them lack it.
+pub const KAFKA_VARIABLES_FILE: &str = "kafka-variables";
+
 /// Everything that a node needs to know before it opens its files and ports.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -31,6 +34,8 @@ pub struct Config {
     pub node_id_is_chosen: bool,
     /// The cluster ID that a single node gives a new data directory; none for a random one.
     pub new_cluster_id: Option<String>,
+    /// The start creates [`KAFKA_VARIABLES_FILE`].
+    pub accepts_kafka_variables: bool,
     /// The directory of the log, the metadata and the identity of this node. Created when absent.
     pub data_dir: PathBuf,
     /// The directory of the write-ahead log, if that is not `wal` in `data_dir`.
@@ -383,6 +388,7 @@ impl Default for Config {
             node_id: 1,
             node_id_is_chosen: true,
             new_cluster_id: None,
+            accepts_kafka_variables: false,
             data_dir: PathBuf::from("./data"),
             wal_dir: None,
             listen: vec![(Ipv6Addr::UNSPECIFIED, 9092).into()],

@@ -32,8 +32,10 @@ pub struct SecurityConfig {
     pub principal_rules: PrincipalRules,
     /// No certificate and no token may have this name: that of the administrator, unless `acl.super_users` lists it too.
     pub reserved_user: Option<String>,
-    /// The enabled mechanisms.
+    /// The enabled mechanisms in `[sasl]`.
     pub mechanisms: Vec<Mechanism>,
+    /// The [`ListenerConfig::allowed_users`] in `[sasl]`.
+    pub allowed_users: Option<Vec<String>>,
     /// PLAIN is also offered by SASL_PLAINTEXT listeners.
     pub allows_plain_without_tls: bool,
     /// A client has to log in again after this time.
@@ -73,6 +75,10 @@ pub struct ListenerConfig {
     pub tls: Option<TlsFiles>,
     /// Applies if the protocol has TLS.
     pub client_certificates: ClientCertificates,
+    /// The enabled mechanisms. [`SecurityConfig::mechanisms_of`] returns those that the listener offers.
+    pub mechanisms: Vec<Mechanism>,
+    /// If set, a password logs in only these users, the administrator and, with SCRAM, the stored users.
+    pub allowed_users: Option<Vec<String>>,
     /// A limit within that of the node.
     pub connections_max: Option<usize>,
     /// The most connections that it accepts per second.
@@ -89,14 +95,15 @@ pub struct OpenPort {
 }
 
 impl SecurityConfig {
-    /// Returns the mechanisms of a listener with this protocol.
-    pub fn mechanisms_of(&self, protocol: Protocol) -> Vec<Mechanism> {
+    /// Returns the mechanisms that a listener offers.
+    pub fn mechanisms_of(&self, listener: &ListenerConfig) -> Vec<Mechanism> {
+        let protocol = listener.protocol;
         let is_offered = |mechanism: &Mechanism| match mechanism {
             Mechanism::Scram(_) => true,
             Mechanism::Plain => protocol.has_tls() || self.allows_plain_without_tls,
             Mechanism::OauthBearer => self.oauth.is_some(),
         };
-        self.mechanisms.iter().copied().filter(|mechanism| protocol.has_sasl() && is_offered(mechanism)).collect()
+        listener.mechanisms.iter().copied().filter(|mechanism| protocol.has_sasl() && is_offered(mechanism)).collect()
     }
 }
 
@@ -118,6 +125,8 @@ impl Config {
             protocol: self.security.protocol,
             tls: self.security.tls.clone(),
             client_certificates: self.security.client_certificates,
+            mechanisms: self.security.mechanisms.clone(),
+            allowed_users: self.security.allowed_users.clone(),
             connections_max: None,
             connection_rate_max: None,
         };
