@@ -21,6 +21,8 @@ services:
       - KAFKA_LISTENERS=PLAINTEXT://:9092,HOST://:19092
       - KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://chronik:9092,HOST://${CHRONIK_ADVERTISE:-localhost:9092}
       - KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT
+      # These listeners also apply to a volume from before 0.12.
+      - CHRONIK_KAFKA_VARIABLES=true
       # Taken from the shell that runs `docker compose`, if it is set there.
       - CHRONIK_LOG_LEVEL
     healthcheck:
