@@ -1,5 +1,6 @@
 """A topic is created again between two fetches of a link or a backup, whose source has no topic ids in Fetch."""
 
+import json
 import struct
 from concurrent.futures import ThreadPoolExecutor
 
@@ -80,8 +81,8 @@ def a_backup_is_incomplete_without_the_parts_that_kafka_cannot_list(cx):
 
     def lacks(*arguments, code=INCOMPLETE):
         store = cx.directory / "store"
-        report = commands.document(east, "backup", "create", "--store", store, *arguments, bootstrap=proxy.address, code=code)
-        return [line.split(",")[0] for line in report["lacks"]]
+        ended = commands.run(east, "backup", "create", "--store", store, "-o", "json", *arguments, bootstrap=proxy.address, code=code)
+        return [line.split(",")[0] for line in json.loads(ended.out)["lacks"]]
 
     proxy.lacking = {DESCRIBE_QUOTAS, DESCRIBE_USERS}
     equal(lacks(), ["any quotas", "any SCRAM users"])
