@@ -286,6 +286,7 @@ def offsets(side, topic, attempts=WAIT_S // 5):
                 found = [consumer.get_watermark_offsets(TopicPartition(topic, index), 5) for index in range(PARTITIONS)]
             except KafkaException:
                 threading.Event().wait(1)
+                consumer.list_topics(topic, WAIT_S)
                 continue
             if all(found):
                 return found

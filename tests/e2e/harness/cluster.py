@@ -86,7 +86,17 @@ class Cluster:
         for node in self.nodes:
             node.wait_until_ready()
         self.wait_for_nodes()
+        self.wait_for_leaders()
         return self
+
+    def wait_for_leaders(self):
+        """After a start of all nodes, the leaders of existing partitions are elected later than the nodes register."""
+
+        def led():
+            topics = (topic for node in self.running() for topic in wire.metadata(node.port, None).topics.values())
+            return all(partition.leader >= 0 for _, partitions in topics for partition in partitions.values())
+
+        eventually(tolerant(led), "each partition has a leader", timeout_s=60)
 
     def wait_for_nodes(self):
         def complete():

@@ -195,6 +195,8 @@ def end_offset(consumer, partition):
         except KafkaException as error:
             if error.args[0].code() not in LEADER_HAS_CHANGED:
                 raise
+            # librdkafka caches that a partition has no leader, and this lookup never refreshes the cache.
+            consumer.list_topics(partition.topic, timeout=60)
             return None
 
     return eventually(asked, f"the leader of {partition} tells its end")[1]

@@ -155,6 +155,7 @@ def start(*sites):
     for site in sites:
         if site.nodes > 1:
             site.cluster.wait_for_nodes()
+            site.cluster.wait_for_leaders()
 
 
 def linked(cx, both_ways=False, **keys):

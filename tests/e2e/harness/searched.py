@@ -12,6 +12,7 @@ from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from harness import disk, http
 from harness.broker import PATIENCE
 from harness.context import equal, eventually
+from harness.flow import end_offset
 
 INDEX = "chronik.search.enable"
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
@@ -123,7 +124,7 @@ def until_stable(cx, topic, partitions):
     consumers = [cx.consumer(isolation_level=level) for level in ("read_committed", "read_uncommitted")]
 
     def ends(consumer):
-        return [consumer.get_watermark_offsets(TopicPartition(topic, number), 30)[1] for number in range(partitions)]
+        return [end_offset(consumer, TopicPartition(topic, number)) for number in range(partitions)]
 
     eventually(lambda: ends(consumers[0]) == ends(consumers[1]), "all transactions have their markers")
     for consumer in consumers:

@@ -41,10 +41,10 @@ class PartitionMetadata:
 
 
 def metadata(port, topics=(), timeout_s=5):
-    """Asks this node, and no other (Metadata v4, which can be told to create nothing)."""
-    names = b"".join(string(topic) for topic in topics)
+    """Asks this node, and no other (Metadata v4, which can be told to create nothing). `None` asks for all topics."""
+    names = b"".join(string(topic) for topic in topics or ())
     with Connection(port, timeout_s) as connection:
-        answer = Reader(connection.request(METADATA, 4, struct.pack(">i", len(topics)) + names + b"\0"))
+        answer = Reader(connection.request(METADATA, 4, struct.pack(">i", -1 if topics is None else len(topics)) + names + b"\0"))
     answer.int32()
     brokers = answer.array(lambda: (answer.int32(), answer.string(), answer.int32(), answer.string())[0])
     answer.string()
