@@ -12,6 +12,7 @@ use super::compile::{Compiled, add_builtin, as_descriptor, located, missing_impo
 use super::conflicts::Conflicts;
 use super::dialect::{Rewritten, TYPE_PREFIX, rewrite};
 use super::elements::{children, decode_file, list, options_of, text_of, walk};
+use super::numbers::declared_cause;
 use super::positions::{Paths, implicit_messages};
 use super::screen::screen;
 use super::undefined::UndefinedOptions;
@@ -151,6 +152,12 @@ impl Unlinked {
             }
         });
         let linked = pool.decode_file_descriptor_proto(file.encode_to_vec().as_slice());
-        linked.map(|()| undefined).map_err(|error| located(&error, &self.positions))
+        linked.map(|()| undefined).map_err(|error| {
+            let mut error = located(&error, &self.positions);
+            if let SchemaError::Invalid { cause, .. } = &mut error {
+                *cause = declared_cause(cause);
+            }
+            error
+        })
     }
 }

@@ -6,8 +6,9 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 
 use prost_reflect::{Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax};
 
-use super::conflicts::{declared, declared_number};
+use super::conflicts::declared;
 use super::layout::is_group;
+use super::numbers::declared_number;
 use super::positions::declaring_file;
 use super::symbols::join;
 use crate::comparison::{Comparison, Reasons, TooComplex, add};

@@ -5,26 +5,20 @@
 //! | fields such as `id` and `_id`, a value in two enums, a oneof with a field's name | the later name has a suffix |
 //! | a proto3 enum that does not begin with 0 | 0 is moved to the front, or added with a suffix as its whole name |
 //! | two values of an enum with one number | `allow_alias` is set |
-//! | a field with a reserved number | the ends of the range are swapped, so that it is empty |
-//! | a field number from 19,000 to 19,999 | the number is raised, and the JSON name has a mark |
+//! | a number that is reserved, or in an extension range | see [`numbers`] |
 
-use std::collections::{BTreeSet, HashSet};
-use std::ops::Range;
+use std::collections::HashSet;
 
-use prost_reflect::prost_types::{EnumValueDescriptorProto, FieldDescriptorProto};
+use prost_reflect::prost_types::EnumValueDescriptorProto;
 use prost_reflect::{DynamicMessage, ReflectMessage, Value};
 
 use super::elements::{children, list, number_of, text_of, walk};
+use super::numbers;
 use super::symbols::{camel_case, join};
 use super::undefined::UndefinedOptions;
 
 /// Begins a suffix. No name in a `.proto` file has it.
 const SUFFIX: char = '\u{1}';
-/// The field numbers that `protoc` keeps for itself.
-const INTERNAL_NUMBERS: Range<i32> = 19_000..20_000;
-const RAISED_BY: i32 = 536_123_000;
-/// Ends the JSON name of a field whose number is raised.
-pub(super) const RAISED_MARK: &str = "\u{1}raised";
 
 /// The names of the files that are linked so far.
 #[derive(Default)]
@@ -39,16 +33,9 @@ pub(super) fn declared(name: &str) -> &str {
     name.split(SUFFIX).next().unwrap_or(name)
 }
 
-/// Returns the number of a linked field as the schema declares it.
-pub(super) fn declared_number(field: &FieldDescriptorProto) -> i32 {
-    lowered(field.number(), field.json_name()).unwrap_or(field.number())
-}
-
 /// Gives an element its declared names, numbers and ranges again.
 pub(super) fn reveal(element: &mut DynamicMessage) {
-    if let Some(number) = lowered(number_of(element, "number"), &text_of(element, "json_name")) {
-        element.set_field_by_name("number", Value::I32(number));
-    }
+    numbers::reveal(element);
     for field in ["name", "json_name"] {
         if let Some((name, _)) = text_of(element, field).split_once(SUFFIX) {
             element.set_field_by_name(field, Value::String(name.to_owned()));
@@ -57,7 +44,6 @@ pub(super) fn reveal(element: &mut DynamicMessage) {
     if let Some(values) = list(element, "value") {
         values.retain(|value| value.as_message().is_some_and(|value| !declared(&text_of(value, "name")).is_empty()));
     }
-    swap_ranges(element, |start, end| start > end);
 }
 
 impl Conflicts {
@@ -69,6 +55,7 @@ impl Conflicts {
                 self.full_names.extend(children(element, field).map(|child| join(scope, &text_of(child, "name"))));
             }
             self.fields(element, is_proto3);
+            numbers::hide(element);
             self.rename_taken(element, "oneof_decl", scope);
             for enumeration in children(element, "enum_type") {
                 let renamed = self.rename_taken(enumeration, "value", scope);
@@ -97,11 +84,6 @@ impl Conflicts {
             if !json_names.insert(json_name.clone()) {
                 json_name = self.suffixed(&json_name);
             }
-            let number = number_of(field, "number");
-            if INTERNAL_NUMBERS.contains(&number) {
-                field.set_field_by_name("number", Value::I32(number + RAISED_BY));
-                json_name += RAISED_MARK;
-            }
             field.set_field_by_name("json_name", Value::String(json_name));
             if is_proto3
                 && names.insert(name.clone())
@@ -110,8 +92,6 @@ impl Conflicts {
                 field.set_field_by_name("name", Value::String(self.suffixed(&name)));
             }
         }
-        let numbers: BTreeSet<_> = children(message, "field").map(|field| number_of(field, "number")).collect();
-        swap_ranges(message, |start, end| start < end && numbers.range(start..end).next().is_some());
     }
 
     /// Returns the names that it has changed. One that the list has twice stays an error.
@@ -147,19 +127,5 @@ impl Conflicts {
     fn suffixed(&mut self, name: &str) -> String {
         self.suffixes += 1;
         format!("{name}{SUFFIX}{}", self.suffixes)
-    }
-}
-
-fn lowered(number: i32, json_name: &str) -> Option<i32> {
-    number.checked_sub(RAISED_BY).filter(|number| INTERNAL_NUMBERS.contains(number) && json_name.ends_with(RAISED_MARK))
-}
-
-fn swap_ranges(message: &mut DynamicMessage, is_chosen: impl Fn(i32, i32) -> bool) {
-    for range in children(message, "reserved_range") {
-        let (start, end) = (number_of(range, "start"), number_of(range, "end"));
-        if is_chosen(start, end) {
-            range.set_field_by_name("start", Value::I32(end));
-            range.set_field_by_name("end", Value::I32(start));
-        }
     }
 }

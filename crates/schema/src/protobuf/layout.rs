@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, Syntax};
 
-use super::conflicts::{RAISED_MARK, declared, declared_number};
+use super::conflicts::declared;
+use super::numbers::{RAISED_MARK, declared_number};
 
 pub(super) type MessageId = usize;
 

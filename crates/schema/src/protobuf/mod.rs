@@ -13,6 +13,7 @@ mod elements;
 mod encode;
 mod indexes;
 mod layout;
+mod numbers;
 mod options;
 mod positions;
 mod print;
@@ -132,7 +133,9 @@ impl Protobuf {
         let Some(mut file) = elements::decode_file(&bytes) else { return BASE64_STANDARD.encode(bytes) };
         let implicit = &self.compiled.implicit[self.compiled.file.name()];
         elements::walk(&mut file, &mut |element, path, _| {
-            conflicts::reveal(element);
+            if self.compiled.is_adapted {
+                conflicts::reveal(element);
+            }
             // The libraries of clients refuse features outside an edition.
             elements::options_of(element).into_iter().for_each(|options| options.clear_field_by_name("features"));
             let (field, number) = MESSAGE_LISTS[usize::from(!path.is_empty())];

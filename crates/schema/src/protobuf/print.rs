@@ -16,7 +16,8 @@ use prost_reflect::{
 use super::assignment::Assignment;
 use super::builtin::CONFLUENT_META;
 use super::compile::Compiled;
-use super::conflicts::{declared, declared_number};
+use super::conflicts::declared;
+use super::numbers::{declared_extensions, declared_number};
 use super::options::{assignments, bracketed, quoted};
 use super::symbols::{Symbols, camel_case};
 use super::tokens::Tokens;
@@ -206,8 +207,8 @@ impl Printer<'_> {
         let reserved =
             reserved.map(|(start, end)| if is_adapted && start > end { (end, start - 1) } else { (start, end - 1) });
         let reserved = self.reserved(reserved.collect(), &proto.reserved_name, FIELD_NUMBER_MAX);
-        let ranges = proto.extension_range.iter().map(|range| (range.start().into(), i64::from(range.end()) - 1));
-        let ranges = self.ranges("extensions", ranges.filter(|_| self.has_extensions).collect(), FIELD_NUMBER_MAX);
+        let ranges = if self.has_extensions { declared_extensions(proto, is_adapted) } else { Vec::new() };
+        let ranges = self.ranges("extensions", ranges, FIELD_NUMBER_MAX);
         let options = self.statements(proto.options.as_ref().map(|_| message.options()), name, message.path());
         let extends = self.extends(&extensions, &mut scope);
         block([reserved, options, plain, oneofs, ranges, extends, self.types(&mut scope, message.child_enums())])
@@ -303,7 +304,10 @@ impl Printer<'_> {
             let default = proto.value.first().map(|value| value.number()).filter(|_| stays);
             values.sort_by_key(|value| (Some(value.number()) != default, value.number(), value.name().to_owned()));
         }
-        let reserved = proto.reserved_range.iter().map(|range| (range.start().into(), range.end().into()));
+        let reserved = proto.reserved_range.iter().map(|range| (i64::from(range.start()), i64::from(range.end())));
+        let is_adapted = self.compiled.is_adapted;
+        let reserved =
+            reserved.map(|(start, end)| if is_adapted && start > end { (end + 1, start) } else { (start, end) });
         let mut out = self.reserved(reserved.collect(), &proto.reserved_name, i32::MAX.into());
         out += &self.statements(proto.options.as_ref().map(|_| enumeration.options()), scope, enumeration.path());
         for value in values.iter().filter(|value| !declared(value.name()).is_empty()) {

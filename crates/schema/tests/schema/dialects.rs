@@ -129,3 +129,31 @@ fn a_field_may_have_a_number_that_protoc_keeps_for_itself() {
     assert_eq!(parse(Protobuf, &schema.serialized().unwrap()).text(), schema.text());
     assert_ne!(kinds(&schema, &parse(Protobuf, &proto3("message M { string a_a = 19000; }"))), "");
 }
+
+#[test]
+fn extensions_and_ranges_that_only_java_allows_keep_their_numbers() {
+    let extension = |number| format!("extend M {{ optional int32 e_e = {number}; }}");
+    let option = "import 'google/protobuf/descriptor.proto'; extend google.protobuf.MessageOptions { optional int32 o = 19001; }";
+    for (inside, outside, printed) in [
+        ("extensions 100 to max;", extension(19_000), "e_e = 19000;"),
+        ("extensions 5, 19000 to 19999;", extension(19_999), "e_e = 19999;"),
+        ("extensions 19500; reserved 20000 to max;", extension(19_500), "e_e = 19500;"),
+        ("extensions 1 to 9;", extension(2), "e_e = 2;"),
+        ("extensions 20000 to max; optional int32 b = 19000;", extension(20_000), "e_e = 20000;"),
+        ("option (o) = 5;", option.to_owned(), "o = 19001;"),
+        ("", "enum E { A = 0; B = 1; reserved -3 to 0, 1, 7 to max; }".to_owned(), "reserved -3 to 0, 1, 7 to max;"),
+    ] {
+        let schema = stable(&format!("syntax = 'proto2'; {outside} message M {{ optional int32 a = 1; {inside} }}"));
+        let mut statements = inside.split_inclusive(';').map(str::trim).chain([printed]);
+        assert!(statements.all(|statement| schema.text().contains(statement)), "{}", schema.text());
+        assert!(schema.needs_level_10());
+        converts(&schema, "{'a':1}", &[0, 8, 1]);
+        let serialized = schema.serialized().unwrap();
+        assert_eq!(parse(Protobuf, &serialized).text(), schema.text());
+        let has_option =
+            BASE64_STANDARD.decode(serialized).unwrap().windows(4).any(|bytes| bytes == [0xc8, 0xa3, 9, 5]);
+        assert_eq!(has_option, outside == option);
+    }
+    let cause = refusal(Protobuf, &format!("message M {{ extensions 100 to 200; }} {}", extension(19_000)));
+    assert!(cause.contains("'19000' as an extension number"), "{cause}");
+}
