@@ -23,6 +23,11 @@ pub(crate) fn skip_ids(state: &State, random: u32) -> Vec<Change> {
     contexts.into_iter().map(raise).collect()
 }
 
+/// Only a gap gives the global context a highest id.
+pub(crate) fn has_gap(state: &State) -> bool {
+    state.highest_id(&GLOBAL_CONTEXT.into()) > 0
+}
+
 /// Returns the id after which a context continues. The global context has no schemas; its highest id applies to all.
 pub(crate) fn last_taken_id(state: &State, context: &Arc<str>) -> i32 {
     state.highest_id(context).max(state.highest_id(&GLOBAL_CONTEXT.into()))

@@ -76,6 +76,11 @@ impl Registry {
         crate::gap::skip_ids(&self.state, random).iter().map(Change::encode).collect()
     }
 
+    /// Returns whether records of [`skip_ids`](Self::skip_ids) were ever applied.
+    pub fn has_gap(&self) -> bool {
+        crate::gap::has_gap(&self.state)
+    }
+
     /// Answers the lookup of a known id or GUID, which needs no leader and no further record. Returns `None` for all other
     /// requests.
     pub fn handle_known_id(&self, request: &Request, rights: Rights) -> Option<Response> {

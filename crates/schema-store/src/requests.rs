@@ -154,7 +154,7 @@ impl SchemaStore {
                     }
                     match position {
                         None => self.create_topic(deadline).await?,
-                        Some(position) if !has_skipped && self.may_lack_ids(position) => {
+                        Some(position) if !has_skipped && self.needs_gap(position).await => {
                             has_skipped = self.skip_ids(position, deadline).await?;
                         }
                         Some(position) if self.append(position, &records, false, deadline, effect).await? => {
@@ -229,6 +229,13 @@ impl SchemaStore {
         Ok(())
     }
 
+    /// One gap serves all restores of other topics: the ids after it are random, unlike those of another registry.
+    async fn needs_gap(&self, position: Position) -> bool {
+        let has_restored_records = self.0.handles.metadata.image().has_restored_records();
+        self.may_lack_ids(position)
+            || (has_restored_records && self.with_copy(|copy| copy.registry.has_gap()).await != Some(true))
+    }
+
     fn may_lack_ids(&self, position: Position) -> bool {
         self.0.handles.metadata.image().may_lack_schema_ids(position.last_epoch)
     }
@@ -240,7 +247,7 @@ impl SchemaStore {
         let Some(records) = decide.await.flatten() else { return Ok(false) };
         let is_appended = self.append(position, &records, true, deadline, &mut Effect::None).await?;
         if is_appended {
-            info!("new schema ids continue after a gap: __schemas is a copy, which may lack ids that records carry");
+            info!("new schema ids continue after a gap: records may carry ids that __schemas lacks");
         }
         Ok(is_appended)
     }

@@ -3,11 +3,13 @@
 import shutil
 
 from harness import commands, wire
+from harness.backups import Backups, destroy
 from harness.context import equal, eventually
 from harness.links import linked, wait_until_equal
 from harness.members import ElasticCluster
 from harness.registry import breadth, case
 from harness.schema_registry import TOPIC, Registry, avro, produce
+from harness.store import Directory
 
 from cases.dynamic_configs import call
 from cases.links import OWN
@@ -47,6 +49,27 @@ def a_failover_without_the_registry_reuses_no_schema_id(cx):
     east, west = linked(cx)
     wait_until_equal(east, west, east.topic())
     check_gap(west.broker, fail_over_behind(east, west))
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_without_the_registry_reuses_no_schema_id(cx):
+    node, backups, topic = cx.broker, Backups(cx, Directory(cx)), cx.topic()
+    register(node, "First")
+    lost = register(node, "Lost")
+    backups("create", "--skip", "schemas")
+    assert "other schemas" not in backups.run("restore", topic, "--prefix", "own.").error
+    for has_registry in False, True:
+        destroy(cx, [node])
+        node.start()
+        if has_registry:
+            equal(register(node, "Earlier"), 1)
+        equal("can name other schemas" in backups.run("restore").error, has_registry)
+        node.stop()
+        highest = check_gap(node.start(), lost)
+        backups("restore", "--prefix", "again.")
+        equal(register(node, "Later"), highest + 1, "one gap serves all restores")
+    Registry(node)("PUT", "/mode/Lost", {"mode": "IMPORT"})
+    equal(Registry(node).register("Lost", avro("Lost", "a"), id=lost, version=1), lost)
 
 
 @case(fresh=True, only_chronik=True)

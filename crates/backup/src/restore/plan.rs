@@ -56,6 +56,14 @@ pub(super) async fn make(
     let is_named = options.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
     if let Some(saved) = registry.filter(|_| is_named || options.restores(Part::Schemas)) {
         contents.topics.extend(schemas::plan(cluster, &summary, saved, is_named, observer).await?);
+    } else if metadata.cluster_id.as_deref() != Some(&*summary.cluster_id)
+        && metadata.topics.get(SCHEMAS_TOPIC).is_some_and(|topic| topic.is_internal)
+    {
+        observer.remark(
+            "warning: the backup is of another cluster, and its schemas are not restored. Unless the schema registry of this \
+             cluster is a copy of the old one, ids in the restored records can name other schemas: compare the two before \
+             consumers start",
+        );
     }
     for topic in &mut contents.topics {
         topic.replication_factor = options.replication_factor.unwrap_or(topic.replication_factor.min(nodes));

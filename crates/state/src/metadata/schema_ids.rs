@@ -7,13 +7,28 @@ use alloc::vec::Vec;
 use crate::backup::RESTORE_CONFIG;
 use crate::ids::{LeaderEpoch, LogId};
 use crate::link::Phase;
+use crate::metadata::configs::ConfigMap;
 use crate::metadata::elect::Edit;
-use crate::metadata::record::Record;
+use crate::metadata::record::{FeatureLevelRecord, Record};
 use crate::metadata::schemas::SCHEMAS_TOPIC;
 use crate::metadata::succession::EPOCHS_EACH;
 use crate::metadata::{Controller, Image};
 
+/// A feature that clients do not see. It is 1 from the first restore on. Earlier versions store and ignore it.
+const RESTORED: &str = "restored.records";
+
 impl Image {
+    /// Returns whether a restore has ever created a topic. Its records may carry the ids of another registry.
+    pub fn has_restored_records(&self) -> bool {
+        self.feature_level(RESTORED) > 0
+    }
+
+    /// Returns the record that marks the cluster, if a new topic with these `configs` belongs to its first restore.
+    pub(super) fn mark_first_restore(&self, configs: &ConfigMap) -> Option<Record> {
+        let is_first = configs.contains_key(RESTORE_CONFIG) && !self.has_restored_records();
+        is_first.then(|| Record::FeatureLevel(FeatureLevelRecord { name: RESTORED.into(), level: 1 }))
+    }
+
     /// Returns whether ids may have been given after the last record of the registry's topic. `last_epoch` is the leader
     /// epoch of that record, or −1 without records.
     pub fn may_lack_schema_ids(&self, last_epoch: LeaderEpoch) -> bool {
