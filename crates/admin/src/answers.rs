@@ -45,10 +45,12 @@ pub(crate) fn is_unavailable(report: &ClusterReport) -> bool {
 #[derive(Serialize)]
 pub(crate) struct Cluster<'a> {
     verdict: &'static str,
+    /// `cluster` if the verdict covers every part, else `node`.
+    verdict_scope: &'static str,
+    not_examined: &'a [&'static str],
     problems: Vec<ProblemOf<'a>>,
     cluster_id: &'a str,
     answered_by: i32,
-    not_examined: &'a [&'static str],
     version: &'static str,
     chronik_version: i16,
     metadata: Metadata,
@@ -136,10 +138,11 @@ impl<'a> Cluster<'a> {
         let counts = &health.counts;
         Cluster {
             verdict: health.verdict.as_str(),
+            verdict_scope: if report.not_examined.is_empty() { "cluster" } else { "node" },
+            not_examined: &report.not_examined,
             problems: health.problems.iter().map(ProblemOf::of).collect(),
             cluster_id: &report.cluster_id,
             answered_by: report.answered_by,
-            not_examined: &report.not_examined,
             version: VERSION,
             chronik_version: report.chronik_version,
             metadata: Metadata {

@@ -27,6 +27,8 @@ pub struct TransferOptions {
 pub struct CreateOptions {
     /// Reuses no chunk of an earlier backup.
     pub full: bool,
+    /// Reads each chunk before it is reused. By default only in a directory, which has no checksums and no fees.
+    pub verify_reused: Option<bool>,
     pub transfer: TransferOptions,
 }
 

@@ -27,14 +27,19 @@ pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
         return Exit::Configuration;
     }
     directories().for_each(|directory| print::problems(file_modes::exposed(directory).as_slice()));
-    let untried = untried(&loaded, online);
-    let verdict = if untried.is_some() { "valid as far as tried" } else { "valid" };
-    let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note(&loaded), untried];
+    let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note(&loaded)];
     notes.iter().flatten().for_each(|note| print::remark(note));
-    print::out(&format!("configuration {verdict}: {}\n", print::source(&loaded)));
-    if !online {
-        return Exit::Done;
+    let exit = if online { try_services(&loaded, sources) } else { Exit::Done };
+    if exit == Exit::Done {
+        // Scripts look for the beginning of this line.
+        let limit = untried(&loaded, online).unwrap_or_default();
+        print::out(&format!("configuration valid: {}{limit}\n", print::source(&loaded)));
     }
+    exit
+}
+
+/// Tries the object store and the source of each link, and returns the first failure.
+fn try_services(loaded: &LoadedConfig, sources: Vec<Settings>) -> Exit {
     let of_store = store::check_online(loaded.node.tier.store.as_ref());
     let of_links = loaded.node.links.iter().zip(sources).map(|(link, source)| try_source(&link.name, source));
     of_links.fold(of_store, |first, next| if first == Exit::Done { next } else { first })
@@ -55,7 +60,7 @@ fn untried(loaded: &LoadedConfig, online: bool) -> Option<String> {
         (node.cluster.as_ref().is_some_and(|cluster| cluster.discovery.is_some()), "the discovery of other nodes"),
     ];
     let parts: Vec<&str> = parts.into_iter().filter_map(|(is_untried, part)| is_untried.then_some(part)).collect();
-    (!parts.is_empty()).then(|| format!("note: not tried: {}", parts.join(", ")))
+    (!parts.is_empty()).then(|| format!(", as far as tried; not tried: {}", parts.join(", ")))
 }
 
 fn try_source(link: &str, source: Settings) -> Exit {

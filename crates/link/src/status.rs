@@ -10,6 +10,7 @@ use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::config::links::LinkConfig;
+use chronik_state::health::Health;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::link::{Finding, Mirror, Phase, Selection};
 use chronik_state::metadata::{Controller, Decision, Image, MetadataError, Topic};
@@ -116,6 +117,11 @@ impl Links {
             }
         }
         report
+    }
+
+    /// Adds the problems of links and mirrors that this node sees.
+    pub fn examine(&self, health: &mut Health) {
+        chronik_operations::status::links::add_own_troubles(health, self.report(&|_| true));
     }
 
     fn topic_state(&self, image: &Image, topic: &Topic, mirror: &Mirror) -> TopicState {

@@ -9,6 +9,7 @@ use chronik_controller::cluster::disk::DiskState;
 use chronik_controller::control::members::report;
 use chronik_controller::metadata::Metadata;
 use chronik_controller::versions::Versions;
+use chronik_link::Links;
 use chronik_log::Storage;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::replication::Replication;
@@ -38,6 +39,7 @@ pub(crate) struct ClusterReporter {
     pub(crate) replication: Arc<Replication>,
     pub(crate) tier: Arc<TierManager>,
     pub(crate) schemas: SchemaStore,
+    pub(crate) links: Arc<Links>,
 }
 
 /// One node's view of its cluster.
@@ -145,7 +147,7 @@ pub(crate) fn lost_nodes(reporter: &ClusterReporter) -> Option<Vec<BrokerId>> {
     Some(nodes(reporter, &reporter.metadata.image()).into_iter().filter(is_lost).map(|node| node.id).collect())
 }
 
-/// The verdict upon what the node knows.
+/// The verdict upon what the node knows, without the links, which have metrics of their own.
 pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     let mut examination = Examination::new(metadata_leader(reporter), nodes(reporter, image)).leaderless_for(leaderless_ms(reporter));
     if reporter.config.follows() {
@@ -284,7 +286,8 @@ fn state(broker: &BrokerRecord) -> NodeState {
 /// All that the node knows.
 pub(crate) fn report(reporter: &ClusterReporter) -> ClusterReport {
     let image = reporter.metadata.image();
-    let health = health(reporter, &image);
+    let mut health = health(reporter, &image);
+    reporter.links.examine(&mut health);
     let lags = lags(reporter);
     let nodes = health.nodes.iter().map(|health| {
         let broker = image.broker(health.id);
@@ -313,15 +316,14 @@ pub(crate) fn report(reporter: &ClusterReporter) -> ClusterReport {
         chronik_version: image.chronik_version(),
         leaderless_ms: leaderless_ms(reporter),
         nodes: nodes.collect(),
-        not_examined: not_examined(reporter, &image),
+        not_examined: not_examined(&image),
         health,
     }
 }
 
-fn not_examined(reporter: &ClusterReporter, image: &Image) -> Vec<&'static str> {
-    let others = "damaged records, connections, tiering and schema registries of other nodes";
-    let links = (!reporter.config.links.is_empty()).then_some("links");
-    (image.brokers().count() > 1).then_some(others).into_iter().chain(links).collect()
+fn not_examined(image: &Image) -> Vec<&'static str> {
+    let others = "damaged records, connections, tiering, links and schema registries of other nodes";
+    (image.brokers().count() > 1).then_some(others).into_iter().collect()
 }
 
 fn own(reporter: &ClusterReporter) -> OwnReport {

@@ -1,18 +1,23 @@
 """A lag, a count or an exit code is true, or says that it is unknown."""
 
 import pathlib
+import shutil
 
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewTopic
 from harness import commands, http, transactions
 from harness.api import Api
+from harness.backups import MIB, Backups, fill
 from harness.context import equal, eventually
 from harness.groups import OFFSETS_TOPIC
+from harness.links import linked, wait_until_equal
 from harness.registry import breadth, case
 from harness.security import start_secured
+from harness.store import S3, Directory
 
 from cases.backup_access import run_as
 from cases.cluster_handover import move, reasons
+from cases.links import OWN
 
 INCOMPLETE = 11
 ONE_COORDINATOR = {"offsets.topic.num.partitions": "1"}
@@ -54,6 +59,7 @@ def a_sum_is_unknown_while_a_partition_is_offline(cx):
     move(cx, [OFFSETS_TOPIC], str(coordinator.node_id))
     lost, left = cx.cluster.others(coordinator)
     assert "of other nodes" in Api(coordinator).get("/cluster")["not_examined"][0]
+    equal(Api(coordinator).get("/cluster")["verdict_scope"], "node")
     lost.stop()
     client = Api(coordinator)
     eventually(lambda: client.get(f"/topics/{topic}")["offline_partitions"] == 1, "a partition is offline")
@@ -115,8 +121,49 @@ def config_check_does_not_vouch_for_a_store_that_it_has_not_tried(cx):
     store, path = cx.directory / "store", cx.directory / "tiered.toml"
     store.mkdir(parents=True)
     path.write_text(f'[tier]\nurl = "file://{store}"\n')
-    for flags, verdict in ([], "valid as far as tried:"), (["--online"], "valid:"):
-        assert verdict in commands.run(cx, "config", "check", "-c", path, *flags, bootstrap=False).out
+
+    def verdicts(*flags, code=0):
+        out = commands.run(cx, "config", "check", "-c", path, *flags, code=code, bootstrap=False).out
+        return [line.partition(", as far as tried; ")[2] for line in out.splitlines() if line.startswith("configuration valid: ")]
+
+    equal(verdicts(), ["not tried: the object store (use --online)"])
+    equal(verdicts("--online"), [""])
+    shutil.rmtree(store)
+    equal(verdicts("--online", code=None), [])
+
+
+@case(**OWN)
+def clusterz_examines_the_links(cx):
+    east, west = linked(cx)
+    wait_until_equal(east, west, east.topic())
+
+    def view():
+        status, found = http.document(west.broker, "/clusterz")
+        equal((status, found["verdict_scope"], found["not_examined"]), (200, "cluster", []))
+        return found["verdict"], any(problem["code"] == "LINK_TROUBLE" for problem in found["problems"])
+
+    eventually(lambda: view() == ("HEALTHY", False), "a working link is healthy", 60)
+    east.kill()
+    eventually(lambda: view() == ("DEGRADED", True), "the lost source is reported", 60)
+
+
+@case(fresh=True, only_chronik=True)
+def a_backup_replaces_a_damaged_chunk_or_says_that_it_has_not_read_it(cx):
+    topic = cx.topic()
+    fill(cx, topic, 1)
+    for store, reading, trusting in (Directory(cx), [], ["--verify-reused=false"]), (S3(cx), ["--verify-reused"], []):
+        backups = Backups(cx, store)
+        assert "not read" not in backups.run("create", *trusting).out
+        assert backups("create", "--dry-run", *reading)["download_bytes"] > MIB
+        assert backups("create", *reading)["upload_bytes"] < MIB
+        [chunk] = backups.chunks()
+        store.write(chunk, b"\1" + store.read(chunk)[1:])
+        assert "created, reused chunks not read" in backups.run("create", *trusting).out
+        unread = backups("create", *trusting)
+        equal((unread["result"], unread["unchecked_bytes"]), ("created", unread["size_bytes"]))
+        ended = backups.run("create", *reading)
+        assert chunk in ended.error and "not read" not in ended.out, ended
+        equal(backups("verify")["result"], "intact")
 
 
 def spread_topic(cx):

@@ -3,7 +3,10 @@
 use bytes::Bytes;
 use chronik_operations::samples::Sample;
 use chronik_state::backup::{end_of_backup, reusable_chunks};
-use chronik_tier::backup::{CHUNK_BYTES, Chunk, ChunkWriter, Inventory, LastBatch, Partition, Repository, Topic};
+use chronik_tier::backup::{
+    BackupError, CHUNK_BYTES, Chunk, ChunkWriter, Inventory, LastBatch, Partition, Repository, Topic,
+};
+use chronik_units::text::harmless;
 
 use super::identity;
 use super::source::{Naming, Source};
@@ -18,6 +21,8 @@ const REUSED_BYTES_MIN: u64 = 64 << 10;
 pub(super) struct Destination<'a> {
     pub(super) repository: &'a Repository,
     pub(super) inventory: Inventory,
+    /// Otherwise the right size is enough to reuse a chunk.
+    pub(super) reads_reused: bool,
     pub(super) budget: Budget,
     /// The fetches that estimate the size of a partition.
     pub(super) samples: i64,
@@ -64,6 +69,7 @@ impl<'a> PartitionCopy<'a> {
         {
             chunks.pop();
         }
+        destination.keep_intact(source, &mut chunks).await?;
         let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);
         let estimated_bytes = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
         destination.progress.revise(0, estimated_bytes);
@@ -167,8 +173,33 @@ impl Destination<'_> {
         self.inventory.get(&chunk.key(&source.topic.id, source.index)) == Some(&chunk.size_bytes)
     }
 
+    /// Ends `chunks` before the first damaged one.
+    async fn keep_intact(&self, source: Source<'_>, chunks: &mut Vec<Chunk>) -> Result<(), Error> {
+        for (index, chunk) in chunks.iter().enumerate() {
+            let _memory = self.budget.for_chunk(chunk.size_bytes).await;
+            if let Some(damage) = self.find_damage(source, chunk).await? {
+                self.observer.remark(&harmless(&format!(
+                    "warning: {damage}; its records are copied again. Check the earlier backups with `backup verify`"
+                )));
+                chunks.truncate(index);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn find_damage(&self, source: Source<'_>, chunk: &Chunk) -> Result<Option<BackupError>, Error> {
+        if !self.reads_reused {
+            return Ok(None);
+        }
+        match self.repository.read_chunk(&chunk.key(&source.topic.id, source.index), chunk).await {
+            Err(BackupError::Store(error)) => Err(error.into()),
+            result => Ok(result.err()),
+        }
+    }
+
     async fn write(&self, source: Source<'_>, chunk: &Chunk, bytes: Bytes) -> Result<(), Error> {
-        if !self.has(source, chunk) {
+        if !self.has(source, chunk) || self.find_damage(source, chunk).await?.is_some() {
             self.repository.write_chunk(&chunk.key(&source.topic.id, source.index), bytes).await?;
         }
         self.progress.advance(chunk.size_bytes);

@@ -27,10 +27,10 @@ use source::{Naming, Source};
 
 /// The result of [`run`].
 pub enum Outcome {
-    /// `reused_bytes` were in the store already, and were not read.
-    Created { manifest: Manifest, reused_bytes: u64 },
+    /// `unchecked_bytes` were in the store already, and were not read.
+    Created { manifest: Manifest, unchecked_bytes: u64 },
     /// The estimate of a dry run, without the requests for the lease. The manifest has no chunks.
-    Planned { manifest: Manifest, puts: u64, upload_bytes: u64, lists: u64 },
+    Planned { manifest: Manifest, puts: u64, upload_bytes: u64, lists: u64, gets: u64, download_bytes: u64 },
 }
 
 /// Backs up the cluster under a lease on the store.
@@ -60,7 +60,10 @@ async fn create(
     let (topics, parallel) = (manifest.contents.topics.clone(), budget.parallel);
     // Each sample of a tiered partition costs a request to the store, and only a dry run has to be exact.
     let samples = if options.transfer.dry_run { 4 } else { 1 };
-    let destination = Destination { repository, inventory, budget, samples, progress: Progress::default(), observer };
+    let verifies = options.verify_reused.unwrap_or_else(|| repository.store.url().starts_with("file:"));
+    let reads_reused = verifies && !options.transfer.dry_run;
+    let destination =
+        Destination { repository, inventory, reads_reused, budget, samples, progress: Progress::default(), observer };
     let with_id = if serves(cluster, ApiKey::Fetch, FETCH_BY_ID).await? { Naming::Id } else { Naming::Name };
     let cluster_id = manifest.summary.cluster_id.clone();
     let sources = topics.iter().flat_map(|topic| {
@@ -79,7 +82,9 @@ async fn create(
         let puts = 1 + sizes().map(|bytes| bytes.div_ceil(CHUNK_BYTES as u64)).sum::<u64>();
         let upload_bytes = sizes().sum::<u64>() + manifest.encode().len() as u64;
         let lists = (destination.inventory.len() as u64 + puts).div_ceil(1000);
-        return Ok(Outcome::Planned { manifest, puts, upload_bytes, lists });
+        let reads = || copies.iter().flatten().flat_map(|copy| &copy.partition.chunks).filter(|_| verifies);
+        let (gets, download_bytes) = (reads().count() as u64, reads().map(|chunk| chunk.size_bytes).sum());
+        return Ok(Outcome::Planned { manifest, puts, upload_bytes, lists, gets, download_bytes });
     }
 
     // A compacted topic is read to its present end. So the schemas come last, and have the id of every record in the backup.
@@ -98,10 +103,11 @@ async fn create(
     let confirmed: Vec<Option<PartitionCopy>> = checks.buffer_unordered(parallel).try_collect().await?;
     complete(&mut manifest, confirmed.into_iter().flatten().collect(), observer);
     repository.commit(&manifest).await?;
-    Ok(Outcome::Created { reused_bytes: reused_bytes(&manifest, &destination.inventory), manifest })
+    let unchecked_bytes = if verifies { 0 } else { reused_bytes(&manifest, &destination.inventory) };
+    Ok(Outcome::Created { manifest, unchecked_bytes })
 }
 
-/// Returns the size of the chunks that were in the store already. Only `verify` reads them.
+/// Returns the size of the chunks that were in the store already.
 fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
     let chunks = manifest
         .contents

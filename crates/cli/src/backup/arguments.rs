@@ -84,6 +84,9 @@ pub(crate) struct CreateArguments {
     /// Read and upload all records again, which replaces damaged objects
     #[arg(long)]
     pub(super) full: bool,
+    /// Read the chunks of earlier backups before reusing them, and replace damaged ones [default: true for a directory]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(super) verify_reused: Option<bool>,
     #[command(flatten)]
     pub(super) transfer: TransferArguments,
 }

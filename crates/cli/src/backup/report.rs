@@ -14,11 +14,17 @@ pub(super) struct Report {
     /// The requests and bytes that a dry run has left out.
     planned: Vec<(Operation, u64, u64)>,
     is_incomplete: bool,
+    has_unchecked: bool,
 }
 
 impl Report {
     pub(super) fn new(result: &str) -> Report {
-        Report { facts: vec![("result", result.into())], planned: Vec::new(), is_incomplete: false }
+        Report {
+            facts: vec![("result", result.into())],
+            planned: Vec::new(),
+            is_incomplete: false,
+            has_unchecked: false,
+        }
     }
 
     pub(super) fn with(mut self, name: &'static str, value: impl Into<Json>) -> Report {
@@ -30,6 +36,11 @@ impl Report {
     pub(super) fn with_scope(self, summary: &Summary) -> Report {
         let report = Report { is_incomplete: !summary.lacks.is_empty(), ..self };
         report.with("scope", scope(summary)).with("lacks", summary.lacks.clone())
+    }
+
+    /// Names the size of the reused chunks that were not read.
+    pub(super) fn with_unchecked(self, bytes: u64) -> Report {
+        Report { has_unchecked: bytes > 0, ..self }.with("unchecked_bytes", bytes)
     }
 
     pub(super) fn with_contents(self, contents: &Contents) -> Report {
@@ -56,6 +67,10 @@ impl Report {
         let exit = if self.is_incomplete { Exit::Incomplete } else { Exit::Done };
         if let (true, Json::String(result)) = (self.is_incomplete, &mut self.facts[0].1) {
             result.push_str(", incomplete");
+        }
+        // Scripts compare the `result` of a document, which has `unchecked_bytes` for this.
+        if let (true, Output::Table, Json::String(result)) = (self.has_unchecked, &output, &mut self.facts[0].1) {
+            result.push_str(", reused chunks not read (use --verify-reused)");
         }
         self.print(output);
         exit

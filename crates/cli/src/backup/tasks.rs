@@ -22,21 +22,28 @@ pub(super) async fn create(
     cluster: &Cluster,
     repository: &Repository,
 ) -> Result<Exit, Failure> {
-    let options = CreateOptions { full: arguments.full, transfer: arguments.transfer.options() };
+    let options = CreateOptions {
+        full: arguments.full,
+        verify_reused: arguments.verify_reused,
+        transfer: arguments.transfer.options(),
+    };
     let report = match create::run(&options, cluster, repository, &Terminal).await? {
-        Outcome::Planned { manifest, puts, upload_bytes, lists } => Report::new("would be created")
-            .with_scope(&manifest.summary)
-            .with_contents(&manifest.contents)
-            .planning_lease()
-            .planning(Operation::Put, puts, upload_bytes)
-            .planning(Operation::List, lists, 0),
-        Outcome::Created { manifest: Manifest { summary, contents }, reused_bytes } => Report::new("created")
+        Outcome::Planned { manifest, puts, upload_bytes, lists, gets, download_bytes } => {
+            Report::new("would be created")
+                .with_scope(&manifest.summary)
+                .with_contents(&manifest.contents)
+                .planning_lease()
+                .planning(Operation::Put, puts, upload_bytes)
+                .planning(Operation::Get, gets, download_bytes)
+                .planning(Operation::List, lists, 0)
+        }
+        Outcome::Created { manifest: Manifest { summary, contents }, unchecked_bytes } => Report::new("created")
             .with("backup", &*summary.id)
             .with("point", rfc3339(summary.point_ms))
             .with_scope(&summary)
             .with_contents(&contents)
             .with("size_bytes", summary.size_bytes)
-            .with("unchecked_bytes", reused_bytes),
+            .with_unchecked(unchecked_bytes),
     };
     Ok(report.conclude(arguments.transfer.common.output.output))
 }

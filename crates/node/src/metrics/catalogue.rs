@@ -73,7 +73,7 @@ const BYTES: &str = "bytes";
 const RECORDS: &str = "records";
 
 pub(crate) const HEALTH_STATUS: Metric = Metric {
-    help: "Health of the cluster as this node sees it: 0 healthy, 1 degraded, 2 unavailable.",
+    help: "Health of the cluster as this node sees it, without links: 0 healthy, 1 degraded, 2 unavailable.",
     ..gauge("chronik_cluster_health_status")
 };
 pub(crate) const NODES: Metric = Metric {

@@ -131,6 +131,7 @@ impl Node {
         controller.metadata.set_publisher(Arc::<Publisher>::downgrade(&publisher));
         kafka.authorizer.follow_stored_acls(&controller.metadata.image());
         let reporter = Arc::new(ClusterReporter {
+            links: Arc::clone(&links),
             schemas: schemas.clone(),
             config: Arc::clone(&runtime.config),
             storage: Arc::clone(&runtime.storage),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_client::links::{self, Cause, LinkQuery, LinkReport, Trouble};
+use chronik_client::links::{self, Cause, LinkQuery, LinkReport, LinkState, Trouble};
 use chronik_client::message;
 use chronik_client::messages::DescribeClusterRequest;
 use chronik_state::health::{Health, Problem, Severity, Verdict};
@@ -17,6 +17,17 @@ pub(super) async fn ask(speaker: &mut Speaker) -> Result<Option<LinkReport>, chr
     let request = message!(DescribeClusterRequest { unknown_tagged_fields: links::to_fields(&LinkQuery::default()) });
     let response = speaker.ask(2, &request).await?;
     Ok(links::from_fields(&response.unknown_tagged_fields).filter(|_| response.error_code == 0))
+}
+
+/// Adds the problems that the report of a single node shows.
+pub fn add_own_troubles(health: &mut Health, mut report: LinkReport) {
+    // Other nodes may have a link that this one lacks. The partitions that it leads report the lack themselves.
+    for name in report.topics.iter().map(|topic| &topic.source.link) {
+        if report.links.iter().all(|link| link.name != *name) {
+            report.links.push(LinkState { name: name.clone(), ..LinkState::default() });
+        }
+    }
+    add_troubles(health, &crate::links::merge(vec![report], Vec::new()));
 }
 
 /// Adds one problem for each link in trouble, and one for the topics of a link that have the same state.
@@ -96,7 +107,7 @@ fn topic_trouble(link: &str, trouble: &Trouble, topics: &[&str]) -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use chronik_client::links::{LinkState, Phase, SourceTopic, TopicState};
+    use chronik_client::links::{Phase, SourceTopic, TopicState};
     use chronik_state::health::{Examination, NodeFacts, NodeState};
 
     use super::*;

@@ -4,7 +4,7 @@ mod broker_config;
 pub mod document;
 pub mod examine;
 pub mod gather;
-mod links;
+pub mod links;
 pub mod moving;
 pub mod open_ports;
 pub mod speaker;
