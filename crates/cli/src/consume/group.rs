@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use chronik_client::consumer::{Consumer, Cursor, Isolation};
 use chronik_client::group::{HEARTBEAT, Member, Membership};
-use chronik_client::{Cluster, Topic};
-use tokio::time::{interval, timeout};
+use chronik_client::{Cluster, ClusterError, Topic};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::time::{interval, sleep, timeout};
 
 use super::arguments::ConsumeArguments;
 use super::output::{Copied, Output};
@@ -17,7 +18,7 @@ use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
 use crate::record_text::consume::decode::Decoder;
-use crate::record_text::consume::printer::Ended;
+use crate::record_text::consume::printer::{Ended, Positions};
 
 /// How often offsets are committed while records come.
 const COMMIT: Duration = Duration::from_secs(1);
@@ -85,30 +86,29 @@ impl Reader<'_> {
 
     /// Returns none when the group changes.
     async fn generation(&mut self, consumer: &mut Consumer, is_idle: bool) -> Result<Option<Ended>, Failure> {
-        let (mut heartbeat, mut commit) = (interval(HEARTBEAT), interval(COMMIT));
-        let mut held = None;
         // A member without partitions may get some when another one leaves.
         let waits = is_idle && !self.arguments.exit;
-        loop {
-            let membership = tokio::select! {
-                copied = self.output.copy(consumer, &mut held), if !waits => match copied? {
-                    Copied::All => return Ok(Some(Ended::Input)),
-                    Copied::Ended(ended) => return Ok(Some(ended)),
-                },
-                _ = heartbeat.tick() => self.member.heartbeat().await?,
-                _ = commit.tick() => self.member.commit(&self.output.positions.take()).await?,
-            };
-            match membership {
-                Membership::Stable => {}
-                Membership::Rebalance => return Ok(None),
-                Membership::Lost => {
-                    // Others have its partitions, and begin at the last commit.
-                    self.output.flush(FINISH).await;
-                    self.output.positions.take();
-                    return Ok(None);
-                }
+        let idle_max = self.arguments.timeout_ms.map(Duration::from_millis);
+        let (positions, output) = (self.output.positions.clone(), &mut self.output);
+        // Each side stops when the other drops its end. Heartbeats must not interrupt a slow search for a leader.
+        let (mut is_copying, copy_ended) = oneshot::channel::<()>();
+        let copy = async move {
+            tokio::select! {
+                copied = output.copy(consumer), if !waits => Some(copied),
+                () = sleep(idle_max.unwrap_or_default()), if waits && idle_max.is_some() => Some(Ok(Copied::All)),
+                () = is_copying.closed() => None,
             }
+        };
+        let (copied, membership) = tokio::join!(copy, stay_member(&mut self.member, &positions, copy_ended));
+        if membership? == Membership::Lost {
+            // Others have its partitions, and begin at the last commit.
+            self.output.flush(FINISH).await;
+            positions.take();
         }
+        Ok(copied.transpose()?.map(|copied| match copied {
+            Copied::All => Ended::Input,
+            Copied::Ended(ended) => ended,
+        }))
     }
 
     /// Writes what was read, and commits it.
@@ -136,6 +136,25 @@ impl Reader<'_> {
             }
         }
         Ok(ranges.into_iter().map(|(partition, range)| cursor(&committed, partition, range)).collect())
+    }
+}
+
+/// Sends heartbeats and commits until the group changes or the copy ends. A commit that has begun is completed.
+async fn stay_member(
+    member: &mut Member,
+    positions: &Positions,
+    mut copy_ended: oneshot::Receiver<()>,
+) -> Result<Membership, ClusterError> {
+    let (mut heartbeat, mut commit) = (interval(HEARTBEAT), interval(COMMIT));
+    loop {
+        let membership = tokio::select! {
+            _ = &mut copy_ended => return Ok(Membership::Stable),
+            _ = heartbeat.tick() => member.heartbeat().await?,
+            _ = commit.tick() => member.commit(&positions.take()).await?,
+        };
+        if membership != Membership::Stable || copy_ended.try_recv() == Err(TryRecvError::Closed) {
+            return Ok(membership);
+        }
     }
 }
 

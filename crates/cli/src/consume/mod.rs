@@ -69,7 +69,7 @@ async fn consume(arguments: &ConsumeArguments, session: &Session, decoder: Optio
             let is_short = ranges.values().any(|range| range.short_of.is_some());
             let mut consumer = Consumer::new(cluster, isolation, cursors(ranges));
             let mut output = Output::start(arguments, decoder)?;
-            let ended = match output.copy(&mut consumer, &mut None).await? {
+            let ended = match output.copy(&mut consumer).await? {
                 Copied::All => output.finish().await,
                 Copied::Ended(ended) => ended,
             };

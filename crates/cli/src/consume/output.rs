@@ -54,13 +54,9 @@ impl Output {
         Ok(Output { sender: Some(sender), ended, positions, file, idle_max, idle_since: None })
     }
 
-    /// Prints what `consumer` finds. May be dropped and called again: no record is lost or printed twice by that as long as
-    /// the consumer stays.
-    pub(super) async fn copy(
-        &mut self,
-        consumer: &mut Consumer,
-        held: &mut Option<Fetched>,
-    ) -> Result<Copied, ClusterError> {
+    /// Prints what `consumer` finds. When it is dropped, the consumer may be ahead of `positions`.
+    pub(super) async fn copy(&mut self, consumer: &mut Consumer) -> Result<Copied, ClusterError> {
+        let mut held: Option<Fetched> = None;
         let sender = self.sender.clone().expect("it is open until `finish`");
         let mut look = interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -83,7 +79,7 @@ impl Output {
                 ended = &mut self.ended => return Ok(Copied::Ended(ended.unwrap_or(Ended::Input))),
                 Ok(room) = sender.reserve(), if held.is_some() => room.send(Job::Print(held.take().expect("it is held"))),
                 event = consumer.next(), if held.is_none() => match event? {
-                    Some(Event::Records(fetched)) => (*held, self.idle_since) = (Some(fetched), None),
+                    Some(Event::Records(fetched)) => (held, self.idle_since) = (Some(fetched), None),
                     Some(event) => tell(&event),
                     None => return Ok(Copied::All),
                 },
