@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
-use chronik_client::{ClientError, NodeClient, Settings, To, Topics, Versions, message};
+use chronik_client::{ClientError, Cluster, ClusterError, NodeClient, Settings, To, Topics, Versions, message};
 use chronik_config::{Code, Problem};
 use clap::Parser;
 
@@ -73,10 +73,7 @@ pub(super) struct QuorumOptions {
 
 pub(super) fn quorum(options: &QuorumOptions) -> Exit {
     options.bootstrap.run(async |cluster| {
-        let partitions = vec![message!(PartitionData { partition_index: 0 })];
-        let topics = vec![message!(TopicData { topic_name: "__cluster_metadata".into(), partitions })];
-        let request = message!(DescribeQuorumRequest { topics });
-        let response = cluster.ask(To::Any, &request, Versions::new(0, 2), quorum_error).await?;
+        let response = describe_quorum(cluster).await?;
         chronik_operations::check("describe the metadata quorum", quorum_error(&response), None)?;
         let quorum = response.topics.iter().flat_map(|topic| &topic.partitions).find(|quorum| quorum.leader_id >= 0);
         let quorum = quorum.ok_or_else(|| unhealthy("the metadata quorum has no leader".to_owned()))?;
@@ -98,6 +95,13 @@ pub(super) fn quorum(options: &QuorumOptions) -> Exit {
         }
         Ok(())
     })
+}
+
+async fn describe_quorum(cluster: &Cluster) -> Result<DescribeQuorumResponse, ClusterError> {
+    let partitions = vec![message!(PartitionData { partition_index: 0 })];
+    let topics = vec![message!(TopicData { topic_name: "__cluster_metadata".into(), partitions })];
+    let request = message!(DescribeQuorumRequest { topics });
+    cluster.ask(To::Any, &request, Versions::new(0, 2), quorum_error).await
 }
 
 fn quorum_error(response: &DescribeQuorumResponse) -> i16 {
@@ -122,7 +126,7 @@ pub(super) fn kafka_ready(options: &ReadyOptions) -> Exit {
     let (began, timeout) = (Instant::now(), Duration::from_secs(options.timeout_seconds.into()));
     options.bootstrap.run_within(Some(timeout), async |cluster| {
         loop {
-            let found = cluster.metadata(Topics::None).await?.brokers.len();
+            let found = live_brokers(cluster).await?;
             if found >= options.brokers {
                 return Ok(());
             }
@@ -132,6 +136,24 @@ pub(super) fn kafka_ready(options: &ReadyOptions) -> Exit {
             tokio::time::sleep(PAUSE).await;
         }
     })
+}
+
+/// A node without a metadata leader keeps listing dead brokers. A user who may not describe the quorum asks each broker.
+async fn live_brokers(cluster: &Cluster) -> Result<usize, ClusterError> {
+    let brokers = cluster.metadata(Topics::None).await?.brokers;
+    if brokers.len() < 2 {
+        return Ok(brokers.len());
+    }
+    let response = describe_quorum(cluster).await?;
+    let has_leader = response.topics.iter().flat_map(|topic| &topic.partitions).any(|quorum| quorum.leader_id >= 0);
+    if has_leader && quorum_error(&response) == 0 {
+        return Ok(brokers.len());
+    }
+    let mut count = 0;
+    for broker in brokers.values() {
+        count += usize::from(apis_of(&broker.address(), cluster.settings()).await.is_ok());
+    }
+    Ok(count)
 }
 
 fn unhealthy(what: String) -> Failure {
