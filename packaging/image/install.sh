@@ -12,6 +12,7 @@ for tool in "${tools[@]}" cub zookeeper-server-start; do
     ln -sf chronik-server "/usr/bin/$tool"
 done
 mkdir -p /opt/kafka/bin /opt/bitnami/kafka/bin /opt/bitnami/scripts/kafka /etc/kafka/docker /etc/kafka/secrets
+install -D --mode 0644 paths /usr/libexec/chronik/paths
 for tool in "${tools[@]}" kafka-server-start kafka-storage; do
     for directory in /usr/bin /opt/kafka/bin /opt/bitnami/kafka/bin; do
         ln -sf "/usr/bin/$tool" "$directory/$tool.sh"
@@ -36,4 +37,4 @@ install --mode 0644 --owner "$user" /dev/null /zookeeper.properties
 
 # A new volume takes its owner and mode from the image. The mode admits any `user:` of a Compose file; the node's files are private.
 install --directory --mode 0777 --owner "$user" \
-    /var/lib/kafka{,/data} /bitnami{,/kafka,/kafka/data} /kafka /tmp/kafka-logs /tmp/kraft-combined-logs
+    /var/lib/kafka{,/data,-storage} /bitnami{,/kafka,/kafka/data} /kafka /tmp/kafka-logs /tmp/kraft-combined-logs

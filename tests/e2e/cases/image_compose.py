@@ -4,7 +4,7 @@ import re
 
 from harness.compose import Compose, serves_the_host
 from harness.containers import ROOT
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.engine import Engine
 from harness.registry import breadth, case
 
@@ -45,6 +45,9 @@ def three_brokers(cx):
     serves_the_host(cx, compose.engine, 10000, 10001, 10002)
     equal(compose.engine.stop("broker-0"), 0)
     equal(compose.engine.shell("broker-2", "chronik-server consume copies-3 --exit"), "first\n")
+    compose.engine.shell("broker-2", "cub kafka-ready -b localhost:10002 2 60")
+    compose.engine.pull_the_plug("broker-1")
+    eventually(lambda: compose.engine.execute("broker-2", "cub", "kafka-ready", "2", "2").returncode == 1, "a dead broker is not counted")
 
 
 @case(only_chronik=True)
@@ -73,6 +76,29 @@ def earlier_uses_of_the_image_work(cx):
 
     engine.run("node", volumes=volumes | {"/var/lib/kafka/data": engine.directory / "other"})
     equal(engine.shell("node", "kafka-topics --list --exclude-internal"), "kept\n", "a node with data keeps its directory")
+    equal(engine.stop("node"), 0)
+    assert "KafkaServer" not in engine.log("node")
+
+
+@case(only_chronik=True)
+def files_in_the_home_directory_do_not_move_the_node(cx):
+    engine = cx.use(cx.use_cluster(Engine(cx.directory, ["node"])))
+    volumes = {engine.image.volume: engine.directory / "home", "/records": engine.directory / "records"}
+    engine.run("node", {"KAFKA_LOG_DIRS": "/records"}, volumes=volumes)
+    engine.shell("node", "kafka-topics --create --topic kept; test -e /records/node.properties; touch /var/lib/chronik/{.bash_history,notes}")
+    equal(engine.stop("node"), 0)
+    engine.run("node", {"KAFKA_LOG_DIRS": "/records"}, volumes=volumes)
+    equal(engine.shell("node", "kafka-topics --list --exclude-internal"), "kept\n")
+
+
+@case(only_chronik=True)
+def properties_in_a_mounted_directory_apply(cx):
+    engine = cx.use(cx.use_cluster(Engine(cx.directory, ["node"])))
+    config = engine.directory / "config"
+    config.mkdir()
+    (config / "server.properties").write_text("num.partitions=5\n")
+    engine.run("node", volumes={"/opt/kafka/config": config})
+    assert "PartitionCount: 5" in engine.shell("node", "kafka-topics --create --topic orders; kafka-topics --describe --topic orders")
 
 
 def one_broker(cx, text, name="broker"):

@@ -7,7 +7,7 @@ import subprocess
 from harness.containers import PublishedPort
 from harness.context import equal, eventually
 from harness.engine import Engine
-from harness.registry import case
+from harness.registry import breadth, case
 
 PROBES = {
     "kafka-topics --list": "",
@@ -71,11 +71,14 @@ def records_and_groups(cx):
 @case(only_chronik=True)
 def consume_waits_for_slow_answers(cx):
     """Each answer takes longer than the time between two looks of `consume` at its output."""
-    tools = Tools(cx, {"CHRONIK_ADVERTISE": "localhost:9092"})
-    tools.output("echo first | kafka-console-producer --topic orders")
-    PublishedPort(9092, (tools.engine.addresses["kafka"], 9092), delay_s=0.3)
-    command = [os.environ["E2E_SERVER"], "consume", "orders", "--exit", "-b", "localhost:9092"]
-    equal(subprocess.check_output(command, timeout=60), b"first\n")
+    consume_slowly(cx, 0.3)
+
+
+@breadth
+@case(only_chronik=True)
+def a_group_member_waits_for_slow_answers(cx):
+    """Each answer takes longer than the time between two commits."""
+    consume_slowly(cx, 0.6, "--group", "billing")
 
 
 @case(only_chronik=True)
@@ -102,8 +105,17 @@ def health_checks_need_a_broker_and_steps_wait_for_it(cx):
     for probe, pattern in PROBES.items():
         assert re.search(pattern, engine.shell("kafka", probe)), probe
     equal(engine.execute("kafka", "cub", "kafka-ready", "2", "1").returncode, 1, "two brokers are expected")
-    refused = engine.execute("kafka", "kafka-storage", "format", "--add-scram", "SCRAM-SHA-512=[name=a,password=secret]")
-    assert refused.returncode == 1 and "secret" not in refused.stderr, refused
+    for fields in ("name=a,saltedpassword=secret", "password=secret", "name=a,password=secret;b", "name=a,password=secret,b"):
+        refused = engine.execute("kafka", "kafka-storage", "format", "--add-scram", f"SCRAM-SHA-512=[{fields}]")
+        assert refused.returncode == 1 and "secret" not in refused.stderr, refused
+
+
+def consume_slowly(cx, delay_s, *options):
+    tools = Tools(cx, {"CHRONIK_ADVERTISE": "localhost:9092"})
+    tools.output("echo first | kafka-console-producer --topic orders")
+    PublishedPort(9092, (tools.engine.addresses["kafka"], 9092), delay_s)
+    command = [os.environ["E2E_SERVER"], "consume", "orders", "--exit", "-b", "localhost:9092", "--timeout", "60s", *options]
+    equal(subprocess.check_output(command, timeout=90), b"first\n")
 
 
 class Tools:
