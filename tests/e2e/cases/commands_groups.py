@@ -148,6 +148,19 @@ def groups_of_all_coordinators(cx):
 
 
 @case(settings=share_groups.SETTINGS, only_chronik=True)
+def a_reset_creates_a_share_group_on_request(cx):
+    topic, group = cx.topic(), cx.name("group")
+    reset = "group", "reset", group, "--topic", topic, "--to", "start"
+    assert "would be a new consumer group" in run(cx, *reset, "--dry-run").err
+    assert "is a new consumer group" in run(cx, *reset).err
+    assert "is not a share group" in run(cx, *reset, "--share", code=REFUSED).err
+    run(cx, "group", "delete", group, "--yes")
+    run(cx, *reset, "--share")
+    equal(document(cx, "group", "describe", group)[0]["type"], "share")
+    equal(committed(cx, group, topic), [0])
+
+
+@case(settings=share_groups.SETTINGS, only_chronik=True)
 def a_share_group_is_described_reset_and_deleted(cx):
     group = share_groups.queue(cx, 5)
     member = share.Member(group)

@@ -103,6 +103,9 @@ pub(crate) struct ResetArguments {
     /// Topic to reset, or some of its partitions as TOPIC:0,2 (repeatable) [default: all partitions with committed offsets]
     #[arg(short, long, visible_alias = "topics", value_name = "TOPIC[:PARTITIONS]")]
     pub(crate) topic: Vec<String>,
+    /// Create a missing group as a share group, not as a consumer group
+    #[arg(long)]
+    pub(crate) share: bool,
     /// Print the new offsets, and commit nothing
     #[arg(long)]
     pub(crate) dry_run: bool,

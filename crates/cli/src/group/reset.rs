@@ -21,7 +21,11 @@ use crate::text::{counted, escaped};
 pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let target = target(arguments)?;
     let group = find(cluster, &arguments.group).await?;
-    let is_share = group.as_ref().is_some_and(|group| group.listed.kind == share::KIND);
+    let is_new = group.is_none();
+    let is_share = group.as_ref().map_or(arguments.share, |group| group.listed.kind == share::KIND);
+    if arguments.share && !is_share {
+        return Err(no_share_group(&arguments.group));
+    }
     let committed: Offsets = match group {
         Some(group) => {
             check_empty(&group)?;
@@ -48,7 +52,25 @@ pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result
         Output::Table => print::out(&table(&steps, &refused)),
         output => print::document(&json_of(arguments, &steps, &refused), output),
     }
+    if is_new && !is_share && refused.len() < steps.len() {
+        let name = escaped(&arguments.group);
+        print::remark(&match arguments.dry_run {
+            true => format!("`{name}` would be a new consumer group; for a share group, add --share"),
+            false => format!("`{name}` is a new consumer group; for a share group, delete it and repeat with --share"),
+        });
+    }
     Ok(conclude(arguments, &steps, &refused))
+}
+
+fn no_share_group(name: &str) -> Failure {
+    let name = escaped(name);
+    let problem = Problem::error(
+        Code::SafetyCheck,
+        format!("group `{name}` is not a share group; its offsets were left as they are"),
+    )
+    .why("groups of all types have one set of names")
+    .fix(format!("leave out --share, choose another name, or free this one: chronik-server group delete {name}"));
+    Failure::new(problem, Exit::Refused)
 }
 
 fn warn_of_missed(steps: &[Step]) {

@@ -1,7 +1,7 @@
 //! AlterShareGroupOffsets (key 91): sets start offsets of a share group that has no members. Version 0.
 //!
-//! The delivery counts of the partitions are discarded. A missing group is created. After the start offset −1,
-//! `share.auto.offset.reset` applies again.
+//! The delivery counts of the partitions are discarded. A missing group is created, unless all partitions are refused.
+//! After the start offset −1, `share.auto.offset.reset` applies again.
 
 use std::collections::BTreeMap;
 
@@ -38,12 +38,6 @@ async fn alter(request: &Request<'_, ShareApis>, body: &AlterShareGroupOffsetsRe
     check_enabled(request)?;
     request.check(Operation::Read, Resource::Group(&body.group_id))?;
     let (apis, group_id) = (request.apis, body.group_id.as_str());
-    let asked = apis
-        .group_coordinator
-        .ask(request.thread(), group_id, |groups, ticket, _| groups.on_alter_share_offsets(ticket, group_id));
-    let GroupReply::AlterShareOffsets(allowed) = asked.await? else { return Err(ErrorCode::UnknownServerError.into()) };
-    allowed?;
-
     let (image, mut commands, mut topics) = (apis.metadata.image(), BTreeMap::new(), Vec::new());
     for topic in &body.topics {
         let found = request.access().topic(Operation::Read, &image, &topic.topic_name).map_err(Failure::from);
@@ -61,6 +55,13 @@ async fn alter(request: &Request<'_, ShareApis>, body: &AlterShareGroupOffsetsRe
             partitions: partitions.collect()
         }));
     }
+    let has_offsets = !commands.is_empty();
+    let asked = apis.group_coordinator.ask(request.thread(), group_id, |groups, ticket, _| {
+        groups.on_alter_share_offsets(ticket, group_id, has_offsets)
+    });
+    let GroupReply::AlterShareOffsets(allowed) = asked.await? else { return Err(ErrorCode::UnknownServerError.into()) };
+    allowed?;
+
     let resets = commands.values().filter(|command| **command != Command::Delete).count();
     let entries =
         request.apis.share_coordinator.ask(request.thread(), group_id, &Query::Run(Vec::from_iter(commands))).await?;

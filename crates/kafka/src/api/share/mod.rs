@@ -89,7 +89,9 @@ fn failure(code: ErrorCode, message: &str) -> Failure {
 fn error_fields(request: &Request<'_, ShareApis>, failure: Option<&Failure>) -> (i16, Option<StrBytes>) {
     let Some(failure) = failure else { return (ErrorCode::None.code(), None) };
     request.connection.note_failure();
-    (failure.code.code(), failure.message.as_deref().map(StrBytes::from))
+    let usual = (failure.code == ErrorCode::UnknownTopicOrPartition)
+        .then_some("This server does not host this topic-partition.");
+    (failure.code.code(), failure.message.as_deref().or(usual).map(StrBytes::from))
 }
 
 /// Checks the group id and the member id of a request in a share session.

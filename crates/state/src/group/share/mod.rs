@@ -60,15 +60,17 @@ impl Groups {
         }
     }
 
-    /// The same check before AlterShareGroupOffsets, which creates a missing group.
-    pub fn on_alter_share_offsets(&mut self, ticket: Ticket, group_id: &str) -> Effects {
+    /// The same check before AlterShareGroupOffsets, which creates a missing group if it `has_offsets` to store.
+    pub fn on_alter_share_offsets(&mut self, ticket: Ticket, group_id: &str, has_offsets: bool) -> Effects {
         let mut effects = Effects::default();
         let result = if group_id.is_empty() {
             Err(GroupError::InvalidGroupId.into())
         } else if self.groups.contains_key(group_id) {
             self.check_share_group_empty(group_id)
         } else {
-            effects.apply(of_group(group_id, vec![ShareRecord::Epoch(Some(GroupEpoch::default()))]));
+            if has_offsets {
+                effects.apply(of_group(group_id, vec![ShareRecord::Epoch(Some(GroupEpoch::default()))]));
+            }
             Ok(())
         };
         effects.answer(ticket, Reply::AlterShareOffsets(result));
