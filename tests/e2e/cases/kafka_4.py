@@ -1,4 +1,4 @@
-"""The node answers as a Kafka 4 does: functions that are off, log levels, and the spelling of config values."""
+"""The node answers as a Kafka 4 does: functions that are off, log levels, and the spelling of configs and messages."""
 
 import signal
 
@@ -8,7 +8,7 @@ from harness.context import equal, eventually
 from harness.messages import Caller, errors, values_of
 from harness.registry import case
 
-TOPIC, LOGGER = 2, 8
+TOPIC, BROKER, LOGGER = 2, 4, 8
 SET, DELETE, APPEND, SUBTRACT = range(4)
 INVALID_CONFIG, INVALID_REQUEST = 40, 42
 TOKEN_APIS = [f"{verb}DelegationToken" for verb in ("Create", "Renew", "Expire", "Describe")]
@@ -57,6 +57,52 @@ def config_values_are_described_as_parsed(cx):
         equal(errors(caller.call("CreateTopics", body)), set(), given)
         described = eventually(lambda topic=topic: by_name(describe(caller, TOPIC, topic)), "the topic is known")
         equal(described[name], spelled, f"DescribeConfigs with {given!r}")
+
+
+@case()
+def defaults_are_described_as_kafkas(cx):
+    caller, topic = connect(cx), cx.topic(configs={"segment.ms": "900000"})
+    for kind, owner, name, expected in [
+        (TOPIC, topic, "retention.ms", ("604800000", 5, [])),
+        (TOPIC, topic, "segment.ms", ("900000", 5, ["900000"])),
+        (TOPIC, topic, "retention.bytes", ("-1", 5, ["-1"])),
+        (BROKER, "1", "ssl.engine.factory.class", (None, 8, [])),
+        (BROKER, "1", "authorizer.class.name", ("", 2, [""])),
+    ]:
+        asked = {"ResourceType": kind, "ResourceName": owner, "ConfigurationKeys": [name]}
+        (config,) = caller.call("DescribeConfigs", {"Resources": [asked], "IncludeSynonyms": True})["Results"][0]["Configs"]
+        equal((config["Value"], config["ConfigType"], values_of(config["Synonyms"], "Value")), expected, name)
+
+
+@case()
+def heartbeats_are_answered_in_kafkas_words(cx):
+    client, absent = group_client(cx), cx.name()
+    for kind, join in [
+        ("Consumer", acls.consumer_heartbeat(cx.name(), SubscribedTopicNames=[absent])),
+        ("Share", {"GroupId": cx.name(), "MemberId": "m", "SubscribedTopicNames": [absent]}),
+        ("Streams", acls.streams_heartbeat(cx.name(), SourceTopics=[absent])),
+    ]:
+        api, later = f"{kind}GroupHeartbeat", {"GroupId": join["GroupId"], "MemberId": join["MemberId"], "MemberEpoch": 77}
+        joined = client.do(api, join)
+        for body, message in [
+            (later, f"The {kind.lower()} group member has a greater member epoch (77) than the one known"),
+            (later | {"MemberId": "other"}, f"Member other is not a member of group {join['GroupId']}."),
+            (join | {"RackId": ""}, "RackId can't be empty."),
+        ]:
+            equal(client.ask(api, body)["ErrorMessage"][: len(message)], message, api)
+    assert f"Source topics {absent} are missing." in values_of(joined, "StatusDetail"), joined
+
+
+@case()
+def offsets_of_an_unknown_topic_create_no_share_group(cx):
+    client, group = group_client(cx), cx.name()
+    body = {"GroupId": group, "Topics": [{"TopicName": cx.name(), "Partitions": [{}]}]}
+    refused = client.ask("AlterShareGroupOffsets", body)
+    equal((errors(refused), values_of(refused, "ErrorMessage")[-1]), ({3}, "This server does not host this topic-partition."))
+    equal(errors(client.ask("ShareGroupDescribe", {"GroupIds": [group]})), {69})
+    body["Topics"][0]["TopicName"] = cx.topic()
+    client.do("AlterShareGroupOffsets", body)
+    equal(errors(client.ask("ShareGroupDescribe", {"GroupIds": [group]})), set())
 
 
 @case()
@@ -138,6 +184,12 @@ def a_log_level_belongs_to_one_node(cx):
 
 def connect(node):
     return Caller(wire.Connection(node.port))
+
+
+def group_client(cx):
+    client = acls.anonymous(cx)
+    client.do("FindCoordinator", {"CoordinatorKeys": ["any"]})
+    return client
 
 
 def resource(kind, name, *changes):

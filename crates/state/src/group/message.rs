@@ -1,5 +1,6 @@
 //! What is asked of a group and what it answers: Kafka's requests without their bytes and versions.
 
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
@@ -88,6 +89,21 @@ impl GroupError {
 pub struct Refusal {
     pub error: GroupError,
     pub message: String,
+}
+
+impl Refusal {
+    pub(super) fn unknown_member(group_id: &str, member_id: &str) -> Self {
+        GroupError::UnknownMemberId.because(format!("Member {member_id} is not a member of group {group_id}."))
+    }
+
+    /// `kind` is `consumer`, `share` or `streams`.
+    pub(super) fn fenced_epoch(kind: &str, sent: i32, known: i32) -> Self {
+        let relation = if sent > known { "greater" } else { "smaller" };
+        GroupError::FencedMemberEpoch.because(format!(
+            "The {kind} group member has a {relation} member epoch ({sent}) than the one known by the group coordinator \
+             ({known}). The member must abandon all its partitions and rejoin."
+        ))
+    }
 }
 
 impl From<GroupError> for Refusal {

@@ -27,7 +27,7 @@ use chronik_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
-use super::spelling::spell_as_kafka;
+use super::spelling::{spell_as_kafka, type_code};
 use super::{ConfigApis, broker_loggers};
 use crate::api::common::topics::topic_configs;
 use crate::api::configs::resources::{acl_resource, resource};
@@ -253,7 +253,7 @@ fn described_config(
         result.synonyms = config.synonyms.into_iter().map(synonym).collect();
     }
     if version >= 3 {
-        result.config_type = config.config_type.code();
+        result.config_type = type_code(config.name, config.config_type);
         result.documentation = body.include_documentation.then(|| config.documentation.into());
     }
     result

@@ -65,7 +65,7 @@ async fn serve(
         && let Err(failure) = create(request, &reply.missing_topics).await
     {
         let reason = failure.message.unwrap_or_else(|| format!("{:?}", failure.code));
-        status.detail += &format!(" They cannot be created: {reason:.1000}");
+        status.detail += &format!(". They cannot be created: {reason:.1000}");
     }
     Ok(reply)
 }
@@ -111,8 +111,8 @@ async fn create(request: &Request<'_, GroupApis>, missing: &[InternalTopic]) -> 
 }
 
 fn heartbeat(request: &Request<'_, GroupApis>, body: &StreamsGroupHeartbeatRequest) -> Result<Heartbeat, Refusal> {
-    if let Some(feature) = unsupported_feature(body) {
-        let message = format!("Streams groups do not support {feature}. Use group.protocol=classic.");
+    if let Some(reason) = unsupported_feature(body) {
+        let message = format!("{reason} Use group.protocol=classic.");
         return Err(GroupError::InvalidRequest.because(message));
     }
     let owned = match (&body.active_tasks, &body.standby_tasks, &body.warmup_tasks) {
@@ -146,12 +146,15 @@ fn heartbeat(request: &Request<'_, GroupApis>, body: &StreamsGroupHeartbeatReque
 fn unsupported_feature(body: &StreamsGroupHeartbeatRequest) -> Option<&'static str> {
     let mut subtopologies = body.topology.iter().flat_map(|topology| &topology.subtopologies);
     let features = [
-        (body.instance_id.is_some(), "static members"),
-        (body.task_offsets.is_some() || body.task_end_offsets.is_some(), "task offsets"),
-        (body.warmup_tasks.as_ref().is_some_and(|tasks| !tasks.is_empty()), "warm-up tasks"),
-        (subtopologies.any(|subtopology| !subtopology.source_topic_regex.is_empty()), "patterns as source topics"),
+        (body.instance_id.is_some(), "Static membership is not yet supported."),
+        (body.task_offsets.is_some() || body.task_end_offsets.is_some(), "TaskOffsets are not supported yet."),
+        (body.warmup_tasks.as_ref().is_some_and(|tasks| !tasks.is_empty()), "WarmupTasks are not supported yet."),
+        (
+            subtopologies.any(|subtopology| !subtopology.source_topic_regex.is_empty()),
+            "Regular expressions for source topics are not supported yet.",
+        ),
     ];
-    features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))
+    features.into_iter().find_map(|(is_used, reason)| is_used.then_some(reason))
 }
 
 fn task_lists(tasks: &[sent::TaskIds]) -> Vec<TaskList> {

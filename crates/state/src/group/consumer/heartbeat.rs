@@ -111,15 +111,15 @@ impl Draft<'_> {
     fn admit(&mut self, request: &Heartbeat) -> Result<(), Refusal> {
         let (member_id, instance_id) = (request.member_id.as_str(), request.instance_id.as_deref());
         if request.member_epoch != JOIN_EPOCH {
-            self.group.identify(member_id, instance_id)?;
+            self.group.identify(member_id, instance_id).map_err(|error| match error {
+                GroupError::UnknownMemberId => Refusal::unknown_member(&request.group_id, member_id),
+                other => Refusal::from(other),
+            })?;
             if self.group.accepts_epoch(member_id, request.member_epoch, request.owned.as_ref()) {
                 return Ok(());
             }
             let (sent, known) = (request.member_epoch, self.group.current(member_id).epoch);
-            let message = format!(
-                "The member sent the epoch {sent}, but has the epoch {known}. It must give up its partitions and join again."
-            );
-            return Err(GroupError::FencedMemberEpoch.because(message));
+            return Err(Refusal::fenced_epoch("consumer", sent, known));
         }
         let owner = instance_id.and_then(|instance_id| self.group.instances.get(instance_id));
         let Some(old_id) = owner.filter(|owner| *owner != member_id).cloned() else { return Ok(()) };

@@ -84,21 +84,21 @@ impl Heartbeat {
         let is_blank = |text: &str| text.trim().is_empty();
         let joins = self.member_epoch == JOIN_EPOCH;
         let faults = [
-            (is_blank(&self.member_id), "The member ID is empty."),
-            (is_blank(&self.group_id), "The group ID is empty."),
-            (self.instance_id.as_deref().is_some_and(is_blank), "The instance ID is empty."),
-            (self.rack_id.as_deref().is_some_and(is_blank), "The rack ID is empty."),
-            (self.member_epoch < STATIC_LEAVE_EPOCH, "The member epoch is less than -2."),
-            (
-                self.member_epoch == STATIC_LEAVE_EPOCH && self.instance_id.is_none(),
-                "The member epoch -2 needs an instance ID.",
-            ),
-            (joins && self.rebalance_timeout_ms.is_none(), "A joining member must send its rebalance timeout."),
+            (is_blank(&self.member_id), "MemberId can't be empty."),
+            (is_blank(&self.group_id), "GroupId can't be empty."),
+            (self.instance_id.as_deref().is_some_and(is_blank), "InstanceId can't be empty."),
+            (self.rack_id.as_deref().is_some_and(is_blank), "RackId can't be empty."),
+            (self.member_epoch < STATIC_LEAVE_EPOCH, "MemberEpoch is invalid."),
+            (self.member_epoch == STATIC_LEAVE_EPOCH && self.instance_id.is_none(), "InstanceId can't be null."),
+            (joins && self.rebalance_timeout_ms.is_none(), "RebalanceTimeoutMs must be provided in first request."),
             (
                 joins && self.owned.as_ref().is_none_or(|owned| !owned.is_empty()),
-                "A joining member must send an empty list of partitions.",
+                "TopicPartitions must be empty when (re-)joining.",
             ),
-            (joins && !self.has_subscription(), "A joining member must send topic names or a pattern."),
+            (
+                joins && !self.has_subscription(),
+                "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
+            ),
         ];
         if let Some((_, message)) = faults.into_iter().find(|(applies, _)| *applies) {
             return Err(GroupError::InvalidRequest.because(message));

@@ -106,11 +106,11 @@ pub(super) fn session_timer(group_id: &str, member_id: &str) -> Timer {
 fn validate(request: &ShareHeartbeat) -> Result<(), Refusal> {
     let has_no_topics = request.topics.as_ref().is_none_or(BTreeSet::is_empty);
     let faults = [
-        (request.member_id.trim().is_empty(), "The member id is empty."),
-        (request.group_id.trim().is_empty(), "The group id is empty."),
-        (request.rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()), "The rack id is empty."),
-        (request.member_epoch < LEAVING_EPOCH, "The member epoch is less than -1."),
-        (request.member_epoch == JOINING_EPOCH && has_no_topics, "A joining member must subscribe to a topic."),
+        (request.member_id.trim().is_empty(), "MemberId can't be empty."),
+        (request.group_id.trim().is_empty(), "GroupId can't be empty."),
+        (request.rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()), "RackId can't be empty."),
+        (request.member_epoch < LEAVING_EPOCH, "MemberEpoch is invalid."),
+        (request.member_epoch == JOINING_EPOCH && has_no_topics, "SubscribedTopicNames must be set in first request."),
     ];
     faults
         .iter()
@@ -129,9 +129,9 @@ impl ShareGroup {
                 Err(GroupError::GroupMaxSizeReached.because(why))
             }
             (_, JOINING_EPOCH) | (Some(_), LEAVING_EPOCH) => Ok(()),
-            (None, _) => Err(GroupError::UnknownMemberId.into()),
+            (None, _) => Err(Refusal::unknown_member(&request.group_id, &request.member_id)),
             (Some(current), epoch) if epoch == current.epoch || epoch == current.previous_epoch => Ok(()),
-            (Some(_), _) => Err(GroupError::FencedMemberEpoch.into()),
+            (Some(current), epoch) => Err(Refusal::fenced_epoch("share", epoch, current.epoch)),
         }
     }
 

@@ -78,8 +78,9 @@ impl<'a> Context<'a> {
         self.report_assignment(&before, after, owned.as_ref(), &mut decision.reply);
         self.report_endpoints((&member, after), &topology, metadata.metadata_hash, &mut decision.reply);
         if let Some(requester) = group.shutdown_by.as_ref().or(self.request.shutdown_application.then_some(id)) {
-            let detail =
-                format!("Member {requester:.255} failed and asked all instances of the application to shut down.");
+            let detail = format!(
+                "Streams group member {requester:.255} encountered a fatal error and requested a shutdown for the entire application."
+            );
             decision.status(StatusCode::ShutdownApplication, detail);
         }
         if let Some(next) = next {
@@ -93,7 +94,9 @@ impl<'a> Context<'a> {
         let size_max = self.settings.size_max;
         match self.group.current.get(&self.request.member_id) {
             Some(current) => Ok(Cow::Borrowed(current)),
-            None if self.request.member_epoch != JOIN_EPOCH => Err(GroupError::UnknownMemberId.into()),
+            None if self.request.member_epoch != JOIN_EPOCH => {
+                Err(Refusal::unknown_member(&self.request.group_id, &self.request.member_id))
+            }
             None if self.group.members.len() >= size_max => Err(GroupError::GroupMaxSizeReached
                 .because(format!("The group has {size_max} members, which is the limit group.streams.max.size."))),
             None => Ok(Cow::default()),
@@ -129,14 +132,13 @@ impl<'a> Context<'a> {
         };
         if member.topology_epoch < known.epoch {
             let detail = format!(
-                "The group runs topology epoch {}, this member {}. Update it.",
-                known.epoch, member.topology_epoch
+                "The member's topology epoch {} is behind the group's topology epoch {}.",
+                member.topology_epoch, known.epoch
             );
             decision.status(StatusCode::StaleTopology, detail);
         } else if sent.is_some_and(|sent| sent != *known) {
-            return Err(GroupError::InvalidRequest.because(
-                "The topology differs from that of the group, which cannot change. Delete the group or use a new application.id.",
-            ));
+            return Err(GroupError::InvalidRequest
+                .because("Topology updates are not supported yet. Delete the group or use a new application.id."));
         }
         Ok(Cow::Borrowed(known))
     }
@@ -179,11 +181,11 @@ impl<'a> Context<'a> {
         let is_recent =
             last.timestamp_ms != 0 && (0..i64::from(self.settings.assignment_interval_ms)).contains(&age_ms);
         let setting = match (self.is_delayed, is_recent) {
-            (true, _) => "streams.initial.rebalance.delay.ms",
-            (false, true) => "streams.assignment.interval.ms",
+            (true, _) => "initial rebalance delay",
+            (false, true) => "assignment interval",
             (false, false) => return true,
         };
-        decision.status(StatusCode::AssignmentDelayed, format!("The next assignment waits for {setting}."));
+        decision.status(StatusCode::AssignmentDelayed, format!("Assignment delayed due to the configured {setting}."));
         false
     }
 

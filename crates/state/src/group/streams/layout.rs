@@ -65,7 +65,7 @@ impl<'a> Layout<'a> {
         if missing.is_empty() {
             return Ok(());
         }
-        let detail = format!("Source topics do not exist: {}. Create them.", summary(missing.into_iter()));
+        let detail = format!("Source topics {} are missing.", summary(missing.into_iter()));
         Err(not_ready(StatusCode::MissingSourceTopics, detail))
     }
 
@@ -114,7 +114,7 @@ impl<'a> Layout<'a> {
             let (left, right) = (self.partitions(pair[0]), self.partitions(pair[1]));
             if left != right {
                 let detail = format!(
-                    "Joined topics need the same number of partitions, but {} has {left} and {} has {right}. Repartition one of them.",
+                    "Following topics do not have the same number of partitions: [{{{}={left}, {}={right}}}]. Repartition one of them.",
                     pair[0], pair[1]
                 );
                 return Err(not_ready(StatusCode::IncorrectlyPartitionedTopics, detail));
@@ -158,7 +158,7 @@ impl<'a> Layout<'a> {
         if missing.is_empty() {
             return Ok(());
         }
-        let detail = format!("Internal topics do not exist yet: {}.", summary(missing.keys().copied().cloned()));
+        let detail = format!("Internal topics are missing: {}", summary(missing.keys().copied().cloned()));
         let status = Status { code: StatusCode::MissingInternalTopics, detail };
         Err(LayoutError::NotReady { status, missing: missing.into_values().collect() })
     }

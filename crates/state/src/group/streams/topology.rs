@@ -137,16 +137,19 @@ impl Subtopology {
             return Err(format!("A subtopology id is longer than {SUBTOPOLOGY_ID_BYTES_MAX} bytes."));
         }
         if let Some(topic) = self.topics().find(|topic| topic_name::validate(topic).is_err()) {
-            return Err(format!("'{}' in subtopology {id} is not a valid topic name.", topic_name::beginning(topic)));
+            return Err(format!("Topic names {} are not valid topic names.", topic_name::beginning(topic)));
         }
         if let Some(topic) = self.topics().find(|topic| topic_name::is_internal(topic)) {
-            return Err(format!("Subtopology {id} uses {topic}, which belongs to the brokers."));
+            return Err(format!("Use of Kafka internal topics {topic} in a Kafka Streams topology is prohibited."));
         }
         if self.inputs().next().is_none() {
-            return Err(format!("Subtopology {id} has no source topic."));
+            return Err(format!("No source topics found for subtopology {id}"));
         }
         if let Some(topic) = self.changelog_topics.iter().find(|topic| topic.partitions != 0) {
-            return Err(format!("Changelog topic {} gets one partition per task. Send 0 as its count.", topic.name));
+            return Err(format!(
+                "Changelog topic {} must have an undefined partition count, but it is set to {}.",
+                topic.name, topic.partitions
+            ));
         }
         if let Some(topic) = self.repartition_source_topics.iter().find(|topic| topic.partitions < 0) {
             return Err(format!("Repartition topic {} has a negative partition count.", topic.name));

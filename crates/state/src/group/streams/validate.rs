@@ -19,19 +19,22 @@ impl Heartbeat {
     /// Checks what does not depend on the group.
     pub fn validate(&self) -> Result<(), Refusal> {
         let joins = self.member_epoch == JOIN_EPOCH;
-        let is_bad_id = |id: &str| id.trim().is_empty() || id.len() > ID_BYTES_MAX;
+        let is_blank = |id: &str| id.trim().is_empty();
+        let mut ids = [&self.member_id, &self.group_id].into_iter().chain(&self.rack_id);
         let lists = || self.owned.iter().flat_map(OwnedTasks::lists).map(|(_, list)| list);
         let faults = [
-            (is_bad_id(&self.member_id), "The member ID is empty or too long."),
-            (is_bad_id(&self.group_id), "The group ID is empty or too long."),
-            (self.rack_id.as_deref().is_some_and(is_bad_id), "The rack ID is empty or too long."),
+            (is_blank(&self.member_id), "MemberId can't be empty."),
+            (is_blank(&self.group_id), "GroupId can't be empty."),
+            (self.rack_id.as_deref().is_some_and(is_blank), "RackId can't be empty."),
+            (ids.any(|id| id.len() > ID_BYTES_MAX), "MemberId, GroupId or RackId is too long."),
             (self.member_epoch < LEAVE_EPOCH, "The member epoch must be -1 or more."),
-            (joins && self.rebalance_timeout_ms.is_none(), "A joining member must send its rebalance timeout."),
+            (joins && self.rebalance_timeout_ms.is_none(), "RebalanceTimeoutMs must be provided in first request."),
             (
                 joins && (self.owned.is_none() || lists().next().is_some()),
                 "A joining member must send empty task lists.",
             ),
-            (joins != self.topology.is_some(), "A member must send its topology when it joins, and only then."),
+            (joins && self.topology.is_none(), "Topology must be non-null when (re-)joining."),
+            (!joins && self.topology.is_some(), "Topology can only be provided when (re-)joining."),
             (lists().any(|list| list.subtopology.len() > SUBTOPOLOGY_ID_BYTES_MAX), "A subtopology ID is too long."),
             (
                 lists().map(|list| list.partitions.len()).sum::<usize>() > OWNED_TASKS_MAX,
@@ -62,8 +65,7 @@ pub(super) fn member_epoch(epoch: i32, current: &CurrentAssignment, owned: Optio
     if epoch == JOIN_EPOCH || epoch == current.epoch || (epoch == current.previous_epoch && runs_own_tasks()) {
         return Ok(());
     }
-    let message = format!("The member has epoch {}, not {epoch}. Give up all tasks and join again.", current.epoch);
-    Err(GroupError::FencedMemberEpoch.because(message))
+    Err(Refusal::fenced_epoch("streams", epoch, current.epoch))
 }
 
 /// A member may report the tasks of the topology, and those that it got before a topic was created anew.
