@@ -190,7 +190,9 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
         examination.open_transaction(held.topic, held.partition, held.age_ms);
     }
     add_observations(&mut examination, reporter, image);
-    examination.finish()
+    let mut health = examination.finish();
+    health.note_unlinked_sites(reporter.config.unlinked_sites.iter().cloned().collect());
+    health
 }
 
 /// A node knows only its own connections.

@@ -4,6 +4,7 @@ import os
 import tomllib
 
 from harness import commands, machines, released, wire
+from harness.browser import Browser
 from harness.cluster import ChronikNode, tolerant
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
@@ -109,7 +110,12 @@ def asynchronous_sites_without_links_do_not_look_like_a_copy(cx):
     node.tables["cluster.datacenters"] = {"local": "west", "remotes": ["east"], "replication_mode": "async"}
     node.start()
     eventually(lambda: "copies NOTHING from east" in node.log_path.read_text(), "the start card names the site")
-    assert "has no link for east: nothing is copied" in commands.run(cx, "cluster", "status").out
+    status = commands.run(cx, "cluster", "status").out
+    assert status.splitlines()[0].endswith("NO COPY of east") and "has no link for east: nothing is copied" in status, status
+    http = Browser(node.http_port)
+    eventually(lambda: {http.get(path).status for path in ("/livez", "/readyz", "/clusterz")} == {200}, "the probes pass")
+    for path in ("/clusterz", "/api/v1/cluster/status"):
+        assert "SITE_WITHOUT_LINK" in [problem["code"] for problem in http.get(path).json["problems"]], path
 
 
 def with_flags(node, *flags):

@@ -59,6 +59,7 @@ fn headline(found: &Found, health: &Health) -> String {
     if health.counts.moving > 0 {
         parts[1].push_str(&format!(", {} moving", grouped(health.counts.moving as u64)));
     }
+    parts.extend(health.unlinked_sites().map(|sites| format!("NO COPY of {}", harmless(&sites.join(", ")))));
     format!(
         "{}  cluster {}  {}\n",
         health.verdict.as_str(),

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use chronik_client::members::{self, MemberNode, MemberReport};
 use chronik_state::health::{
-    Examination, Health, HiddenTopics, NodeFacts, NodeState, PartitionFacts, Problem, RaftRole, Severity, Shortage,
-    Stage,
+    Examination, Health, HiddenTopics, NodeFacts, NodeState, PartitionFacts, RaftRole, Shortage, Stage,
 };
 use chronik_state::metadata::sites::Site;
 
@@ -80,24 +79,9 @@ pub fn examine(found: &Found) -> Health {
     let reports = found.own.values().filter_map(|own| own.as_ref().ok()?.links.clone());
     // A silent node is a problem of its own.
     super::links::add_troubles(&mut health, &crate::links::merge(reports.collect(), Vec::new()));
-    health.problems.extend(unlinked_sites(found));
     health
-}
-
-/// Only a note: the source of a link needs no link of its own.
-fn unlinked_sites(found: &Found) -> Option<Problem> {
-    let mut sites: Vec<_> = found.own.values().flatten().flat_map(|own| own.report.unlinked_sites.clone()).collect();
-    sites.sort();
-    sites.dedup();
-    (!sites.is_empty()).then(|| Problem {
-        severity: Severity::Note,
-        code: "SITE_WITHOUT_LINK",
-        title: format!("`replication_mode = \"async\"` has no link for {}: nothing is copied from there", sites.join(", ")),
-        fix: "give each site its own cluster and add the links (docs/operate/links.md), or remove these sites from `remotes`"
-            .to_owned(),
-        count: sites.len(),
-        examples: sites,
-    })
+        .note_unlinked_sites(found.own.values().flatten().flat_map(|own| own.report.unlinked_sites.clone()).collect());
+    health
 }
 
 fn add_observations(examination: &mut Examination, id: i32, report: &MemberReport) {

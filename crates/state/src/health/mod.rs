@@ -15,6 +15,7 @@ mod tests;
 mod tier;
 mod transactions;
 mod unexamined;
+mod unlinked;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

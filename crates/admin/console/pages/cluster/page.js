@@ -25,7 +25,7 @@ import { ClusterMap, nodeState } from "./map.js";
  * @property {number} partitions
  * @property {number} offline_partitions
  * @property {number} under_replicated_partitions
- * @property {{ severity: string, title: string, fix: string, examples: string[] }[]} problems
+ * @property {{ code: string, severity: string, title: string, fix: string, examples: string[] }[]} problems
  * @property {Node[]} nodes
  * @property {Site[]} sites
  * @property {{ address: string, why: string }[]} not_reached
@@ -121,18 +121,19 @@ function OutdatedVerdict({ status }) {
 
 /** @param {{ status: Status }} props */
 function Verdict({ status: { verdict, problems, upgrade, not_reached } }) {
-  const tone = toneOf(verdict);
+  const lacksLink = problems.some((problem) => problem.code === "SITE_WITHOUT_LINK");
+  const tone = lacksLink && verdict === "HEALTHY" ? "warning" : toneOf(verdict);
   const meaning = {
     good: "The cluster serves its clients, and needs no repair.",
     warning: "The cluster serves its clients, but needs attention.",
   }[tone];
   const notes = problems.filter((problem) => problem.severity === "NOTE");
-  const foldsNotes = notes.length > 2;
+  const foldsNotes = notes.length > 2 && !lacksLink;
   return html`<section class=${`card verdict ${tone}`}>
       <div class="verdict-head">
         <${Icon} name=${tone} />
         <div>
-          <h2>${label(verdict)}</h2>
+          <h2>${label(verdict)}${lacksLink && ", with no copy of a remote site"}</h2>
           <p>${meaning ?? "Some requests of clients fail."}</p>
         </div>
       </div>
