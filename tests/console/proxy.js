@@ -29,6 +29,15 @@ export async function workBelowPath(ui) {
   await ui.press("Export");
   const [download] = await Promise.all([ui.page.waitForEvent("download"), ui.submit({}, "Download")]);
   assert.match(readFileSync(await download.path(), "utf8"), /through the proxy/);
+  await ui.press("Send hits");
+  await ui.dialog.waitFor();
+  await ui.fill({ Topic: "orders" });
+  await ui.press("Preview");
+  await ui.row("Preview", "through the proxy");
+  await ui.dialog.getByRole("button", { name: /^Send \d/ }).click();
+  await ui.sees(/^Sent \d+ records? to/);
+  const paths = (await ui.page.context().cookies()).map((cookie) => cookie.path);
+  assert.deepEqual(paths, [`${new URL(ui.origin).pathname}/`]);
   await ui.press("Log out");
   await ui.sees("Log in to Chronik");
   assert.deepEqual(await ui.page.context().cookies(), []);

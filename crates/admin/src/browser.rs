@@ -37,12 +37,16 @@ pub(crate) fn check_origin(
 
 fn names_own_host(config: &Config, headers: &HeaderMap, name: &str) -> bool {
     // A proxy may have replaced `Host` by the address of the node.
-    let urls = text(headers, name).zip(config.security.http.public_url.as_deref());
-    if urls.is_some_and(|(url, public)| prefix::split(url).0 == prefix::split(public).0) {
+    if names_public_origin(config, headers, name) {
         return true;
     }
     let authority = text(headers, name).and_then(|url| url.split_once("://")?.1.split('/').next());
     authority.zip(text(headers, HOST.as_str())).is_some_and(|(own, host)| own.eq_ignore_ascii_case(host))
+}
+
+fn names_public_origin(config: &Config, headers: &HeaderMap, name: &str) -> bool {
+    let urls = text(headers, name).zip(config.security.http.public_url.as_deref());
+    urls.is_some_and(|(url, public)| prefix::split(url).0 == prefix::split(public).0)
 }
 
 /// A foreign page can change neither fact. PowerShell and others call themselves Mozilla too, but ask for no language.
@@ -96,8 +100,12 @@ pub(crate) fn is_proxied(headers: &HeaderMap) -> bool {
 /// Returns the scheme, host and port in the browser's address bar, and the path of a proxy.
 pub(crate) fn origin(config: &Config, headers: &HeaderMap, has_tls: bool) -> String {
     let authority = text(headers, HOST.as_str()).filter(|host| !host.contains('/')).unwrap_or("localhost");
-    let is_public =
-        is_proxied(headers) || public_authority(config).is_some_and(|own| own.eq_ignore_ascii_case(authority));
+    // nginx adds no header by default. The cookies must still not reach the other programs of a shared host.
+    let is_below_path = config.security.http.public_url.as_deref().is_some_and(|url| !prefix::split(url).1.is_empty())
+        && ["origin", "referer"].into_iter().any(|name| names_public_origin(config, headers, name));
+    let is_public = is_proxied(headers)
+        || is_below_path
+        || public_authority(config).is_some_and(|own| own.eq_ignore_ascii_case(authority));
     let public = config.security.http.public_url.clone().filter(|_| is_public);
     public.unwrap_or_else(|| format!("{}://{authority}", if has_tls { "https" } else { "http" }))
 }

@@ -53,7 +53,10 @@ impl<'a> Cookies<'a> {
             keys.push(OWN_KEY.get_or_init(SealingKey::random).clone());
             scope += &format!(" {}", gateway.config().node_id);
         }
-        let path = format!("{}/", crate::prefix::split(origin).1);
+        // A browser also sends the cookies of `/` below a path, where a logout could not delete them.
+        let (_, prefix) = crate::prefix::split(origin);
+        scope += prefix;
+        let path = format!("{prefix}/");
         Cookies { gateway, keys, scope, path, is_secure: origin.starts_with("https:") }
     }
 

@@ -36,6 +36,18 @@ def redirects_and_cookies_have_the_path_of_the_proxy(cx):
     equal(direct.get("/Kafka/_search", basic(ADMIN)).json["hits"]["total"]["value"], 1, "a topic with the name of the path")
 
 
+@case(fresh=True, only_chronik=True)
+def a_session_stays_below_the_path_of_a_proxy_that_adds_no_header(cx):
+    start_secured(cx, http={"public_url": "http://example.com/kafka"})
+    direct, proxied = Browser(cx.broker.http_port), Browser(cx.broker.http_port, headers={"Referer": "http://example.com/kafka/console/"})
+    assert "; Path=/;" in direct.log_in(ADMIN).headers["Set-Cookie"]
+    assert "; Path=/kafka/;" in proxied.log_in(ADMIN).headers["Set-Cookie"]
+    equal(proxied.get("/api/v1/topics").status, 200)
+    # After a logout below the path, a browser still sends the cookie of the node's own port.
+    proxied.cookies = direct.cookies
+    equal(proxied.get("/api/v1/topics").status, 401)
+
+
 @breadth
 @needs("browser")
 @case(fresh=True, only_chronik=True, timeout_s=600)
@@ -46,3 +58,5 @@ def the_console_and_its_logins_work_below_a_path(cx):
     for removes_prefix in (True, False):
         proxy.removes_prefix = removes_prefix
         drive(proxy, "enterBelowPath", "asAdmin", "workBelowPath", "singleSignOn", arguments=[PREFIX])
+    proxy.added_headers = {}
+    drive(proxy, "enterBelowPath", "asAdmin", "workBelowPath", arguments=[PREFIX])

@@ -79,7 +79,7 @@ def a_browser_logs_in_at_the_identity_provider(cx):
         provider.access_claims = claims
         equal(log_in(node, provider), refused("OIDC_TOKEN"), claims)
     provider.access_claims = {}
-    for link in ("https://foreign.example/", "//foreign.example/", "/console/\r\nSet-Cookie: a=b"):
+    for link in ("https://foreign.example/", "//foreign.example/", "/console/../other", "/console/%2e%2e/other", "/console/#\r\nSet-Cookie: a=b"):
         equal(log_in(node, provider, link), ("/console/", "User:alice"), link)
     assert trail(node.log_path, event="login", result="failure", mechanism="OIDC")
     assert provider.secret not in node.log_path.read_text()

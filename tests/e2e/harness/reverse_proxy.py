@@ -14,6 +14,7 @@ class ReverseProxy:
 
     def __init__(self, cx):
         self.removes_prefix = True
+        self.added_headers = {"X-Forwarded-For": "127.0.0.1"}
         proxy = self
 
         class Handler(BaseHTTPRequestHandler):
@@ -26,7 +27,7 @@ class ReverseProxy:
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
                 node = HTTPConnection("127.0.0.1", cx.broker.http_port, timeout=120)
                 with contextlib.closing(node), contextlib.suppress(OSError, HTTPException):
-                    node.request(self.command, path, body or None, headers | {"X-Forwarded-For": self.client_address[0]})
+                    node.request(self.command, path, body or None, headers | proxy.added_headers)
                     self.relay(node.getresponse())
 
             def relay(self, response):

@@ -77,7 +77,11 @@ async fn start_oidc(request: Request) -> Result<Answer, Problem> {
     };
     let console = console_path(admission);
     let is_own = |next: &&str| {
-        next.starts_with(&console) && next.len() <= NEXT_BYTES_MAX && next.bytes().all(|byte| byte.is_ascii_graphic())
+        // With `..`, a longer path could lead to another program behind the proxy.
+        let file = next.strip_prefix(console.as_str()).and_then(|rest| rest.split(['?', '#']).next());
+        matches!(file, Some("" | "index.html"))
+            && next.len() <= NEXT_BYTES_MAX
+            && next.bytes().all(|byte| byte.is_ascii_graphic())
     };
     let next = request.query("next").filter(is_own).unwrap_or(&console).to_owned();
     let Attempt { state, nonce, verifier } = attempt;
