@@ -10,6 +10,7 @@ from harness.registry import breadth, case, needs
 from harness.search_api import SearchApi, command, write
 
 from cases.produce_exports import produced_again, records_of
+from cases.resend import resend
 
 TRACE = "java.lang.IllegalStateException: card declined\n\tat shop.Billing.charge(Billing.java:88)\n\tat shop.Orders.accept(Orders.java:41)"
 VALUE = json.dumps({"name": "Müller 😀", "path": 'C:\\new "a" \u202e', "error": TRACE})
@@ -35,6 +36,9 @@ def commands_show_numbers_and_lines_that_a_search_finds(cx):
         equal([hit["offset"] for hit in api.hits(query="~" + json.dumps(text, ensure_ascii=False))], [0], text)
     equal(command(cx, topic, "key:-7", "--legible", "-f", "%k %v").out, r"-7 [main] \x1b[31mERROR\x1b[0m cannot open C:\new")
     assert command(cx, topic, "headers.partition:3").out.endswith(f"@0  4711  {VALUE}\n")
+    for text in ("Müller", r"M\u00fcller"):
+        equal(commands.run(cx, "consume", topic, "-e", "--grep", text, "-f", "%o").out, "0", text)
+    assert '4711  {"name": "Müller' in resend(cx, f"{topic}/0@0", "--dry-run").out
     facets = command(cx, topic, "--facet", "key", "--facet", "headers.partition").out.split()
     assert {"4711", "-7", "3"} <= set(facets), facets
 

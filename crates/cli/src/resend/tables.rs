@@ -1,5 +1,6 @@
 //! The preview and the result as tables.
 
+use chronik_query::legible;
 use serde_json::Value as Json;
 
 use crate::print::{Column, aligned};
@@ -40,7 +41,8 @@ fn data(data: &Json) -> String {
     if data["format"] == "binary" {
         return format!("(binary, {} B)", data["size_bytes"]);
     }
-    let text = escaped(&plain(&data["text"]));
+    let stored = plain(&data["text"]);
+    let text = escaped(&legible::unescaped(stored.as_bytes()).unwrap_or(stored));
     match text.char_indices().nth(CELL_CHARACTERS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,

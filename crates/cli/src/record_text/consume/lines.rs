@@ -109,7 +109,12 @@ impl Lines {
     fn chooses(&self, record: &Record<'_>) -> bool {
         let has_key = self.key.as_deref().is_none_or(|key| record.key == Some(key))
             || (self.integer_key.is_some() && record.key.and_then(legible::integer) == self.integer_key);
-        has_key && self.text.as_ref().is_none_or(|text| text.find(record.value.unwrap_or_default()).is_some())
+        let value = record.value.unwrap_or_default();
+        has_key
+            && self.text.as_ref().is_none_or(|text| {
+                text.find(value).is_some()
+                    || legible::unescaped(value).is_some_and(|shown| text.find(shown.as_bytes()).is_some())
+            })
     }
 
     /// Appends the record to `out` without choosing. `ids` are the schemas by which its key and its value were decoded.
