@@ -170,4 +170,6 @@ export async function changeAccess(ui) {
 export async function readOnly(ui) {
   await ui.visit("topics/orders", "in 1 partition", "read-only");
   assert.deepEqual(await ui.page.locator(".page-header .button").allInnerTexts(), ["Search records"]);
+  await ui.visit("records?topic=orders&record=orders:0:0", "Neighbours");
+  assert.deepEqual(await ui.page.locator("button", { hasText: /Export|Send|Produce/ }).allInnerTexts(), ["Export"]);
 }

@@ -2,13 +2,27 @@
 
 use std::sync::Arc;
 
-use chronik_log::records::{AcceptedIds, SchemaId};
+use chronik_log::batch::BatchView;
+use chronik_log::records::{AcceptedIds, FaultKind, Rules, SchemaId, check_with_ids};
 use chronik_schema_registry::{Registry, Subject};
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::TopicSettings;
 use parking_lot::RwLock;
 use rustc_hash::FxHashMap;
+
+/// The leader's check of schema ids, for a caller that needs the result before it produces.
+pub struct SchemaCheck(pub(crate) Arc<AcceptedIds>);
+
+impl SchemaCheck {
+    /// Returns `key` or `value` if that part of a record in the uncompressed `batch` lacks an accepted id.
+    pub fn refused_part(&self, batch: &[u8]) -> Option<&'static str> {
+        let rules = Rules { timestamps: i64::MIN..=i64::MAX, key_required: false, unpacked_bytes_max: batch.len() };
+        let checked = check_with_ids(&BatchView::parse(batch).ok()?, &rules, &self.0).ok()?;
+        let FaultKind::Schema { is_key, .. } = checked.faults.named.first()?.kind else { return None };
+        Some(if is_key { "key" } else { "value" })
+    }
+}
 
 /// A topic, and whether it validates keys and values.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

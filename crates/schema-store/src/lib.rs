@@ -35,6 +35,7 @@ mod store;
 mod topic;
 mod turns;
 
+pub use accepted::SchemaCheck;
 pub use chronik_schema::{Format, RecordError, SchemaId};
 pub use chronik_schema_registry::ApiError;
 pub use decoder::TopicDecoder;

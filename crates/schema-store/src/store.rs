@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep};
 
-use crate::accepted::Demand;
+use crate::accepted::{Demand, SchemaCheck};
 use crate::copy::LocalCopy;
 use crate::error::StoreError;
 use crate::follower::Follower;
@@ -146,6 +146,13 @@ impl SchemaStore {
         self.0.follower.accepted.want(Demand::of(topic, settings));
         let follower = Arc::clone(&self.0.follower);
         async move { follower.catch_up(Instant::now() + timeout).await.is_ok() }
+    }
+
+    /// Returns a check with the current ids of a topic; `None` if the topic is gone, or the registry cannot be read in time.
+    pub async fn schema_check(&self, topic: &str, settings: &TopicSettings, timeout: Duration) -> Option<SchemaCheck> {
+        let id = self.0.handles.metadata.image().topic(topic)?.id;
+        let is_current = self.refresh_accepted_ids(id, settings, timeout).await;
+        self.accepted_ids(id, settings).filter(|_| is_current).map(SchemaCheck)
     }
 
     /// Describes the record of the topic in front of which this node's copy has stopped. Loads nothing.

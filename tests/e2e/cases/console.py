@@ -8,6 +8,7 @@ from harness.console import ROOT, Shop, drive
 from harness.context import equal
 from harness.identity_provider import IdentityProvider
 from harness.registry import breadth, case, needs
+from harness.search_api import write
 from harness.security import Security, start_secured
 
 
@@ -96,7 +97,7 @@ def a_read_only_console_offers_no_changes(cx):
     broker = cx.use(cx.new_broker("broker"))
     broker.tables["http"] = {"read_only": True}
     broker.start()
-    cx.topic(name="orders")
+    write(cx, cx.topic(name="orders"), [{"value": "v"}])
     drive(broker, "readOnly")
 
 

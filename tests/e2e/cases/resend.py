@@ -5,6 +5,7 @@ import random
 import re
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, TopicPartition
@@ -12,9 +13,11 @@ from confluent_kafka.admin import NewTopic
 from harness import commands
 from harness.acls import READ, SETTINGS, TOPIC, WRITE, Administrator, Right, User
 from harness.api import Api
+from harness.browser import Browser
 from harness.commands import NOT_FOUND, PARTLY, REFUSED, USAGE
 from harness.console import drive
-from harness.context import equal
+from harness.context import equal, eventually
+from harness.links import READ_ONLY, linked, wait_until_equal
 from harness.registry import breadth, case, needs
 from harness.search_api import INCOMPLETE, SearchApi, write
 from harness.security import password_of, start_secured
@@ -136,6 +139,56 @@ def an_incomplete_search_or_an_unfit_record_sends_nothing(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def the_preview_names_a_record_without_the_schema_of_its_target(cx):
+    source, target = cx.topic(), cx.topic(1, {"chronik.schema.validate": "true"})
+    fitting = [(None, b"\0\0\0\0\1\2", []), (b"k", None, []), (None, b"\2", [("__value_schema_id", b"\0\0\0\0\1")])]
+    unfit = [(None, b"plain", []), (None, b"\0\0\0\0\x63\2", [])]
+    write(cx, source, [{"key": key, "value": value, "headers": headers} for key, value, headers in fitting + unfit])
+
+    def refused(offset, *arguments):
+        ended = resend(cx, source, *arguments, "--to-topic", target, "--dry-run", code=REFUSED)
+        assert f"{source}/0@{offset} has no schema id of the subject `{target}-value`" in ended.error, ended
+
+    refused(0, "offset:0")
+    subject = register(cx, target)
+    refused(2, "offset:2", "--drop-header", "__value_schema_id")
+    refused(3, "offset:<4")
+    refused(4, "offset:4")
+    resend(cx, source, "offset:<3", "--to-topic", target, "-y")
+    resend(cx, f"{source}/0@3", "--to-topic", target, "-y", "--value", "1", "--subject", subject)
+    equal(contents(read(cx, target)), [*fitting, fitting[0]])
+
+
+@case(fresh=True, only_chronik=True)
+def a_mirror_and_a_read_only_topic_are_sources_and_no_targets(cx):
+    east, west = linked(cx)
+    east.write(east.topic(name="mirror"), "copied")
+    wait_until_equal(east, west, "mirror")
+    dead, target = west.topic(), west.topic()
+    register(west, target)
+    closed = {"mirror": "is a mirror", dead: "is read-only", "__schemas": "is internal"}
+    write(west, dead, [{"value": "failed", "headers": {"__connect.errors.topic": name}} for name in (target, *closed)])
+    commands.run(west, "topic", "set", dead, f"{READ_ONLY}=true")
+    for offset, (name, why) in enumerate(closed.items(), 1):
+        for arguments in (["--to-topic", name], [f"offset:0 OR offset:{offset}", "--to-origin"]):
+            assert f"`{name}` {why}" in (ended := resend(west, dead, *arguments, "-y", code=REFUSED)).error, ended
+    for source in ("mirror", dead):
+        resend(west, f"{source}/0@0", "--to-topic", target, "-y")
+    equal([values(west, target), values(west, "mirror")], [[b"copied", b"failed"], [b"copied"]])
+
+
+@case(fresh=True, only_chronik=True)
+def a_read_only_api_sends_nothing(cx):
+    node = cx.use(cx.new_broker("broker"))
+    node.tables["http"] = {"read_only": True}
+    node.start()
+    write(cx, cx.topic(name="orders"), [{"value": "v"}])
+    equal(Api(node).post(PATH, {"topics": ["orders"], "to_topic": "orders"}, 403)["code"], "READ_ONLY")
+    assert "read_only" in resend(cx, "orders/0@0", "-y", code=commands.DENIED).error
+    equal(values(cx, "orders"), [b"v"])
+
+
+@case(fresh=True, only_chronik=True)
 def a_partial_send_fails_and_continues_without_duplicates(cx):
     dead_letters(cx)
     arguments = ["dead-letters", "--from", "-1d", "--to-origin", "--keep-timestamps", "-y"]
@@ -207,6 +260,29 @@ def any_node_sends_a_plan_and_a_lost_leader_is_no_success(cx):
     cx.wait_for_topic("target", 2)
     Api(cluster[2]).post(PATH, request | {"skip": len(first)})
     equal([values(cx, "source"), values(cx, "target"), values(cx, "target", 1)], [keys, first, second])
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def a_refused_retry_may_have_been_written(cx):
+    node = cx.cluster[1]
+    for name, replicas in {"source": [1], "target": [1, 3]}.items():
+        topic = NewTopic(name, 1, replica_assignment=[replicas], config={"min.insync.replicas": str(len(replicas))})
+        cx.admin().create_topics([topic])[name].result(30)
+        cx.wait_for_topic(name, 1)
+    write(cx, "source", [{"value": "v"}])
+
+    def failed_produces():
+        return re.findall(rb'duration_seconds_count\{api="Produce",result="error"\} ([1-9]\d*)', Browser(node.http_port).get("/metrics").body)
+
+    before = failed_produces()
+    cx.cluster[3].stop()
+    with ThreadPoolExecutor() as pool:
+        sending = pool.submit(Browser(node.http_port).post, f"/api/v1{PATH}", {"topics": ["source"], "to_topic": "target"})
+        eventually(lambda: failed_produces() != before, "the first attempt has failed")
+        commands.run(cx, "topic", "set", "target", f"{READ_ONLY}=true", "min.insync.replicas=1", bootstrap=f"127.0.0.1:{node.port}")
+    # If the retries time out before the change, the title is the same.
+    equal(sending.result().json["title"], "0 of 1 records were sent, and 1 more may have been")
 
 
 @breadth

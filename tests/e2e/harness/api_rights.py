@@ -25,8 +25,6 @@ from harness.security import password_of
 
 # They need no login, or have the access rules of `/clusterz`.
 EXEMPT = {"describeApi", "describeSession", "logIn", "logOut", "beginOidcLogin", "endOidcLogin", "describeClusterView"}
-# It needs the rights of two Kafka requests, and `cases/resend.py` checks both.
-EXEMPT |= {"resend"}
 NAME, READER, TRANSACTION, FIELD = "secret-topic", "secret-group", "secret-transaction", "secret_field"
 OLD_TOPIC, OLD_GROUP, OLD_USER = "secret-old", "secret-old-group", "old-user"
 OF_TOPIC, OF_GROUP = f"/topics/{NAME}", f"/groups/{READER}"
@@ -38,14 +36,18 @@ class Entry:
     - `reveals`: a list has no error without the right; this text is missing in both responses instead.
     - `shows`: the text in the HTTP response, if it is another one.
     - `restore`: undoes the change, as an administrator.
+    - `source`: a fetch that has to be allowed too. Without that right, the status may be 404.
     """
 
-    def __init__(self, http, kafka, reveals=None, shows=None, restore=None, denial=403):
+    def __init__(self, http, kafka, reveals=None, shows=None, restore=None, denial=403, source=None):
         self.http, self.kafka, self.reveals, self.shows = http, kafka, reveals, shows or reveals
-        self.restore, self.denial = restore or (lambda: None), denial
+        self.restore, self.source = restore or (lambda: None), source
+        self.denials = (denial, 404) if source else (denial,)
         self.operation = api.operation_of(http[0], api.PREFIX + http[1])["operationId"]
 
     def over_kafka(self, user):
+        if self.source and errors(user.ask(*self.source)):
+            return False
         response = user.ask(*self.kafka)
         assert errors(response) <= set(acls.DENIED.values()), f"{self.kafka[0]}: {response}"
         if self.reveals and self.kafka[0].startswith("List"):
@@ -54,7 +56,7 @@ class Entry:
 
     def over_http(self, client):
         answer = client.send(*self.http)
-        assert answer.status in (200, 201, 204, self.denial), f"{self.http}: {answer}"
+        assert answer.status in (200, 201, 204, *self.denials), f"{self.http}: {answer}"
         if answer.status >= 400:
             sent = repr(self.http)
             assert all(name in sent or name not in answer.text for name in (NAME, READER, TRANSACTION, FIELD)), answer
@@ -122,6 +124,9 @@ class Walk:
     def records(self):
         written = "Produce", acls.produce(NAME, self.topic_id)
         yield Entry(("POST", f"{OF_TOPIC}/records", {"records": [{"value": "v"}]}), written)
+        for dry_run in (True, False):
+            again = {"record": {"topic": NAME, "partition": 0, "offset": 0}, "dry_run": dry_run}
+            yield Entry(("POST", "/records:resend", again), written, source=("Fetch", acls.fetch(NAME, self.topic_id)))
         # A search does not tell a denied topic from a missing one.
         for http in [
             ("GET", "/search", None, {"q": "offset:0"}),

@@ -155,6 +155,11 @@ impl Producer {
         self.queues.values().filter_map(Queue::first_place).min().unwrap_or(u64::MAX).min(self.handed_over)
     }
 
+    /// Whether the batch that `partition` has refused had an earlier attempt, which may have been written.
+    pub fn has_retried(&self, partition: i32) -> bool {
+        self.queues.get(&partition).and_then(Queue::retry_at).is_some()
+    }
+
     /// Whether a repeated batch is recognised by the brokers.
     pub fn is_idempotent(&self) -> bool {
         self.identity.is_some()

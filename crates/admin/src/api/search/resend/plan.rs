@@ -191,5 +191,5 @@ pub(super) fn changed() -> Problem {
     let detail = "the records differ from the preview: some were deleted or can no longer be read, a target has new partitions, or the request is another one";
     Problem::new(StatusCode::CONFLICT, "PLAN_CHANGED", detail)
         .title("the preview is out of date")
-        .fix("make a new preview")
+        .fix("make a new preview; if some records were already sent, leave them out of the query")
 }

@@ -1,10 +1,12 @@
 //! Chooses the topic and the partition of each record, and refuses the records that their topic would refuse.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use chronik_client::records::{BatchBuilder, Compression, HEADER_BYTES, Record, SealedBatch, partition_of_key};
 use chronik_client::{Cluster, Topic};
 use chronik_query::Hit;
+use chronik_schema_store::SchemaCheck;
 use chronik_state::access::acl::{Operation, Resource};
 use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::metadata::topic_name;
@@ -16,6 +18,7 @@ use crate::api::groups::readers::require_partition;
 use crate::api::{Problem, Request};
 
 const BATCH_BYTES_MAX: usize = 512 << 10;
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct Router<'a> {
     request: &'a Request,
@@ -29,6 +32,8 @@ pub(super) struct Router<'a> {
 pub(super) struct Target {
     pub(super) topic: Topic,
     settings: TopicSettings,
+    /// `None` unless the topic demands schemas.
+    schemas: Option<SchemaCheck>,
 }
 
 impl<'a> Router<'a> {
@@ -96,8 +101,9 @@ impl<'a> Router<'a> {
             )
             .fix("name another target"));
         }
+        let schemas = schema_check(self.request, name, &settings).await?;
         let number = self.targets.len() as u32;
-        self.targets.push(Target { topic, settings });
+        self.targets.push(Target { topic, settings, schemas });
         self.numbers.insert(name.to_owned(), number);
         Ok(number)
     }
@@ -128,6 +134,11 @@ impl Target {
             return Err(refusal(hit, "RECORD_REFUSED", &format!("has no key, and topic `{name}` is compacted"))
                 .fix("give it a key, or add `key:*` to the query"));
         }
+        if let Some(part) = self.schemas.as_ref().and_then(|schemas| schemas.refused_part(&batch_of(record))) {
+            let why = format!("has no schema id of the subject `{name}-{part}`, which topic `{name}` demands");
+            return Err(refusal(hit, "RECORD_REFUSED", &why)
+                .fix("register its schema under that subject, encode the record by that subject, or leave it out"));
+        }
         let may_exceed = HEADER_BYTES + BatchBuilder::bytes_of(record) > bytes_max;
         if may_exceed && self.batch(std::iter::once(Ok(record.clone())))?.len() > bytes_max {
             return Err(refusal(
@@ -146,6 +157,23 @@ pub(super) fn refusal(hit: &Hit, code: &'static str, why: &str) -> Problem {
     let (id, offset) = (&hit.place.partition, hit.place.offset);
     Problem::new(StatusCode::CONFLICT, code, format!("the record {}/{}@{offset} {why}", id.topic, id.partition))
         .title("a record cannot be sent")
+}
+
+async fn schema_check(request: &Request, name: &str, settings: &TopicSettings) -> Result<Option<SchemaCheck>, Problem> {
+    if !settings.validates_keys && !settings.validates_values {
+        return Ok(None);
+    }
+    let check = request.gateway().schemas().schema_check(name, settings, REGISTRY_TIMEOUT).await;
+    check.map(Some).ok_or_else(|| {
+        Problem::unavailable(format!("topic `{name}` demands schemas, and the schema registry cannot be read"))
+            .fix("try again when the cluster is healthy")
+    })
+}
+
+fn batch_of(record: &Record<'_>) -> Vec<u8> {
+    let mut batch = BatchBuilder::default();
+    batch.push(record);
+    batch.seal(Compression::None).finish(-1, -1, -1)
 }
 
 fn origin(hit: &Hit) -> Result<(&str, Option<i32>), Problem> {

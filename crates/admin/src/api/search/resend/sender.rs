@@ -15,7 +15,7 @@ pub(super) struct Sender<'a> {
     producers: BTreeMap<u32, Producer>,
     /// The acknowledged records, with those of earlier requests.
     pub(super) sent: usize,
-    /// The records after those, which the leader has neither acknowledged nor refused.
+    /// The records after those, which a leader may have appended without an acknowledgement.
     uncertain: usize,
 }
 
@@ -46,6 +46,8 @@ impl<'a> Sender<'a> {
         };
         let detail = format!("topic `{topic}`: {error}");
         if let ProduceError::Refused { code, .. } = error {
+            // The refusal of a retry says nothing about the attempts before it.
+            self.uncertain = if producer.has_retried(partition) { count } else { 0 };
             let kind = Problem::of_kafka(code, None);
             return Err(
                 Problem::new(kind.status(), kind.code(), detail).fix("check the configs and the ACLs of that topic")
