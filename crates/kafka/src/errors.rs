@@ -69,6 +69,8 @@ impl From<ProduceError> for Failure {
             ProduceError::StoresSchemas => ErrorCode::InvalidTopicException,
             ProduceError::NotEnoughReplicas(_) | ProduceError::NeedsSchemaIds => ErrorCode::NotEnoughReplicas,
             ProduceError::NoTransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            ProduceError::SharedProducerId(_) => ErrorCode::InvalidRecord,
+            ProduceError::OriginalUnreadable => ErrorCode::KafkaStorageError,
             ProduceError::Producer(error) => producer(error),
             ProduceError::Log(error) => append(error),
         };

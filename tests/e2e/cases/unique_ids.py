@@ -45,6 +45,38 @@ def a_failover_reuses_no_id_of_its_source(cx):
 
 
 @case(**OWN)
+def a_shared_old_id_loses_no_record_and_duplicates_no_retry(cx):
+    east, west = linked(cx)
+    kinds = {}, {"message.timestamp.type": "LogAppendTime"}, {"compression.type": "gzip"}
+    topics = [east.topic(configs=configs) for configs in kinds]
+    for topic in topics:
+        wait_until_equal(east, west, topic)
+    east.kill()
+    west.link("failover", "*", "--yes")
+    topics.append(west.topic(name="never-a-mirror"))
+
+    def answer(topic, value, **fields):
+        return produce(west.broker, topic, wire.batch([value], producer_id=7, producer_epoch=0, base_sequence=0, **fields))[0]
+
+    def check(topic):
+        send(west.broker, topic, 7, 0, "first")
+        send(west.broker, topic, 7, 1, "next")
+        equal(answer(topic, b"other"), INVALID_RECORD, "other records with the same timestamp")
+        equal(answer(topic, b"first", timestamp_ms=1000), INVALID_RECORD, "the same records with another timestamp")
+        equal(answer(topic, b"first"), 0, "a retry")
+        equal(west.values(topic), ["first", "next"])
+
+    for topic in topics:
+        check(topic)
+    west.restart()
+    for topic in topics:
+        check(topic)
+    deleted = [{"Name": topics[0], "Partitions": [{"PartitionIndex": 0, "Offset": 1}]}]
+    call(west.broker, "DeleteRecords", {"Topics": deleted, "TimeoutMs": 30_000}, 2)
+    equal([answer(topics[0], value) for value in (b"other", b"first")], [INVALID_RECORD] * 2, "the stored batch is deleted")
+
+
+@case(**OWN)
 def a_failover_without_the_registry_reuses_no_schema_id(cx):
     east, west = linked(cx)
     wait_until_equal(east, west, east.topic())

@@ -78,8 +78,6 @@ pub struct Appended {
     pub log_append_time_ms: TimestampMs,
     /// The producer had sent it before; offsets are those of the first time (KIP-98).
     pub duplicate: bool,
-    /// Of a duplicate: the max timestamp of the batch in the log.
-    pub original_timestamp: Option<TimestampMs>,
 }
 
 impl PartitionLog {
@@ -232,7 +230,6 @@ impl PartitionLog {
             needs_segments,
             log_append_time_ms,
             duplicate: false,
-            original_timestamp: None,
         })
     }
 
@@ -293,7 +290,6 @@ impl State {
             needs_segments,
             log_append_time_ms: if self.config.log_append_time { original.timestamp } else { -1 },
             duplicate: true,
-            original_timestamp: Some(original.timestamp),
         }
     }
 }

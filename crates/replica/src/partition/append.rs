@@ -8,9 +8,8 @@ use chronik_log::records::{AcceptedIds, Faults};
 use chronik_log::{Admission, Append, AppendError, LogConfig, SyncClass};
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::reactor::Position;
-use chronik_state::ids::{LeaderEpoch, TimestampMs};
+use chronik_state::ids::{LeaderEpoch, ProducerId, TimestampMs};
 use chronik_state::metadata::configs::{SyncPolicy, TimestampType, TopicSettings};
-use chronik_state::metadata::is_counted_from_zero;
 use chronik_state::partition::leader::NotEnoughReplicas;
 use chronik_state::partition::producers::ProducerError;
 use thiserror::Error;
@@ -78,6 +77,10 @@ pub enum ProduceError {
     NotEnoughReplicas(#[from] NotEnoughReplicas),
     #[error("a request with a transactional batch needs a transactional id")]
     NoTransactionalId,
+    #[error("the batch with these sequence numbers has other records or is deleted: a producer of another cluster may also have the id {0}. Restart this producer")]
+    SharedProducerId(ProducerId),
+    #[error("the batch may be a duplicate, and the leader cannot read the stored one to compare them. Retry it")]
+    OriginalUnreadable,
     #[error("{0}")]
     Producer(#[from] ProducerError),
     #[error("{0}")]
@@ -177,9 +180,6 @@ impl Partition {
             return Err(ProduceError::ReadOnly);
         }
         let appended = self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged }, admission)?;
-        if appended.original_timestamp.is_some_and(|original| original != max_timestamp) {
-            refuse_shared_id(batch.producer_id(), settings)?;
-        }
         if let Some(link) = link.filter(|_| !appended.duplicate) {
             // On its way to the followers while it is on its way to this node's disk.
             leader.on_log_end(appended.last_offset + 1, steady_ms());
@@ -195,17 +195,6 @@ impl Partition {
             duplicate: appended.duplicate,
         })
     }
-}
-
-/// Judges a batch with the sequence numbers of an earlier one, and another timestamp. Where two producers can have one id, it
-/// must not be acknowledged as a duplicate (ADR 0061).
-fn refuse_shared_id(producer_id: i64, settings: &TopicSettings) -> Result<(), ProduceError> {
-    if !settings.was_mirror || !is_counted_from_zero(producer_id) || settings.timestamp_type == TimestampType::LogAppendTime {
-        return Ok(());
-    }
-    Err(ProduceError::Invalid(format!(
-        "another batch has these sequence numbers: a producer of another cluster may also have the id {producer_id}. Restart this producer"
-    )))
 }
 
 impl From<AppendError> for ProduceError {

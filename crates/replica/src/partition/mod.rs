@@ -23,6 +23,7 @@ pub mod read;
 pub mod registry;
 pub mod restore;
 pub(crate) mod role;
+mod shared_id;
 #[cfg(test)]
 mod tests;
 mod tiered;

@@ -380,12 +380,19 @@ impl Work<'_> {
         for partition in topic.partitions().skip(skipped(topic, answered)) {
             let mut response = PartitionResponse::new(partition.index);
             let (log, examined) = (LogId { topic: id, partition: partition.index }, self.examined.pop_front());
-            let taken = match self.take(log, partition.records, examined, None) {
+            let mut taken = match self.take(log, partition.records, examined, None) {
                 Err(refused) if refused.doubt != SchemaDoubt::None => {
                     Box::pin(self.take_with_schemas(log, partition.records, refused)).await
                 }
                 taken => taken,
             };
+            if let Ok(Some((appended, _))) = taken
+                && appended.duplicate
+                && let Err(error) = Box::pin(self.verify_duplicate(log, partition.records.unwrap_or_default(), appended)).await
+            {
+                self.open.retain(|open| open.index != self.partitions.len());
+                taken = Err(error.into());
+            }
             match taken {
                 Ok(None) => return false,
                 Ok(Some((taken, log_start_offset))) => {
@@ -442,6 +449,17 @@ impl Work<'_> {
             self.open.push(Open { index: self.partitions.len(), id, partition, end_offset, leader_epoch, needs_commit });
         }
         Ok(Some((taken, log_start_offset)))
+    }
+
+    /// Fails if a duplicate may be the batch of another producer with the same id (ADR 0061).
+    async fn verify_duplicate(&mut self, id: LogId, records: &[u8], duplicate: AppendInfo) -> Result<(), ProduceError> {
+        let partition = self.apis.partitions.partition(id).ok_or(ProduceError::NotLeader)?;
+        if !partition.may_share_producer_id(records, &self.image) {
+            return Ok(());
+        }
+        // The batches before this one are committed meanwhile.
+        self.appends = self.thread.appends();
+        partition.verify_duplicate(records, duplicate).await
     }
 
     /// Another node may hold it.
