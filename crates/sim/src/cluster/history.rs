@@ -17,6 +17,8 @@ pub(super) type Spot = (Place, Offset);
 pub(super) struct History {
     /// Answered with acks=all.
     pub(super) acked: BTreeMap<RecordId, Spot>,
+    /// Answered with acks=1, in runs whose handovers are all planned.
+    pub(super) acked_by_leader: BTreeMap<RecordId, Spot>,
     /// Read by a consumer.
     pub(super) shown: BTreeMap<Spot, RecordId>,
     /// Sent by producers that are not to write anything twice.

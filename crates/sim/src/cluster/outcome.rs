@@ -15,15 +15,19 @@ pub struct Plan {
     pub mixes_commits: bool,
     /// The faults are few, and last until the cluster has coped with them.
     pub has_outages: bool,
+    /// Leaders are replaced only by stops, elections and moves, and drain first.
+    pub has_handovers: bool,
 }
 
 impl Plan {
     /// Faults and membership changes.
-    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false, has_outages: false };
+    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false, has_outages: false, has_handovers: false };
     /// Faults, with quorum commit.
-    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true, has_outages: false };
+    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true, has_outages: false, has_handovers: false };
     /// One old or torn disk, and lasting faults of disks and links.
     pub const OUTAGES: Plan = Plan { peaceful: true, has_outages: true, ..Plan::QUORUM };
+    /// Planned handovers while followers lag.
+    pub const HANDOVERS: Plan = Plan { peaceful: true, has_handovers: true, ..Plan::QUORUM };
     /// Faults and membership changes, with quorum commit.
     pub const QUORUM_MEMBERS: Plan = Plan { mixes_commits: true, ..Plan::MEMBERS };
 }

@@ -14,7 +14,7 @@ use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::survey::LogReport;
 use chronik_state::metadata::{Image, Partition};
 use chronik_state::partition::follower::{Follower, Following};
-use chronik_state::partition::leader::{self, AgreedPartition, Confirmation, Election, Leader, NotEnoughReplicas, Outcome, Proposal, Rules, Standing};
+use chronik_state::partition::leader::{self, AgreedPartition, Confirmation, Drain, Drained, Election, Leader, NotEnoughReplicas, Outcome, Proposal, Rules, Standing};
 use chronik_state::partition::producers::ProducerError;
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 
@@ -78,6 +78,7 @@ pub struct Replica {
     high_watermark: Offset,
     /// Writes with acks=all that wait for the high watermark.
     parked: Vec<Parked>,
+    drain: Drain,
     fed: Vec<Fed>,
     /// The sessions that ended at records which could not be read. Their followers are told at the next tick, and ask again.
     broken_off: Vec<(BrokerId, SessionId)>,
@@ -97,6 +98,8 @@ struct Parked {
     end_offset: Offset,
     /// acks=1: on this disk is enough.
     alone: bool,
+    /// acks=1 during a drain: it also has to survive the handover.
+    awaits_followers: bool,
 }
 
 impl Replica {
@@ -112,6 +115,7 @@ impl Replica {
             role: Role::None,
             syncing: VecDeque::new(),
             parked: Vec::new(),
+            drain: Drain::default(),
             fed: Vec::new(),
             broken_off: Vec::new(),
             unclean_epoch: 0,
@@ -288,8 +292,15 @@ impl Replica {
         if !appended.duplicate {
             self.syncing.push_back((appended.lsn, end_offset));
         }
-        self.parked.push(Parked { ticket, base_offset: appended.base_offset, end_offset, alone: !all_replicas });
+        let awaits_followers = !all_replicas && !self.drain.acknowledge_alone(end_offset, || now_ms);
+        self.parked.push(Parked { ticket, base_offset: appended.base_offset, end_offset, alone: !all_replicas, awaits_followers });
         Ok(self.carry_out(effects, now_ms))
+    }
+
+    /// Begins or continues to drain, and returns whether another replica may lead.
+    pub fn drain(&mut self, next_in_sync: Option<&[BrokerId]>, now_ms: i64) -> bool {
+        let Role::Leader(leader) = &self.role else { return true };
+        self.drain.advance(leader, next_in_sync, now_ms) == Drained::Done
     }
 
     /// The node itself writes, as the leader of `leader_epoch` and with enough replicas in sync, or not at all; where that begins.
@@ -385,6 +396,9 @@ impl Replica {
                 rules: self.rules,
                 now_ms,
             });
+            if self.leads_in().is_none() {
+                self.drain = Drain::default();
+            }
             self.role = Role::Leader(Box::new(leader));
             done.extend(self.carry_out(effects, now_ms));
         } else if partition.leader >= 0 {
@@ -418,7 +432,7 @@ impl Replica {
         let high_watermark = self.high_watermark;
         self.parked.retain(|parked| {
             let reached = if parked.alone { own_end } else { high_watermark };
-            let is_done = parked.end_offset <= reached;
+            let is_done = parked.end_offset <= reached && (!parked.awaits_followers || leader.survives_handover(parked.end_offset));
             if is_done {
                 let enough = parked.alone || after.is_ok();
                 let answer = if enough { Ok(parked.base_offset) } else { Err(Refused::NotEnoughReplicas) };

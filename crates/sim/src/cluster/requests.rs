@@ -39,6 +39,8 @@ pub(super) enum Request {
     Admit(Applicant),
     Command(Command),
     Heartbeat { epoch: i64, applied: u64, report: Option<NodeReport> },
+    /// The heartbeat of a node that has drained for its stop.
+    ShutDown { epoch: i64 },
     /// It lives, and its disk does not answer.
     DiskHangs { epoch: i64 },
     /// Its logs of partitions without a leader.
@@ -113,6 +115,12 @@ impl Seat {
                 self.heard.insert(id, (epoch, now_ms));
                 Some((records, None))
             }
+            (Request::ShutDown { epoch }, Some(id)) => {
+                let decision = controller.shut_down_broker(id, epoch);
+                decision.reply.ok()?;
+                self.heard.insert(id, (epoch, now_ms));
+                Some((decision.records, None))
+            }
             (Request::DiskHangs { epoch }, Some(id)) => {
                 let relieved = controller.relieve_broker(id, epoch);
                 relieved.reply.ok()?;
@@ -140,7 +148,7 @@ impl Seat {
                 let wanted = Reassignment { topic: topic_name(place).into(), partition: log_id(place).partition, replicas, may_change_count: true };
                 Some((controller.reassign_partitions(&[wanted]).records, None))
             }
-            (Request::Register { .. } | Request::Heartbeat { .. } | Request::DiskHangs { .. } | Request::Report { .. } | Request::Alter { .. }, None) => None,
+            (Request::Register { .. } | Request::Heartbeat { .. } | Request::ShutDown { .. } | Request::DiskHangs { .. } | Request::Report { .. } | Request::Alter { .. }, None) => None,
         }
     }
 

@@ -5,6 +5,7 @@ mod commits;
 mod disks;
 mod events;
 mod groups;
+mod handovers;
 mod healing;
 mod lost_files;
 mod lost_writes;
@@ -45,6 +46,7 @@ use crate::disk::{SimDisk, Stop};
 use crate::random::Random;
 use events::Event;
 use groups::Committer;
+use handovers::Handovers;
 use members::{Machine, Members};
 use outages::Outage;
 
@@ -202,6 +204,8 @@ struct World {
     mixes_commits: bool,
     has_outages: bool,
     outage: Outage,
+    has_handovers: bool,
+    handovers: Handovers,
     /// Only in runs with membership changes.
     members: Option<Members>,
     history: History,
@@ -248,6 +252,8 @@ impl World {
             mixes_commits: plan.mixes_commits,
             has_outages: plan.has_outages,
             outage: Outage::default(),
+            has_handovers: plan.has_handovers,
+            handovers: Handovers::default(),
             members: plan.changes_members.then(|| Members::draw(&mut random)),
             history: History::default(),
             statistics: Statistics::default(),
@@ -280,6 +286,8 @@ impl World {
         self.begin();
         if self.has_outages {
             self.run_outages()?;
+        } else if self.has_handovers {
+            self.run_handovers()?;
         } else {
             self.run_until(self.now_ms + TROUBLE_MS)?;
         }

@@ -7,6 +7,7 @@ mod acked_is_kept;
 mod copies_are_kept;
 mod created_is_kept;
 mod deleted_at_a_word;
+mod handovers_lose_nothing;
 mod idempotent_once;
 mod in_sync_covers_the_commit;
 mod logs_match;
@@ -64,8 +65,9 @@ pub(super) struct View<'a> {
 
 type Checker = fn(&View) -> Result<(), String>;
 
-const CHECKERS: [(&str, Checker); 11] = [
+const CHECKERS: [(&str, Checker); 12] = [
     ("acknowledged records are kept", acked_is_kept::check),
+    ("a planned handover loses no record", handovers_lose_nothing::check),
     ("records that were read are kept", shown_is_kept::check),
     ("a created topic exists", created_is_kept::check),
     ("records are deleted only on request", deleted_at_a_word::check),

@@ -21,6 +21,10 @@ impl World {
         }
         builder.record(self.now_ms, None, Some(&record.to_be_bytes()), &[]);
         let batch = builder.build();
+        // A node that stops also drains the partitions that it has begun to lead since.
+        if self.handovers.stopping == Some(to) {
+            self.drain(to, place, 0, None);
+        }
         let ticket = ((index as u64) << 32) | u64::from(attempt);
         self.with_replica(to, place, |replica, now_ms| replica.produce(batch.as_valid(), all_replicas, ticket, now_ms));
     }
@@ -36,6 +40,8 @@ impl World {
                 if producer.all_replicas {
                     self.history.acked.insert(record, (place, offset));
                     self.producers[index].healed |= self.trouble_is_over;
+                } else if self.has_handovers {
+                    self.history.acked_by_leader.insert(record, (place, offset));
                 }
                 self.next_record(index);
                 let pause = self.client_pause_ms(60);

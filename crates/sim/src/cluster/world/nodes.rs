@@ -10,13 +10,14 @@ use chronik_log::{Commit, Storage, StorageOptions};
 use chronik_state::disk::DiskWatch;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::{Image, LastRun, Partition};
+use chronik_state::partition::leader::Outcome;
 
 use super::{Event, Members, PROPOSAL_PATIENCE_MS, Running, TICK_MS, World, running_mut};
 use crate::cluster::checkers::{check_stored, note_watermark};
 use crate::cluster::coordinator::offsets_place;
 use crate::cluster::places::{Place, place_of};
 use crate::cluster::replica::{DiskFailed, Effects, Replica};
-use crate::cluster::requests::{Asker, Request, SESSION_MS};
+use crate::cluster::requests::{Asker, Reply, Request, SESSION_MS};
 use crate::cluster::seat::{DATA, RAFT_TICK_MS, Seat, directory_id, raft_id};
 use crate::disk::Stop;
 
@@ -189,6 +190,7 @@ impl World {
                 rack: self.rack(id),
                 defaults_to_quorum: self.mixes_commits,
             },
+            Some(epoch) if self.handovers.leaving == Some(id) => Request::ShutDown { epoch },
             Some(epoch) => Request::Heartbeat { epoch, applied: running.seat.raft.applied_index(), report },
         };
         let asker = Asker::Node(id, node.life);
@@ -262,7 +264,12 @@ impl World {
         let epoch = running.broker_epoch.unwrap_or(-1);
         if let Some(proposal) = effects.propose {
             running.proposed.insert(place, (proposal.partition_epoch, now_ms));
-            self.ask(Asker::Node(id, life), id, Request::Alter { epoch, place, proposal });
+            if !self.has_handovers || self.may_propose(id, place, &proposal) {
+                self.ask(Asker::Node(id, life), id, Request::Alter { epoch, place, proposal });
+            } else {
+                let reply = Reply::Altered { place, upon: proposal.partition_epoch, outcome: Some(Outcome::Refused) };
+                self.after(1, Event::Reply { to: Asker::Node(id, life), reply });
+            }
         }
         if commit {
             let delay = self.sync_ms(id);

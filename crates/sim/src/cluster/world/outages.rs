@@ -93,7 +93,7 @@ impl World {
         }
     }
 
-    fn run_until_in_sync(&mut self) -> Result<(), String> {
+    pub(super) fn run_until_in_sync(&mut self) -> Result<(), String> {
         let deadline_ms = self.now_ms + HEALING_MS;
         while !self.everybody_is_in_sync() || self.history.acked.is_empty() {
             if self.now_ms >= deadline_ms {

@@ -7,6 +7,7 @@ use chronik_consensus::{Message, Role, Voted, stored, voted};
 use chronik_state::ids::BrokerId;
 use chronik_state::partition::leader::Confirmation;
 
+use super::handovers::POLL_MS;
 use super::{Event, World, running_mut};
 use crate::cluster::checkers::{note_overruled, note_raft_leader, note_stored, note_vote};
 use crate::cluster::requests::{Asker, Reply, Request};
@@ -54,8 +55,16 @@ impl World {
             Asker::Node(id, _) => Some(id),
             Asker::Client => None,
         };
+        let is_planned = self.has_handovers && matches!(request, Request::Elect { .. } | Request::Move { .. });
+        let planned = is_planned.then(|| request.clone());
         let Some((records, reply)) = running.seat.decide(from, request, now_ms) else { return Ok(()) };
-        running.seat.propose(&records, asker, reply);
+        if let Some(request) = planned
+            && !self.may_replace_leaders(to, &records)
+        {
+            self.after(POLL_MS, Event::Ask { asker, to, request });
+            return Ok(());
+        }
+        running_mut(&mut self.nodes, to).seat.propose(&records, asker, reply);
         self.attend(to, |_| {})
     }
 
