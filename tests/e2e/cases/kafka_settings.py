@@ -187,7 +187,7 @@ def each_listener_has_its_own_users_and_mechanisms(cx):
             for user in "root", "alice", "stored":
                 login(cx, port, user, f"pencil-{user}", code=0 if user == allowed else DENIED, mechanism=mechanism)
         login(cx, node.port, "voter", "pencil-voter", code=DENIED)
-        login(cx, outside, "stored", "pencil-stored", code=DENIED, mechanism="SCRAM-SHA-256")
+        assert "does not offer" in login(cx, outside, "stored", "pencil-stored", code=None, mechanism="SCRAM-SHA-256").error
         node.stop()
 
     check()
@@ -245,7 +245,7 @@ def tokens_password_files_and_acls_apply(cx):
         assert without_rights.code != DENIED and "orders" not in without_rights.out, without_rights
     for wrong in {"aud": "other"}, {"iss": "other"}, {"signer": TokenIssuer()}:
         with_token(outside, DENIED, **wrong)
-    with_token(node.port, DENIED)
+    assert "does not offer" in with_token(node.port, None).error
     login(cx, outside, "root", "r", code=DENIED)
 
 
