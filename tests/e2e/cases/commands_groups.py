@@ -151,9 +151,9 @@ def groups_of_all_coordinators(cx):
 def a_reset_creates_a_share_group_on_request(cx):
     topic, group = cx.topic(), cx.name("group")
     reset = "group", "reset", group, "--topic", topic, "--to", "start"
-    assert "would be a new consumer group" in run(cx, *reset, "--dry-run").err
-    assert "is a new consumer group" in run(cx, *reset).err
-    assert "is not a share group" in run(cx, *reset, "--share", code=REFUSED).err
+    assert "would be a new consumer group" in run(cx, *reset, "--dry-run").error
+    assert "is a new consumer group" in run(cx, *reset).error
+    assert "is not a share group" in run(cx, *reset, "--share", code=REFUSED).error
     run(cx, "group", "delete", group, "--yes")
     run(cx, *reset, "--share")
     equal(document(cx, "group", "describe", group)[0]["type"], "share")
