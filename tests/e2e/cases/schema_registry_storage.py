@@ -343,4 +343,4 @@ def an_invalid_record_stops_all_changes(cx):
     assert "salaries" not in problem["title"], "the status needs no right to subjects"
     commands.run(cx, "topic", "delete", TOPIC, "--yes")
     assert "INVALID_SCHEMA_RECORD" not in problems()
-    equal(registry.register("c", '"int"'), 1)
+    assert registry.register("c", '"int"') > GAP_MIN, "a cluster that had a restore does not begin at 1 again"
