@@ -97,8 +97,20 @@ def properties_in_a_mounted_directory_apply(cx):
     config = engine.directory / "config"
     config.mkdir()
     (config / "server.properties").write_text("num.partitions=5\n")
-    engine.run("node", volumes={"/opt/kafka/config": config})
-    assert "PartitionCount: 5" in engine.shell("node", "kafka-topics --create --topic orders; kafka-topics --describe --topic orders")
+    own = engine.directory / "own"
+
+    def check(topic, partitions, **variables):
+        engine.run("node", variables, volumes={"/opt/kafka/config": config, engine.image.volume: own})
+        described = engine.shell("node", f"kafka-topics --create --topic {topic}; kafka-topics --describe --topic {topic}")
+        assert f"PartitionCount: {partitions}" in described, described
+        equal(engine.stop("node"), 0)
+
+    check("new", 5)
+    check("restarted", 5)
+    # The directory of an earlier release lacks this file.
+    (own / "kafka-variables").unlink()
+    check("upgraded", 1)
+    check("requested", 5, CHRONIK_KAFKA_VARIABLES="true")
 
 
 def one_broker(cx, text, name="broker"):
