@@ -78,7 +78,7 @@ const SEEDS_AT_ONCE: u64 = 100;
 
 fn soak_for_hours() -> ExitCode {
     let mut from = 0;
-    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS, cluster::Plan::QUORUM, cluster::Plan::QUORUM_MEMBERS, cluster::Plan::OUTAGES];
+    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS, cluster::Plan::QUORUM, cluster::Plan::QUORUM_MEMBERS, cluster::Plan::OUTAGES, cluster::Plan::HANDOVERS];
     while plans.iter().all(|plan| cluster_soak(plan, SEEDS_AT_ONCE, from) == ExitCode::SUCCESS) {
         from += SEEDS_AT_ONCE;
     }

@@ -454,6 +454,8 @@ pub enum Rule {
     HandoversWaitForAcknowledged,
     /// Meanwhile acks=1 waits for the followers. Else the records between the check and the election are lost.
     DrainingLeadersWaitForFollowers,
+    /// Below the minimum, a follower joins only with the records that a drain has counted as safe. Else it can lead without them.
+    JoinsWithTheDrained,
 }
 
 impl Rule {
@@ -628,7 +630,7 @@ impl Rule {
     ];
 
     /// The rules of planned handovers, which are not in [`Rule::ALL`].
-    pub const HANDOVERS: [Rule; 2] = [Rule::HandoversWaitForAcknowledged, Rule::DrainingLeadersWaitForFollowers];
+    pub const HANDOVERS: [Rule; 3] = [Rule::HandoversWaitForAcknowledged, Rule::DrainingLeadersWaitForFollowers, Rule::JoinsWithTheDrained];
 
     /// The rules of consumer groups, which are not in [`Rule::ALL`].
     pub const CONSUMER_GROUPS: [Rule; 6] = [

@@ -21,11 +21,10 @@ impl Partition {
 
     /// As [`Partition::committed`], for records with acks=1 of a leader that drains. They need no minimum of replicas.
     pub fn survives_handover(&self, end_offset: Offset, leader_epoch: LeaderEpoch) -> Option<Result<(), NotCommitted>> {
-        let role = self.role.lock();
-        match &*role {
-            Role::Leader(leader) if self.is_led_since(&role, leader_epoch) => {
-                leader.survives_handover(end_offset).then_some(Ok(()))
-            }
+        let mut role = self.role.lock();
+        let is_led = self.is_led_since(&role, leader_epoch);
+        match &mut *role {
+            Role::Leader(leader) if is_led => leader.survives_handover(end_offset).then_some(Ok(())),
             _ => Some(Err(NotCommitted::NotLeader)),
         }
     }
@@ -33,8 +32,10 @@ impl Partition {
     /// Begins or continues to drain, if this node leads. `next_in_sync` is the set that the leader proposes with the handover.
     pub fn drain(&self, next_in_sync: Option<&[BrokerId]>) -> Drained {
         // A follower holds its role while it truncates, and the caller may be an event loop.
-        let Some(role) = self.role.try_lock_for(std::time::Duration::from_millis(1)) else { return Drained::Copying };
-        match (&*role, self.link.get()) {
+        let Some(mut role) = self.role.try_lock_for(std::time::Duration::from_millis(1)) else {
+            return Drained::Copying;
+        };
+        match (&mut *role, self.link.get()) {
             (Role::Leader(leader), Some(link)) => link.drain.lock().advance(leader, next_in_sync, steady_ms()),
             _ => Drained::Done,
         }

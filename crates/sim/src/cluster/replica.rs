@@ -299,7 +299,7 @@ impl Replica {
 
     /// Begins or continues to drain, and returns whether another replica may lead.
     pub fn drain(&mut self, next_in_sync: Option<&[BrokerId]>, now_ms: i64) -> bool {
-        let Role::Leader(leader) = &self.role else { return true };
+        let Role::Leader(leader) = &mut self.role else { return true };
         self.drain.advance(leader, next_in_sync, now_ms) == Drained::Done
     }
 
@@ -421,7 +421,7 @@ impl Replica {
     fn carry_out(&mut self, effects: leader::Effects, now_ms: i64) -> Effects {
         let mut done = Effects { propose: effects.propose, ..Effects::default() };
         self.fed.retain(|fed| !effects.ended.contains(&fed.session));
-        let Role::Leader(leader) = &self.role else { return done };
+        let Role::Leader(leader) = &mut self.role else { return done };
         self.high_watermark = leader.high_watermark();
         self.log.note_high_watermark(self.high_watermark);
         let after: Result<(), NotEnoughReplicas> = leader.check_in_sync_after_append();

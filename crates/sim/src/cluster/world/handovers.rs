@@ -38,6 +38,12 @@ impl World {
         }
         let (end_ms, changes_minimums) = (self.now_ms + TROUBLE_MS, self.random.chance(30));
         let lag_ms_max = *self.random.pick(&[LAG_MAX_MS / 10, LAG_MAX_MS / 2, 2 * LAG_MAX_MS]);
+        // With this minimum, one slow follower stops the commits while another one is still in sync.
+        if lag_ms_max > LAG_MAX_MS {
+            for place in Vec::from_iter(self.positions.keys().copied()) {
+                self.ask_for_minimum(place, "3");
+            }
+        }
         while self.now_ms < end_ms {
             let ids = self.ids();
             let id = *self.random.pick(&ids);

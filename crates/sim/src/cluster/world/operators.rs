@@ -82,7 +82,7 @@ impl World {
         differ.into_iter().for_each(|place| self.ask_for_minimum(place, "2"));
     }
 
-    fn ask_for_minimum(&mut self, place: Place, min: &'static str) {
+    pub(super) fn ask_for_minimum(&mut self, place: Place, min: &'static str) {
         self.note(|| format!("--- of {place} {min} are to be in sync"));
         let ids = self.ids();
         let by = *self.random.pick(&ids);

@@ -48,13 +48,14 @@ impl Drain {
     }
 
     /// Begins or continues the drain. `next_in_sync` is the set from which the next leader comes, if the leader proposes it.
-    pub fn advance(&mut self, leader: &Leader, next_in_sync: Option<&[BrokerId]>, now_ms: TimestampMs) -> Drained {
+    pub fn advance(&mut self, leader: &mut Leader, next_in_sync: Option<&[BrokerId]>, now_ms: TimestampMs) -> Drained {
         self.until_ms = Some(now_ms + LEASE_MS);
         let end_offset = self.acknowledged_end_offset.min(leader.log_end_offset);
+        let is_secured = leader.survives_handover(end_offset);
         let lacking = || leader.followers.iter().filter(|replica| leader.lacks_before(replica, end_offset));
         // The high watermark may wait for a follower that this very proposal removes.
         let is_in_next = next_in_sync.is_some_and(|next| lacking().all(|replica| !next.contains(&replica.broker_id)));
-        if is_in_next || leader.survives_handover(end_offset) || !upheld(Rule::HandoversWaitForAcknowledged) {
+        if is_in_next || is_secured || !upheld(Rule::HandoversWaitForAcknowledged) {
             Drained::Done
         } else if lacking().next().is_some() && lacking().all(|replica| replica.session.is_none()) {
             Drained::Disconnected
@@ -65,17 +66,31 @@ impl Drain {
 }
 
 impl Leader {
-    /// Returns whether each replica that could take over now would keep the records before `end_offset`.
-    pub fn survives_handover(&self, end_offset: Offset) -> bool {
+    /// Returns whether each replica that could take over now would keep the records before `end_offset`. If so, that
+    /// stays true: a follower now needs them to join.
+    pub fn survives_handover(&mut self, end_offset: Offset) -> bool {
         if self.high_watermark >= end_offset {
             return true;
         }
         // Below the minimum nothing is committed, and an eligible leader or a voter outside the in-sync set may be elected.
         let is_alone = self.maximal_followers().next().is_none();
-        let is_candidate = |replica: &&Replica| replica.standing.eligible && (is_alone || self.is_voter(replica));
-        let mut candidates = self.maximal_followers().chain(self.followers.iter().filter(is_candidate));
-        self.counted_in_sync() < self.required_in_sync()
-            && candidates.all(|replica| !self.lacks_before(replica, end_offset))
+        let is_candidate = |replica: &&Replica| {
+            replica.standing.eligible && (is_alone || self.is_voter(replica) || self.is_next_to_join(replica))
+        };
+        let survives = self.counted_in_sync() < self.required_in_sync()
+            && (self.maximal_followers().chain(self.followers.iter().filter(is_candidate)))
+                .all(|replica| !self.lacks_before(replica, end_offset));
+        if survives && upheld(Rule::JoinsWithTheDrained) {
+            self.followers.iter_mut().for_each(|replica| replica.joins_from = replica.joins_from.max(end_offset));
+        }
+        survives
+    }
+
+    /// A drain must not outrun such a follower: it may be the one for which the leader drains.
+    fn is_next_to_join(&self, replica: &Replica) -> bool {
+        replica.session.is_some()
+            && replica.on_probation_since_ms.is_none()
+            && !self.lacks_before(replica, self.high_watermark.max(self.epoch_start_offset).max(replica.joins_from))
     }
 
     fn lacks_before(&self, replica: &Replica, end_offset: Offset) -> bool {

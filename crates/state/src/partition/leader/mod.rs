@@ -142,7 +142,7 @@ struct Replica {
     /// It left the in-sync set for being slow, and since then it has kept up: hysteresis.
     on_probation_since_ms: Option<TimestampMs>,
     /// Where the log ended when it became a replica in this leadership. It has to have all before that to be in sync: a leader that was
-    /// alone answered for its own disk only, and may be about to do so yet.
+    /// alone answered for its own disk only, and may be about to do so yet. A drain below the minimum raises it.
     joins_from: Offset,
     /// The ticks in a row at which it lacked more than `lag_max_records`.
     lagging_ticks: u8,
