@@ -24,7 +24,7 @@ impl Partition {
         let mut role = self.role.lock();
         let is_led = self.is_led_since(&role, leader_epoch);
         match &mut *role {
-            Role::Leader(leader) if is_led => leader.survives_handover(end_offset).then_some(Ok(())),
+            Role::Leader(leader) if is_led => leader.survives_handover(end_offset, steady_ms()).then_some(Ok(())),
             _ => Some(Err(NotCommitted::NotLeader)),
         }
     }

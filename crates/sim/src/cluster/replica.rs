@@ -432,7 +432,7 @@ impl Replica {
         let high_watermark = self.high_watermark;
         self.parked.retain(|parked| {
             let reached = if parked.alone { own_end } else { high_watermark };
-            let is_done = parked.end_offset <= reached && (!parked.awaits_followers || leader.survives_handover(parked.end_offset));
+            let is_done = parked.end_offset <= reached && (!parked.awaits_followers || leader.survives_handover(parked.end_offset, now_ms));
             if is_done {
                 let enough = parked.alone || after.is_ok();
                 let answer = if enough { Ok(parked.base_offset) } else { Err(Refused::NotEnoughReplicas) };

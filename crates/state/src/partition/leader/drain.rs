@@ -51,7 +51,7 @@ impl Drain {
     pub fn advance(&mut self, leader: &mut Leader, next_in_sync: Option<&[BrokerId]>, now_ms: TimestampMs) -> Drained {
         self.until_ms = Some(now_ms + LEASE_MS);
         let end_offset = self.acknowledged_end_offset.min(leader.log_end_offset);
-        let is_secured = leader.survives_handover(end_offset);
+        let is_secured = leader.survives_handover(end_offset, now_ms);
         let lacking = || leader.followers.iter().filter(|replica| leader.lacks_before(replica, end_offset));
         // The high watermark may wait for a follower that this very proposal removes.
         let is_in_next = next_in_sync.is_some_and(|next| lacking().all(|replica| !next.contains(&replica.broker_id)));
@@ -68,14 +68,14 @@ impl Drain {
 impl Leader {
     /// Returns whether each replica that could take over now would keep the records before `end_offset`. If so, that
     /// stays true: a follower now needs them to join.
-    pub fn survives_handover(&mut self, end_offset: Offset) -> bool {
+    pub fn survives_handover(&mut self, end_offset: Offset, now_ms: TimestampMs) -> bool {
         if self.high_watermark >= end_offset {
             return true;
         }
         // Below the minimum nothing is committed, and an eligible leader or a voter outside the in-sync set may be elected.
         let is_alone = self.maximal_followers().next().is_none();
         let is_candidate = |replica: &&Replica| {
-            replica.standing.eligible && (is_alone || self.is_voter(replica) || self.is_next_to_join(replica))
+            replica.standing.eligible && (is_alone || self.is_voter(replica) || self.is_next_to_join(replica, now_ms))
         };
         let survives = self.counted_in_sync() < self.required_in_sync()
             && (self.maximal_followers().chain(self.followers.iter().filter(is_candidate)))
@@ -87,9 +87,9 @@ impl Leader {
     }
 
     /// A drain must not outrun such a follower: it may be the one for which the leader drains.
-    fn is_next_to_join(&self, replica: &Replica) -> bool {
+    fn is_next_to_join(&self, replica: &Replica, now_ms: TimestampMs) -> bool {
         replica.session.is_some()
-            && replica.on_probation_since_ms.is_none()
+            && self.has_everything(replica, now_ms)
             && !self.lacks_before(replica, self.high_watermark.max(self.epoch_start_offset).max(replica.joins_from))
     }
 

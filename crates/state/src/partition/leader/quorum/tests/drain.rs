@@ -19,7 +19,7 @@ fn lost(mut led: Led) -> Offset {
         if elected_at.is_none() {
             led.confirm(2, end - 3).confirm(3, end - 3);
         }
-        let answered = (0..=end).rev().find(|end| led.leader.survives_handover(*end)).unwrap();
+        let answered = (0..=end).rev().find(|end| led.leader.survives_handover(*end, 0)).unwrap();
         acknowledged = if drain.acknowledge_alone(end, || 0) { end } else { answered.max(acknowledged) };
         // A pause of the producer.
         if end == 30 && elected_at.is_none() {
@@ -50,7 +50,7 @@ fn a_handover_under_load_loses_no_acknowledged_record() {
 fn below_the_minimum_a_follower_joins_only_with_the_drained_records() {
     let joins_with = |end_offset| {
         let mut led = without_voters(&[1, 2], 3);
-        assert!(led.append(20).confirm(2, 20).leader.survives_handover(20));
+        assert!(led.append(20).confirm(2, 20).leader.survives_handover(20, 0));
         led.confirm(3, 10).confirm(3, end_offset).proposal.is_some()
     };
     needs(Rule::JoinsWithTheDrained, || joins_with(19), false, true);
@@ -62,8 +62,9 @@ fn a_drain_waits_for_a_follower_whose_proposal_it_has_delayed() {
     let mut led = without_voters(&[1, 2], 3);
     let _ = led.confirm(3, 10).leader.on_outcome(0, Outcome::Refused, 0);
     let _ = led.leader.on_append(20, 0);
-    assert!(!led.confirm(2, 20).leader.survives_handover(20));
-    assert!(led.confirm(3, 20).leader.survives_handover(20));
+    assert!(!led.confirm(2, 20).leader.survives_handover(20, 0));
+    assert!(led.leader.clone().survives_handover(20, 1_001), "a stalled follower is not waited for");
+    assert!(led.confirm(3, 20).leader.survives_handover(20, 0));
 }
 
 #[test]
