@@ -105,7 +105,10 @@ impl Admission {
             if let Some(login) = access::login(headers)? {
                 self.identity = Some(self.log_in(login).await?);
             } else if self.check_privacy().is_ok() {
-                self.identity = self.cookies().session(headers).filter(|session| self.offers(session.kind));
+                let (authenticator, has_certificate) = (self.gateway.authenticator(), self.peer.certificate.is_some());
+                self.identity = self.cookies().session(headers).filter(|session| {
+                    self.offers(session.kind) && authenticator.allows_session(&self.listeners, session, has_certificate)
+                });
                 self.has_session = self.identity.is_some();
             }
         }

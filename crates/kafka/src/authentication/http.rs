@@ -88,9 +88,11 @@ impl Authenticator {
         client: &HttpClient,
         session: Option<HttpIdentity>,
     ) -> Result<(), HttpRefusal> {
+        let listeners = self.config.listeners();
+        let session = session.filter(|session| self.allows_session(&listeners, session, client.certificate.is_some()));
         let identity = match session.filter(|_| client.login.is_none()) {
             Some(session) => session,
-            None => self.log_in_http(client, &self.config.listeners()).await?.ok_or(HttpRefusal::Unauthenticated)?,
+            None => self.log_in_http(client, &listeners).await?.ok_or(HttpRefusal::Unauthenticated)?,
         };
         let principal = identity.principal;
         if authorizer.principal_may(&principal, client.peer.ip(), Operation::Describe, Resource::Cluster) {
@@ -110,6 +112,21 @@ impl Authenticator {
                 CredentialKind::Password => self.password_digest(user) == identity.password_digest,
                 CredentialKind::Token | CredentialKind::Certificate => !self.is_reserved(user),
             }
+    }
+
+    /// Tells whether one of `listeners` allows the user of a session. The login may have been at other listeners.
+    pub fn allows_session(&self, listeners: &[ListenerConfig], session: &HttpIdentity, has_certificate: bool) -> bool {
+        session.kind != CredentialKind::Password
+            || self.allows_http_password(listeners, session.principal.name(), has_certificate)
+    }
+
+    fn allows_http_password(&self, listeners: &[ListenerConfig], user: &str, has_certificate: bool) -> bool {
+        let allows = |listener: &&ListenerConfig| {
+            listener.allowed_users.is_none()
+                || listener.mechanisms.iter().any(|mechanism| self.allows_password(listener, *mechanism, user))
+        };
+        let allowing: Vec<ListenerConfig> = listeners.iter().filter(allows).cloned().collect();
+        !allowing.is_empty() && is_accepted_kind(&self.config, &allowing, CredentialKind::Password, has_certificate)
     }
 
     /// Checks the ID token of a login at the identity provider.
@@ -207,11 +224,7 @@ impl Authenticator {
             (Some(HttpLogin::Basic(user, password)), _) => {
                 password_digest = self.password_digest(user);
                 let principal = self.check_password(user, password.clone()).await.map_err(|error| error.to_string())?;
-                let allows = |listener: &&ListenerConfig| {
-                    listener.mechanisms.iter().any(|mechanism| self.allows_password(listener, *mechanism, user))
-                };
-                let allowing: Vec<ListenerConfig> = listeners.iter().filter(allows).cloned().collect();
-                if !is_accepted_kind(&self.config, &allowing, kind, client.certificate.is_some()) {
+                if !self.allows_http_password(listeners, user, client.certificate.is_some()) {
                     return Err("`allowed_users` of the listeners lacks this user".to_owned());
                 }
                 // The session must end with the password that was checked, not with an earlier or a later one.
