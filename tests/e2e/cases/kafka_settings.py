@@ -9,6 +9,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
+from harness.api import Api
 from harness.broker import Broker, free_port
 from harness.commands import DENIED, run
 from harness.context import equal, eventually
@@ -197,17 +198,43 @@ def each_listener_has_its_own_users_and_mechanisms(cx):
 
 @case(**OWN)
 def http_accepts_only_the_users_of_a_listener(cx):
-    node, port = cx.own(Node(cx.directory / "node")), free_port()
+    for name, demand in ("CHRONIK_SECURITY__PROTOCOL", "SASL_PLAINTEXT"), ("CHRONIK_HTTP__ANONYMOUS", "false"):
+        node = with_http_users(cx.own(Node(cx.directory / name)), "bob", **{name: demand})
+        equal(http_status(node.http_port, "alice", "a"), 401, name)
+
+
+@case(**OWN)
+def a_session_ends_when_its_user_is_no_longer_allowed(cx):
+    node, authority = cx.own(Node(cx.directory / "node")), Authority(cx.directory / "ca")
+    pem = authority.issue("localhost")
+    variables = {
+        "CHRONIK_SECURITY__PROTOCOL": "SASL_PLAINTEXT",
+        "CHRONIK_SECURITY__CLUSTER_SECRET_FILE": write_private(cx.directory / "secret", b"0123456789abcdef" * 4),
+        "CHRONIK_TLS__CERT_FILE": pem,
+        "CHRONIK_TLS__KEY_FILE": pem,
+        "CHRONIK_TLS__CA_FILE": authority.ca_file,
+        "CHRONIK_HTTP__TLS": "false",
+    }
+    with_http_users(node, "alice,bob", **variables)
+    alice, bob = Api(node, "alice", "a"), Api(node, "bob", "b")
+    node.stop()
+    with_http_users(node, "bob", **variables)
+    bob.get("/topics")
+    alice.get("/topics", status=401)
+
+
+def with_http_users(node, allowed, **variables):
+    node.http_port = free_port()
     node.begin(
         CHRONIK_BIND=node.bootstrap,
         CHRONIK_HTTP__ENABLED="true",
-        CHRONIK_NODE__ADDRESSES__HTTP=f"127.0.0.1:{port}",
-        CHRONIK_SECURITY__PROTOCOL="SASL_PLAINTEXT",
-        CHRONIK_SASL__USERS_FILE=write_private(cx.directory / "users", b"alice=a\nbob=b\n"),
-        CHRONIK_SASL__ALLOWED_USERS="bob",
+        CHRONIK_NODE__ADDRESSES__HTTP=f"127.0.0.1:{node.http_port}",
+        CHRONIK_SASL__USERS_FILE=write_private(node.directory / "users", b"alice=a\nbob=b\n"),
+        CHRONIK_SASL__ALLOWED_USERS=allowed,
+        **variables,
     ).ready()
-    eventually(lambda: http_status(port, "bob", "b") == 200, "the API serves bob")
-    equal(http_status(port, "alice", "a"), 401)
+    eventually(lambda: http_status(node.http_port, "bob", "b") == 200, "the API serves bob")
+    return node
 
 
 @case(**OWN)
