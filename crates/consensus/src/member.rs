@@ -193,6 +193,19 @@ impl Member {
         self.lost_entry = self.lost_entry.max(Some((term, index)));
     }
 
+    /// Makes `leader` step down, by a response in a later term. A leader never sends confirmed entries again, but the next one does.
+    pub fn end_term(&mut self, leader: u64, term: u64) {
+        self.between_rounds();
+        if self.raw.raft.term <= term {
+            self.raw.raft.become_follower(term + 1, raft::INVALID_ID);
+        }
+        // The library answers an outdated heartbeat with its own term.
+        let mut heartbeat = Message { from: leader, to: self.settings.id, term, ..Message::default() };
+        heartbeat.set_msg_type(MessageType::MsgHeartbeat);
+        let _ = self.raw.step(heartbeat);
+        self.set_patience();
+    }
+
     /// Returns the term and the index of the last entry that this member is known to have confirmed, while its log ends before it.
     /// It votes as if it had that entry, and cannot be elected.
     pub fn lost_entry(&self) -> Option<(u64, u64)> {

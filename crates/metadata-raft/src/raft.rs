@@ -201,10 +201,13 @@ impl MetadataRaft {
             let image = decision::image(&snapshot.data).map_err(|error| StepError::Snapshot(error.to_string()))?;
             self.check_own(&image).map_err(|error| StepError::Snapshot(error.to_string()))?;
         }
-        let (term, commit) = (message.term, message.commit);
+        let (leader, term, commit) = (message.from, message.term, message.commit);
         let stepped = self.member.step(message);
-        if stepped == Err(NotTaken::Lacks) && upheld(Order::LostEntriesCountInVotes) {
-            self.member.note_confirmed(term, commit);
+        if stepped == Err(NotTaken::Lacks) {
+            if upheld(Order::LostEntriesCountInVotes) {
+                self.member.note_confirmed(term, commit);
+            }
+            self.member.end_term(leader, term);
         }
         Ok(stepped?)
     }

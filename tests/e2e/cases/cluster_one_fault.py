@@ -110,6 +110,9 @@ def a_node_whose_log_a_repair_has_cut_votes_again_after_its_return(cx):
     committed = (repaired.data_dir / COMMITTED).read_bytes()
     for values in VALUES[:50], VALUES[50:]:
         write(cx, topic, values)
+    # The cut also takes metadata that the node has confirmed to the present leader.
+    for _ in range(2):
+        cluster.wait_in_sync(topic_on(cx, [1, 2, 3]))
     repaired.kill()
     cut_log_at(cx, repaired, VALUES[0], committed)
     cluster.come_back([repaired])

@@ -167,9 +167,7 @@ def a_directory_from_an_older_copy_is_not_taken(cx):
     reason = "the data directory is older than the last state of this node that the cluster knows"
     eventually(lambda: reason in restored.log_path.read_text(), "it says what is wrong", timeout_s=30)
     equal(wire.serves(restored.port), False, "it serves clients")
-    leader.stop()
     equal(restored.process.wait(60), 1, "its exit code")
-    leader.start()
     equal(wire.create_topic(leader.port, cx.name("after"), 3, 2), 0)
     # As a service manager does. By now the others have sent it what its log lacked.
     restored.launch()

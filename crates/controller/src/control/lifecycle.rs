@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const NEWS_AFTER: Duration = Duration::from_millis(5);
 
 /// What such a node would do: it could vote for leaders that lack what it has confirmed, and lead partitions without it.
-pub(super) fn stale_directory(control: &Control) -> String {
+fn stale_directory(control: &Control) -> String {
     let id = control.node_config.node_id;
     format!(
         "the data directory is older than the last state of this node that the cluster knows\n\n\

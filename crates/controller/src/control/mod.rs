@@ -496,7 +496,10 @@ impl Control {
         if self.lack_told.replace(true) {
             return;
         }
-        warn!("{}", lifecycle::stale_directory(self));
+        warn!(
+            "the data directory is older than the metadata that this node has confirmed, as after `repair` or a restore of \
+             its disk: the node causes an election, and the next metadata leader sends the entries again"
+        );
     }
 
     /// If most of the nodes say so, it is this one that is wrong.
