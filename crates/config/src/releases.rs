@@ -5,8 +5,16 @@ use chronik_state::metadata::LevelRange;
 /// Without its patch number.
 const THIS_VERSION: &str = concat!(env!("CARGO_PKG_VERSION_MAJOR"), ".", env!("CARGO_PKG_VERSION_MINOR"));
 /// When the version of the program is raised, the released one needs an entry of its own.
-const RELEASES: &[(&str, i16)] =
-    &[("0.1", 0), ("0.7", 5), ("0.8", 6), ("0.9", 7), ("0.10", 8), ("0.11", 9), (THIS_VERSION, LevelRange::OURS.max)];
+const RELEASES: &[(&str, i16)] = &[
+    ("0.1", 0),
+    ("0.7", 5),
+    ("0.8", 6),
+    ("0.9", 7),
+    ("0.10", 8),
+    ("0.11", 9),
+    ("0.12", 10),
+    (THIS_VERSION, LevelRange::OURS.max),
+];
 
 /// Returns the level of a version such as `0.7`, `0.7.0` or `v0.7.x`.
 ///
@@ -41,6 +49,7 @@ mod tests {
         assert_eq!(level_of("0.9"), Ok(7));
         assert_eq!(level_of("0.10"), Ok(8));
         assert_eq!(level_of("0.11"), Ok(9));
+        assert_eq!(level_of("0.12"), Ok(10));
     }
 
     #[test]
