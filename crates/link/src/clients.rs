@@ -16,6 +16,17 @@ use chronik_state::ids::BrokerId;
 /// The time for one request with all its retries. The next round repeats it.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
+/// Returns the settings of a client inside node `node_id`, whose requests run as those of the node itself.
+pub fn local_settings(
+    client_id: &str,
+    node_id: BrokerId,
+    server: Arc<SocketServer>,
+    cluster_client: Arc<ClusterClient>,
+) -> Settings {
+    let exchange = Arc::new(AsNode { node_id, server, cluster_client });
+    Settings { client_id: client_id.to_owned(), exchange: Some(exchange), ..Settings::new([node_address(node_id)]) }
+}
+
 /// A client that connects at its first use.
 pub(crate) struct Client {
     pub(crate) settings: Settings,
@@ -33,12 +44,7 @@ impl Client {
 
     /// Returns a client whose requests run as those of node `node_id` itself.
     pub(crate) fn local(node_id: BrokerId, server: Arc<SocketServer>, cluster_client: Arc<ClusterClient>) -> Client {
-        let exchange = Arc::new(AsNode { node_id, server, cluster_client });
-        Client::new(Settings {
-            client_id: "chronik-link".to_owned(),
-            exchange: Some(exchange),
-            ..Settings::new([node_address(node_id)])
-        })
+        Client::new(local_settings("chronik-link", node_id, server, cluster_client))
     }
 
     pub(crate) async fn cluster(&self) -> Result<Cluster, ClusterError> {

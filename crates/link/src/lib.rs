@@ -38,5 +38,6 @@ mod thread;
 mod window;
 
 pub use chronik_client::Settings as SourceSettings;
+pub use clients::local_settings;
 pub use status::Links;
 pub use thread::{LinkHandles, spawn};
