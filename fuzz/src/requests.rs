@@ -71,7 +71,7 @@ pub(crate) fn config() -> Config {
         advertise: Advertise::Fixed { host: "localhost".to_owned(), port: 9092 },
         wal_file_bytes: 128 << 10,
         disk_reserve_bytes: 0,
-        request_memory_bytes: 64 << 20,
+        memory: chronik_node::config::memory::MemoryConfig { request_bytes: Some(64 << 20), ..Default::default() },
         kafka: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
         ..Config::default()
     }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use chronik_platform::{cgroup_memory_bytes, machine_memory_bytes};
+use chronik_runtime::config::memory::{MemoryConfig, MemorySource};
 use chronik_runtime::config::{Config, Detail, MetricsConfig, SchemaRegistryConfig, SyncPolicy};
 use chronik_state::metadata::configs::{GROUP_CONFIGS, HEARTBEATS_AND_SESSIONS};
 
@@ -48,7 +50,12 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         // The process's own limit has more to say.
         connections_ceiling: Config::default().connections_ceiling,
         segment_descriptors_max: Config::default().segment_descriptors_max,
-        request_memory_bytes: number(settings.bytes(&schema::REQUEST_MEMORY)),
+        memory: MemoryConfig {
+            has_journal: false,
+            request_bytes: optional_bytes(settings, &schema::REQUEST_MEMORY),
+            has_tables: false,
+            ..memory_budget(settings)
+        },
         reactors: number(settings.integer(&schema::THREADS)),
         acl: crate::acl::acl_settings(settings, problems),
         max_level: settings
@@ -80,6 +87,17 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
     listeners::add(&mut config, settings, problems, resolve);
     security::check_listeners(&config, problems);
     config
+}
+
+fn memory_budget(settings: &Settings) -> MemoryConfig {
+    match optional_bytes(settings, &schema::MEMORY) {
+        Some(total_bytes) => MemoryConfig { total_bytes, source: MemorySource::Configured, ..MemoryConfig::default() },
+        None => MemoryConfig::of_system(cgroup_memory_bytes(), machine_memory_bytes()),
+    }
+}
+
+fn optional_bytes(settings: &Settings, key: &schema::Key) -> Option<usize> {
+    settings.entry(key).value.as_ref().map(|_| number(settings.bytes(key)))
 }
 
 /// Returns `wal_dir`, which must not overlap the node's other files.

@@ -108,6 +108,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("tier.credentials_file", CREDENTIALS),
     ("tier.profile", CREDENTIALS),
     ("limits.max_connections", (KEYS_TESTS, "a_connection_above_the_limit_is_closed")),
+    ("limits.memory", ("tests/e2e/cases/memory.py", "many_large_producers_wait_and_are_all_served")),
     ("limits.request_memory", (KEYS_TESTS, "connections_are_served_by_as_many_threads_as_were_asked_for")),
     ("http.enabled", (HTTP, "http_can_be_turned_off")),
     ("http.tls", HTTPS),

@@ -454,9 +454,16 @@ pub const MAX_CONNECTIONS: Key = Key {
     about: "Maximum number of open client connections. Further connections are closed immediately.",
     ..key("limits", "max_connections")
 };
+pub(crate) const MEMORY: Key = Key {
+    kind: Kind::Bytes { min: chronik_runtime::config::memory::MEMORY_BYTES_MIN as u64, max: 16 * 1024 * GIB },
+    unset: "half of the cgroup's memory limit, or else a quarter of the machine's memory",
+    about: "The [memory budget](memory.md) of the node, for requests, responses, the log, producer state and searches. \
+            Clients wait while their share is in use. The page cache is not part of it.",
+    ..key("limits", "memory")
+};
 pub(crate) const REQUEST_MEMORY: Key = Key {
     kind: Kind::Bytes { min: 16 * MIB, max: 1024 * GIB },
-    default: Some("512MiB"),
+    unset: "a share of `memory`",
     about: "Maximum memory for incoming requests, over all connections.",
     ..key("limits", "request_memory")
 };
@@ -544,6 +551,7 @@ pub static KEYS: &[&Key] = &[
     &tier::CONCURRENCY,
     &tier::CACHE_SIZE,
     &MAX_CONNECTIONS,
+    &MEMORY,
     &REQUEST_MEMORY,
     &THREADS,
     &security::PROTOCOL,

@@ -5,15 +5,17 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `posix`, `socket_path`, `usage`
+//! - `heap`, `memory_limits`, `posix`, `socket_path`, `usage`
 //! - `interface`
 //! - `linux`, `portable`
 //! - `choice`
 
 mod choice;
+mod heap;
 mod interface;
 #[cfg(target_os = "linux")]
 mod linux;
+mod memory_limits;
 mod portable;
 mod posix;
 mod socket_path;
@@ -22,6 +24,8 @@ mod tests;
 mod usage;
 
 pub use choice::{IS_MACOS, PLATFORM_VARIABLE, is_portable, platform, unknown_choice};
+pub use heap::{limit_spare_heap, trim_heap};
 pub use interface::{ChildProcess, PageSize, Platform};
+pub use memory_limits::{cgroup_memory_bytes, machine_memory_bytes};
 pub use socket_path::SocketPath;
-pub use usage::{ProcessUsage, process_usage};
+pub use usage::{ProcessUsage, process_usage, resident_memory_bytes};

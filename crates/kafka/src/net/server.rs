@@ -93,7 +93,7 @@ impl SocketServer {
             log_limiter: Arc::clone(handles.log_limiter),
             sockets: Arc::clone(handles.sockets),
             connections: AtomicUsize::new(0),
-            request_memory: RequestMemory::new(handles.config.request_memory_bytes),
+            request_memory: RequestMemory::new(handles.config.memory.shares().request_bytes),
             clients: ClientTracker::new(handles.config),
             local: LocalConnections::default(),
         }

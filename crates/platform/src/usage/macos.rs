@@ -20,6 +20,11 @@ pub fn process_usage() -> Option<ProcessUsage> {
     })
 }
 
+/// Returns the resident memory alone, which costs less than [`process_usage`].
+pub fn resident_memory_bytes() -> Option<u64> {
+    Some(task()?.ptinfo.pti_resident_size)
+}
+
 fn task() -> Option<libc::proc_taskallinfo> {
     // SAFETY: the fields are numbers.
     let mut task: libc::proc_taskallinfo = unsafe { std::mem::zeroed() };

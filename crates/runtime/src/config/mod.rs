@@ -3,6 +3,7 @@
 pub mod discovery;
 pub mod http;
 pub mod links;
+pub mod memory;
 pub mod security;
 
 use std::collections::BTreeMap;
@@ -64,8 +65,8 @@ pub struct Config {
     pub connections_ceiling: usize,
     /// The most file descriptors that may be held for segments.
     pub segment_descriptors_max: usize,
-    /// Memory that requests may hold while they arrive, over all connections.
-    pub request_memory_bytes: usize,
+    /// The memory budget.
+    pub memory: memory::MemoryConfig,
     /// Access control.
     pub acl: AclSettings,
     /// Threads that serve sockets; 0 for one per core.
@@ -403,7 +404,7 @@ impl Default for Config {
             connections_max: 20_000,
             connections_ceiling: usize::MAX,
             segment_descriptors_max: 1_536,
-            request_memory_bytes: 512 << 20,
+            memory: memory::MemoryConfig::default(),
             acl: AclSettings::default(),
             reactors: 0,
             max_level: None,
