@@ -18,6 +18,7 @@ use chronik_runtime::metrics::Metrics;
 use chronik_runtime::reactor::{CommitQueue, Reactor};
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::Stores;
 use chronik_runtime::thread::event_loop;
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
@@ -39,6 +40,7 @@ pub struct MetadataFixture {
     pub metrics: Arc<Metrics>,
     pub maintenance: Arc<MaintenanceWaker>,
     pub commit: Arc<GroupCommit>,
+    pub stores: Arc<Stores>,
     pub metadata: Arc<Metadata>,
     pub cluster_id: String,
     pub directory_id: [u8; 16],
@@ -118,13 +120,15 @@ impl MetadataFixture {
         };
         let metadata = Metadata::load(handles, identity, &identity.cluster_id, outbox)?;
         let cluster = cluster(&metadata);
+        let commit = GroupCommit::new(
+            Arc::clone(&storage),
+            Arc::clone(&shutdown),
+            Arc::clone(&metrics),
+            Arc::clone(&maintenance),
+        );
         Ok(MetadataFixture {
-            commit: GroupCommit::new(
-                Arc::clone(&storage),
-                Arc::clone(&shutdown),
-                Arc::clone(&metrics),
-                Arc::clone(&maintenance),
-            ),
+            stores: Stores::new(config.absolute_data_dir(), &commit, Vec::new()),
+            commit,
             live: Arc::new(LiveConfig::new(&config)),
             dynamic: Arc::new(DynamicBrokerConfig::new(&config)),
             config: Arc::new(config),
@@ -142,7 +146,7 @@ impl MetadataFixture {
     /// Runs `test` on the first reactor, which appends to no partition.
     pub fn run(&self, test: impl AsyncFnOnce(&Reactor)) {
         event_loop().expect("an event loop").block_on(async {
-            let queue = CommitQueue::<Infallible>::new(Arc::clone(&self.commit), 0);
+            let queue = CommitQueue::<Infallible>::new(&self.stores, 0);
             queue.spawn_commit_task();
             test(&queue).await;
         });

@@ -150,7 +150,6 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 config: Arc::clone(config),
                 settings: Arc::clone(&base.settings),
                 dynamic: Arc::clone(&base.dynamic),
-                storage: Arc::clone(&base.storage),
                 blocking: Arc::clone(&base.blocking),
                 metadata: Arc::clone(metadata),
                 partitions: Arc::clone(&base.partitions),

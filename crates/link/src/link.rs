@@ -10,7 +10,6 @@ use chronik_client::{Cluster, ClusterError, Metadata as SourceMetadata, Topics};
 use chronik_controller::cluster::Cluster as Membership;
 use chronik_operations::OperationError;
 use chronik_replica::partition::appender::Appender;
-use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::links::LinkConfig;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::shutdown::Shutdown;
@@ -37,7 +36,6 @@ pub(crate) struct Link {
     pub(crate) source: Client,
     pub(crate) local: Rc<Client>,
     pub(crate) appender: Rc<Appender>,
-    pub(crate) commit: Arc<GroupCommit>,
     pub(crate) live: Arc<LiveConfig>,
     pub(crate) shutdown: Arc<Shutdown>,
     /// `None` on a single node.

@@ -11,9 +11,9 @@ use chronik_controller::client::ClusterClient;
 use chronik_controller::cluster::Cluster;
 use chronik_kafka::net::server::SocketServer;
 use chronik_replica::partition::appender;
-use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::Stores;
 use chronik_runtime::task::spawn_local;
 use chronik_runtime::thread::spawn_event_loop;
 use tokio::sync::oneshot;
@@ -31,7 +31,7 @@ pub struct LinkHandles {
     pub sources: Vec<Settings>,
     pub live: Arc<LiveConfig>,
     pub shutdown: Arc<Shutdown>,
-    pub commit: Arc<GroupCommit>,
+    pub stores: Arc<Stores>,
     /// `None` on a single node.
     pub cluster: Option<Arc<Cluster>>,
     pub cluster_client: Arc<ClusterClient>,
@@ -54,9 +54,9 @@ pub fn spawn(handles: LinkHandles, reactor_index: usize) -> io::Result<JoinHandl
 }
 
 async fn run(handles: LinkHandles, reactor_index: usize) {
-    let LinkHandles { links, sources, live, shutdown, commit, cluster, cluster_client, socket_server, serving } =
+    let LinkHandles { links, sources, live, shutdown, stores, cluster, cluster_client, socket_server, serving } =
         handles;
-    let appender = appender::start(Arc::clone(&commit), reactor_index);
+    let appender = appender::start(&stores, reactor_index);
     let local = Rc::new(Client::local(links.config.node_id, socket_server, cluster_client));
     let _ = serving.await;
     links.metadata.until_current().await;
@@ -67,7 +67,6 @@ async fn run(handles: LinkHandles, reactor_index: usize) {
             source: Client::new(settings),
             local: Rc::clone(&local),
             appender: Rc::clone(&appender),
-            commit: Arc::clone(&commit),
             live: Arc::clone(&live),
             shutdown: Arc::clone(&shutdown),
             membership: cluster.clone(),

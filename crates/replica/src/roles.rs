@@ -189,7 +189,7 @@ impl ReplicaManager {
             Some(held) => held,
             None => {
                 let log = self.storage.create(id, log_config(settings))?;
-                let held = Partition::open(id, log, Arc::clone(settings));
+                let held = Partition::open(id, chronik_runtime::stores::FIRST_STORE, log, Arc::clone(settings));
                 self.partitions.insert(Arc::clone(&held));
                 held
             }

@@ -10,6 +10,7 @@
 //! - `shutdown`
 //! - `thread`
 //! - `commit`
+//! - `stores`
 //! - `reactor`
 
 pub mod blocking;
@@ -28,6 +29,7 @@ pub mod readers;
 pub mod settings;
 pub mod shutdown;
 pub mod socket;
+pub mod stores;
 pub mod task;
 pub mod thread;
 pub mod turn;

@@ -1,8 +1,10 @@
-//! The stop signal of a node.
+//! The stop signal of a node, or of one of its stores.
 
 use std::fmt::Display;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::error;
 
@@ -14,12 +16,28 @@ pub struct Shutdown {
     failure: OnceLock<String>,
     /// The maintenance thread does not wait on a channel.
     maintenance: Arc<MaintenanceWaker>,
+    /// The directory of the store that this signal stops; `None` for the node's signal.
+    directory: Option<PathBuf>,
+    stores: Mutex<Vec<Arc<Shutdown>>>,
 }
 
 impl Shutdown {
     /// Creates the signal of a node that runs.
     pub fn new(maintenance: Arc<MaintenanceWaker>) -> Self {
-        Shutdown { stopping: watch::Sender::new(false), failure: OnceLock::new(), maintenance }
+        Shutdown {
+            stopping: watch::Sender::new(false),
+            failure: OnceLock::new(),
+            maintenance,
+            directory: None,
+            stores: Mutex::default(),
+        }
+    }
+
+    /// Creates the signal of a store. It stops with the node, and the node survives its failure.
+    pub(crate) fn for_store(&self, directory: PathBuf, maintenance: Arc<MaintenanceWaker>) -> Arc<Self> {
+        let shutdown = Arc::new(Shutdown { directory: Some(directory), ..Shutdown::new(maintenance) });
+        self.stores.lock().push(Arc::clone(&shutdown));
+        shutdown
     }
 
     /// Returns a receiver that changes to true once the node stops.
@@ -36,11 +54,20 @@ impl Shutdown {
     pub fn stop(&self) {
         self.stopping.send_replace(true);
         self.maintenance.wake();
+        self.stores.lock().iter().for_each(|store| store.stop());
     }
 
-    /// Stops the node after a fatal error. No request is acknowledged from here on.
+    /// Stops the node or the store after a fatal error. No request is acknowledged from here on.
     pub fn fail(&self, why: &dyn Display) {
-        error!("the node stops because of an error: {why}");
+        match &self.directory {
+            None => error!("the node stops because of an error: {why}"),
+            Some(_) if self.has_failed() => {}
+            Some(directory) => error!(
+                "the directory {} is offline until the node restarts: {}. See docs/operate/disks.md",
+                directory.display(),
+                why.to_string().lines().next().unwrap_or_default()
+            ),
+        }
         // Later reasons follow from the first.
         let _ = self.failure.set(why.to_string());
         self.stop();

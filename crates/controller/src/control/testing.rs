@@ -88,9 +88,9 @@ fn spawn(fixture: &MetadataFixture, cluster: &Arc<Cluster>) -> JoinHandle<()> {
         metadata: Arc::clone(&fixture.metadata),
         cluster: Arc::clone(cluster),
     };
-    let (commit, node_id) = (Arc::clone(&fixture.commit), fixture.config.node_id);
+    let (stores, node_id) = (Arc::clone(&fixture.stores), fixture.config.node_id);
     let handlers = move || {
-        let queue = CommitQueue::<Infallible>::new(commit, 1);
+        let queue = CommitQueue::<Infallible>::new(&stores, 1);
         queue.spawn_commit_task();
         ControlHandlers {
             reactor: Rc::clone(queue.reactor()),

@@ -25,6 +25,7 @@ use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::{Metrics, SnapshotMetrics};
 use chronik_runtime::reactor::{Position, Reactor};
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::FIRST_STORE;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::record::Record;
 use chronik_state::metadata::succession::NotFollowed;
@@ -318,7 +319,7 @@ impl Metadata {
         let unfinished = Unfinished { shutdown: &self.shutdown };
         let sync = async |lsn: Lsn| {
             reactor
-                .until(Position { lsn, durable: true, needs_segments: false })
+                .until(Position { store: FIRST_STORE, lsn, durable: true, needs_segments: false })
                 .await
                 .map_err(|_| MetadataRaftError::NodeStops)
         };

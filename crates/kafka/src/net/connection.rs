@@ -16,6 +16,7 @@ use bytes::{Bytes, BytesMut};
 use chronik_replica::partition::Waiter;
 use chronik_runtime::metrics::Outcome;
 use chronik_runtime::reactor::Position;
+use chronik_runtime::stores::StoreIndex;
 use chronik_security::Protocol;
 use chronik_security::tls::TlsSession;
 use chronik_state::access::session::SessionError;
@@ -213,7 +214,7 @@ enum Blocked {
     /// The parked answers must leave first.
     Release,
     /// The log takes nothing more for the moment.
-    Room { bytes: usize },
+    Room { bytes: usize, store: StoreIndex },
     /// The client has exceeded a quota.
     Muted,
 }
@@ -336,8 +337,8 @@ impl<'a> Connection<'a> {
                     Box::pin(self.wait_while_muted()).await?;
                     continue;
                 }
-                Blocked::Room { bytes } => {
-                    self.wait_for_room(bytes).await?;
+                Blocked::Room { bytes, store } => {
+                    self.wait_for_room(bytes, store).await?;
                     continue;
                 }
             };
@@ -451,15 +452,15 @@ impl<'a> Connection<'a> {
                 }
             }
             Ok(Produced::Committing(committing)) => {
-                if let Some(position) = committing.position() {
+                for position in committing.positions() {
                     self.dispatcher.thread().wake_at(position, &self.released);
                 }
                 self.parked.push_back(Parked::Committing { committing, taken });
             }
             Ok(Produced::NoAnswer) => self.dispatcher.thread().metrics().count_request(ApiKey::Produce, outcome, taken.elapsed()),
-            Ok(Produced::NoRoom(partial)) => {
+            Ok(Produced::NoRoom(partial, store)) => {
                 self.partial = partial;
-                return Ok(Step::Blocked(Blocked::Room { bytes: length }));
+                return Ok(Step::Blocked(Blocked::Room { bytes: length, store }));
             }
             Err(error) => {
                 self.dispatcher.thread().metrics().count_request(ApiKey::Produce, outcome, taken.elapsed());
@@ -605,12 +606,12 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    async fn wait_for_room(&mut self, bytes: usize) -> Result<(), Closed> {
+    async fn wait_for_room(&mut self, bytes: usize, store: StoreIndex) -> Result<(), Closed> {
         self.wait_for_release().await?;
         self.settle().await?;
-        let server = self.server;
+        let store = Arc::clone(self.dispatcher.thread().store(store));
         tokio::select! {
-            () = server.commit.wait_for_room(bytes) => Ok(()),
+            () = store.wait_for_room(bytes) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
         }
     }

@@ -126,7 +126,6 @@ fn families(
             config: Arc::clone(&runtime.config),
             settings: Arc::clone(&runtime.settings),
             dynamic: Arc::clone(&runtime.dynamic),
-            storage: Arc::clone(&runtime.storage),
             blocking: Arc::clone(&runtime.blocking),
             metadata: Arc::clone(&controller.metadata),
             partitions: Arc::clone(&replica.partitions),

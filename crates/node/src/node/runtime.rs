@@ -12,6 +12,7 @@ use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::Stores;
 
 /// The settings, the storage, and the signals that all parts run on.
 pub(crate) struct RuntimeLayer {
@@ -24,6 +25,7 @@ pub(crate) struct RuntimeLayer {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) maintenance: Arc<MaintenanceWaker>,
     pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) stores: Arc<Stores>,
     pub(crate) blocking: Arc<BlockingPool>,
 }
 
@@ -39,6 +41,19 @@ impl RuntimeLayer {
             Arc::clone(&metrics),
             Arc::clone(&maintenance),
         );
-        RuntimeLayer { config, settings, live, dynamic, storage, shutdown, metrics, maintenance, commit, blocking }
+        let stores = Stores::new(config.absolute_data_dir(), &commit, Vec::new());
+        RuntimeLayer {
+            config,
+            settings,
+            live,
+            dynamic,
+            storage,
+            shutdown,
+            metrics,
+            maintenance,
+            commit,
+            stores,
+            blocking,
+        }
     }
 }

@@ -92,7 +92,7 @@ impl Node {
 
     /// Starts the reactor with this index on the calling thread, and returns the dispatcher of its requests.
     pub(crate) fn start_dispatcher(&self, index: usize) -> Rc<Dispatcher> {
-        Dispatcher::new(Arc::clone(&self.dispatcher_handles), appender::start(Arc::clone(&self.runtime.commit), index))
+        Dispatcher::new(Arc::clone(&self.dispatcher_handles), appender::start(&self.runtime.stores, index))
     }
 
     /// As [`Node::serve_clients`], on a reactor that runs already.
@@ -146,8 +146,7 @@ impl Node {
         let handles = ReplicationHandles {
             config: Arc::clone(&self.runtime.config),
             settings: Arc::clone(&self.runtime.settings),
-            storage: Arc::clone(&self.runtime.storage),
-            commit: Arc::clone(&self.runtime.commit),
+            stores: Arc::clone(&self.runtime.stores),
             shutdown: Arc::clone(&self.runtime.shutdown),
             transport: Arc::clone(&self.controller.transport),
             metadata: Arc::clone(&self.controller.metadata),
@@ -184,7 +183,7 @@ impl Node {
             sources,
             live: Arc::clone(&self.runtime.live),
             shutdown: Arc::clone(&self.runtime.shutdown),
-            commit: Arc::clone(&self.runtime.commit),
+            stores: Arc::clone(&self.runtime.stores),
             cluster: self.controller.cluster.clone(),
             cluster_client: Arc::clone(&self.controller.cluster_client),
             socket_server: Arc::clone(&self.kafka.socket_server),

@@ -191,7 +191,7 @@ impl Partition {
             base_offset: appended.base_offset,
             end_offset: appended.last_offset + 1,
             log_append_time_ms: appended.log_append_time_ms,
-            position: Position::of(&appended, durable),
+            position: Position::of(self.store, &appended, durable),
             duplicate: appended.duplicate,
         })
     }

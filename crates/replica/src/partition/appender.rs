@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::Lsn;
-use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::reactor::{self, CommitQueue, Confirm};
+use chronik_runtime::stores::Stores;
 
 use super::Partition;
 
@@ -23,8 +23,8 @@ impl Confirm for Partition {
 
 /// Creates the reactor with this index on the current thread, and starts its commit task, which ends with the thread's event loop.
 /// The task is on the path of a record, so it is compiled here and not in the calling crate.
-pub fn start(commit: Arc<GroupCommit>, index: usize) -> Rc<Appender> {
-    let appender = Appender::new(commit, index);
+pub fn start(stores: &Arc<Stores>, index: usize) -> Rc<Appender> {
+    let appender = Appender::new(stores, index);
     appender.spawn_commit_task();
     appender
 }

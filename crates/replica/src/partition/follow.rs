@@ -386,7 +386,7 @@ impl Partition {
                 })?;
             }
             let last = self.log.append_replica(*batch, AppendReplica { now_ms, sync, privileged, catches_up })?;
-            appended = Some((Position::of(&last, durable), batch.last_offset() + 1));
+            appended = Some((Position::of(self.store, &last, durable), batch.last_offset() + 1));
         }
         Ok(appended)
     }

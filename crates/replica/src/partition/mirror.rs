@@ -40,7 +40,7 @@ impl Partition {
             drop(role);
             self.is_ready(link);
         }
-        Ok(Position::of(&appended, durable))
+        Ok(Position::of(self.store, &appended, durable))
     }
 
     /// Truncates the records that `link reverse` has given up, if this replica still has them. The caller holds the role.

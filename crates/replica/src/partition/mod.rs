@@ -39,6 +39,7 @@ use chronik_log::batch::BatchView;
 use chronik_log::{Lsn, PartitionLog};
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::metrics::Traffic;
+use chronik_runtime::stores::StoreIndex;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::configs::{SyncPolicy, TopicSettings};
 use chronik_state::metadata::{Image, Move};
@@ -60,6 +61,8 @@ pub(crate) const LAG_MAX_MS: i64 = 10_000;
 pub struct Partition {
     pub id: LogId,
     pub log: Arc<PartitionLog>,
+    /// The store that has the log.
+    pub store: StoreIndex,
     role: Mutex<Role>,
     /// Exclusive end of what readers may see. A copy of the machine's, which owns it; written under the role's lock.
     high_watermark: AtomicI64,
@@ -121,12 +124,13 @@ struct Aftermath {
 
 impl Partition {
     /// Creates a partition without a known leader. All records that recovery kept are on disk.
-    pub fn open(id: LogId, log: Arc<PartitionLog>, settings: Arc<TopicSettings>) -> Arc<Self> {
+    pub fn open(id: LogId, store: StoreIndex, log: Arc<PartitionLog>, settings: Arc<TopicSettings>) -> Arc<Self> {
         Arc::new(Partition {
             id,
             high_watermark: AtomicI64::new(log.high_watermark()),
             role: Mutex::new(Role::unassigned(log.log_end_offset())),
             log,
+            store,
             settings: ArcSwap::new(settings),
             waiters: Waiters::default(),
             link: OnceLock::new(),

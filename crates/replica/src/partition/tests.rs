@@ -24,7 +24,7 @@ const LARGE: usize = 40_000;
 fn partition(fixture: &ReplicaFixture) -> Arc<Partition> {
     let settings = TopicSettings::resolve(&ConfigMap::new(), BrokerLayers::of_node(&ConfigMap::new()));
     let log = fixture.storage.create(LOG, LogConfig::default()).unwrap();
-    Partition::open(LOG, log, Arc::new(settings))
+    Partition::open(LOG, 0, log, Arc::new(settings))
 }
 
 /// `leader` leads in `leader_epoch`; the replicas are this node and two others.

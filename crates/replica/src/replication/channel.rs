@@ -264,7 +264,7 @@ impl Channel {
     /// Until the log can take so much: nothing is dropped, the peer waits.
     async fn wait_for_room(&self, hub: &Hub, bytes: usize) {
         if self.direction == Direction::Follows {
-            hub.commit.wait_for_room(bytes).await;
+            hub.stores.first().wait_for_room(bytes).await;
         }
     }
 

@@ -38,7 +38,7 @@ impl Hub {
         leader: BrokerId,
         followed: Result<Followed, FollowError>,
     ) -> Result<(), FollowError> {
-        let followed = followed.inspect_err(|error| self.shutdown.fail(error))?;
+        let followed = followed.inspect_err(|error| self.stores.at(partition.store).shutdown.fail(error))?;
         if let Some((position, end_offset)) = followed.appended {
             self.appender.confirm_at(position, partition, end_offset);
         }

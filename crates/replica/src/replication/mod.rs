@@ -43,13 +43,12 @@ use std::time::{Duration, Instant};
 use chronik_controller::endpoints::wal_address;
 use chronik_controller::metadata::Metadata;
 use chronik_controller::versions::Versions;
-use chronik_log::Storage;
-use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::{Config, HostPort, OneLeader, Part};
 use chronik_runtime::ids::random_id;
 use chronik_runtime::metrics::Histogram;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::Stores;
 use chronik_runtime::thread::spawn_event_loop;
 use chronik_security::nodes::{Incoming, Transport};
 use chronik_state::ids::{BrokerId, LogId};
@@ -105,8 +104,7 @@ pub struct Replication {
 pub struct ReplicationHandles {
     pub config: Arc<Config>,
     pub settings: Arc<Settings>,
-    pub storage: Arc<Storage>,
-    pub commit: Arc<GroupCommit>,
+    pub stores: Arc<Stores>,
     pub shutdown: Arc<Shutdown>,
     pub transport: Arc<Transport>,
     pub metadata: Arc<Metadata>,

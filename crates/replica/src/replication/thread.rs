@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use chronik_controller::metadata::Metadata;
 use chronik_controller::versions::Versions;
-use chronik_log::Storage;
-use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::{ClusterConfig, Config};
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::Stores;
 use chronik_runtime::task::spawn_local;
 use chronik_security::nodes::Transport;
 use chronik_state::ids::{BrokerId, LogId};
@@ -47,8 +46,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 pub(super) struct Hub {
     pub(super) config: Arc<Config>,
     pub(super) settings: Arc<Settings>,
-    pub(super) storage: Arc<Storage>,
-    pub(super) commit: Arc<GroupCommit>,
+    pub(super) stores: Arc<Stores>,
     pub(super) shutdown: Arc<Shutdown>,
     pub(super) transport: Arc<Transport>,
     pub(super) metadata: Arc<Metadata>,
@@ -122,10 +120,10 @@ impl Times {
 
 /// Replicates until the node stops.
 pub(super) async fn run(handles: ReplicationHandles, reactor_index: usize, requests: CreateRequestHandler, listener: Option<TcpListener>, times: Times) {
-    let ReplicationHandles { config, settings, storage, commit, shutdown, transport, metadata, versions, partitions, replication, cleaner, cluster_id, directory_id } = handles;
-    let appender = appender::start(Arc::clone(&commit), reactor_index);
+    let ReplicationHandles { config, settings, stores, shutdown, transport, metadata, versions, partitions, replication, cleaner, cluster_id, directory_id } = handles;
+    let appender = appender::start(&stores, reactor_index);
     let hub = Rc::new(Hub {
-        config, settings, storage, commit, shutdown, transport, metadata, versions, partitions, replication, cleaner, cluster_id, directory_id,
+        config, settings, stores, shutdown, transport, metadata, versions, partitions, replication, cleaner, cluster_id, directory_id,
         requests: requests(&appender),
         appender,
         times,
@@ -294,7 +292,7 @@ impl Hub {
     pub(super) fn waits(&self, partition: &Arc<Partition>) {
         self.waiting.borrow_mut().insert(partition.id, Arc::clone(partition));
         if self.ask_again_at.get().is_none() {
-            let pause = if self.storage.is_scarce() { ASK_AGAIN_FOR_SPACE } else { ASK_AGAIN };
+            let pause = if self.stores.at(partition.store).storage.is_scarce() { ASK_AGAIN_FOR_SPACE } else { ASK_AGAIN };
             self.ask_again_at.set(Some(Instant::now() + pause));
             // The loop that sleeps does not know yet.
             self.replication.queue.wake.notify_one();

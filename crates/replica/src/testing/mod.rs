@@ -110,9 +110,8 @@ impl ReplicaFixture {
             settings: Arc::clone(&base.settings),
             live: Arc::clone(&base.live),
             dynamic: Arc::clone(&base.dynamic),
-            commit: Arc::clone(&base.commit),
+            stores: Arc::clone(&base.stores),
             shutdown: Arc::clone(&base.shutdown),
-            maintenance: Arc::clone(&base.maintenance),
             blocking: Arc::clone(&blocking),
             metadata: Arc::clone(&base.metadata),
             cluster: None,
@@ -164,7 +163,7 @@ impl ReplicaFixture {
     /// Runs `test` on the first reactor, and then signals the stop.
     pub fn run(&self, test: impl AsyncFnOnce(&Rc<Appender>)) {
         event_loop().expect("an event loop").block_on(async {
-            test(&appender::start(Arc::clone(&self.commit), 0)).await;
+            test(&appender::start(&self.stores, 0)).await;
             self.shutdown.stop();
         });
     }

@@ -89,7 +89,9 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         let Some(tiered) = partition.tiered().filter(|tiered| offset < tiered.log.end_offset()) else { break };
         let pieces = next_batches(worker, &tiered, offset).await?.pieces;
         let bytes = pieces.iter().map(|piece| piece.length()).sum();
-        timeout(ROOM_TIMEOUT, worker.manager.commit.wait_for_room(bytes)).await.map_err(|_| Unavailable)?;
+        timeout(ROOM_TIMEOUT, worker.manager.stores.at(partition.store).wait_for_room(bytes))
+            .await
+            .map_err(|_| Unavailable)?;
         let Some((position, end_offset)) = partition.append_from_store(leader_epoch, &pieces)? else { break };
         worker.appender.confirm_at(position, partition, end_offset);
         worker.tier.copied_bytes.add(bytes as u64);

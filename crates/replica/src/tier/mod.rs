@@ -20,15 +20,14 @@ use chronik_controller::client::ClusterClient;
 use chronik_controller::cluster::Cluster;
 use chronik_controller::metadata::Metadata;
 use chronik_runtime::blocking::BlockingPool;
-use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
 use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::ids::random_id;
 use chronik_runtime::live::LiveConfig;
-use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Counter;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::Stores;
 use chronik_state::ids::LogId;
 use chronik_state::tier::is_enabled;
 
@@ -46,9 +45,8 @@ pub struct TierManager {
     settings: Arc<Settings>,
     live: Arc<LiveConfig>,
     dynamic: Arc<DynamicBrokerConfig>,
-    commit: Arc<GroupCommit>,
+    stores: Arc<Stores>,
     shutdown: Arc<Shutdown>,
-    maintenance: Arc<MaintenanceWaker>,
     blocking: Arc<BlockingPool>,
     /// Runs the searches by time in local logs, which wait for the disk and may decompress.
     searches: BlockingPool,
@@ -67,9 +65,8 @@ pub struct TierHandles {
     pub settings: Arc<Settings>,
     pub live: Arc<LiveConfig>,
     pub dynamic: Arc<DynamicBrokerConfig>,
-    pub commit: Arc<GroupCommit>,
+    pub stores: Arc<Stores>,
     pub shutdown: Arc<Shutdown>,
-    pub maintenance: Arc<MaintenanceWaker>,
     pub blocking: Arc<BlockingPool>,
     pub metadata: Arc<Metadata>,
     /// `None` outside a cluster with automatic elections.
@@ -98,9 +95,8 @@ impl TierManager {
             settings,
             live,
             dynamic,
-            commit,
+            stores,
             shutdown,
-            maintenance,
             blocking,
             metadata,
             cluster,
@@ -122,9 +118,8 @@ impl TierManager {
             settings,
             live,
             dynamic,
-            commit,
+            stores,
             shutdown,
-            maintenance,
             searches: BlockingPool::default(),
             blocking,
             metadata,

@@ -9,6 +9,7 @@ use std::time::Instant;
 use chronik_log::Lsn;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Position;
+use chronik_runtime::stores::StoreIndex;
 use chronik_runtime::turn::Turns;
 use chronik_state::tier::{Action, Change, Span, TierSettings};
 
@@ -25,7 +26,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
             last_check = Instant::now();
         }
         let before = std::mem::take(&mut seen);
-        let (mut uploading, mut last_lsn, mut turns) = (BTreeSet::new(), None, Turns::default());
+        let (mut uploading, mut last_lsns, mut turns) = (BTreeSet::new(), BTreeMap::new(), Turns::default());
         for partition in worker.manager.replicas() {
             let Some(settings) = partition.settings().tier else { continue };
             let (tiered, leads_in) = (partition.tiered_log(), partition.epoch_as_leader());
@@ -54,14 +55,17 @@ pub(super) async fn run(worker: Rc<Worker>) {
                 if uploading.contains(&partition.id) {
                     plan_uploads(&worker, &partition, settings, &files, is_check);
                 }
-                last_lsn = last_lsn.max(partition.delete_local(settings.local, &files));
+                let last_lsn = last_lsns.entry(partition.store).or_insert(None);
+                *last_lsn = partition.delete_local(settings.local, &files).max(*last_lsn);
             }
             seen.insert(partition.id, state);
             turns.step().await;
         }
         worker.tier.board.expire(&uploading);
         worker.upload_wanted.notify_one();
-        remove_files(&worker, last_lsn).await;
+        for (store, lsn) in last_lsns {
+            remove_files(&worker, store, lsn).await;
+        }
     }
 }
 
@@ -98,10 +102,10 @@ fn by_age_on_disk(partition: &Partition, files: Vec<Span>) -> Vec<Span> {
     if is_ahead { partition.log.spans_until(now_ms).unwrap_or(files) } else { files }
 }
 
-async fn remove_files(worker: &Worker, lsn: Option<Lsn>) {
+async fn remove_files(worker: &Worker, store: StoreIndex, lsn: Option<Lsn>) {
     if let Some(lsn) = lsn
-        && worker.appender.until(Position { lsn, durable: true, needs_segments: true }).await.is_ok()
+        && worker.appender.until(Position { store, lsn, durable: true, needs_segments: true }).await.is_ok()
     {
-        worker.manager.maintenance.wake();
+        worker.manager.stores.at(store).maintenance.wake();
     }
 }

@@ -120,7 +120,7 @@ async fn run(
     let uploader =
         Client { store: store.open_another(config).map_err(|error| error.to_string())?, runtime: upload_runtime };
     tier.client.get_or_init(|| Client { store: store.clone(), runtime: Handle::current() });
-    let appender = appender::start(Arc::clone(&manager.commit), reactor_index);
+    let appender = appender::start(&manager.stores, reactor_index);
     let worker = Rc::new(Worker { appender, manager, tier, store, uploader, upload_wanted: Notify::new() });
     let mut tasks = JoinSet::new();
     tasks.spawn_local(boxed(load::run(Rc::clone(&worker))));

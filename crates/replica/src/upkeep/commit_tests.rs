@@ -34,7 +34,7 @@ fn bring_up(data_dir: &tempfile::TempDir, reactors: usize) -> ReplicaFixture {
 fn on_reactor<T>(fixture: &ReplicaFixture, index: usize, test: impl AsyncFnOnce(&Appender) -> T) -> T {
     chronik_runtime::thread::event_loop()
         .unwrap()
-        .block_on(async { test(&appender::start(Arc::clone(&fixture.commit), index)).await })
+        .block_on(async { test(&appender::start(&fixture.stores, index)).await })
 }
 
 async fn create(fixture: &ReplicaFixture, reactor: &Appender, name: &str, sync: &str) -> Arc<Partition> {
@@ -214,7 +214,7 @@ fn a_retry_is_answered_though_large_groups_keep_coming() {
     });
     fixture.storage.allow_references(false);
     // It does not run: of what it leaves undone at a commit, nothing is done by another that follows.
-    let reactor = Appender::new(Arc::clone(&fixture.commit), 0);
+    let reactor = Appender::new(&fixture.stores, 0);
     let first = append(&partition, 0);
     reactor.commit().unwrap();
     assert!(reactor.reached(first));

@@ -26,7 +26,7 @@ pub struct GroupCommit {
     pub(crate) storage: Arc<Storage>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) metrics: Arc<Metrics>,
-    maintenance: Arc<MaintenanceWaker>,
+    pub(crate) maintenance: Arc<MaintenanceWaker>,
     /// One for each reactor, by its index.
     signals: Box<[Signal]>,
     /// Commit in a reactor's place.

@@ -15,8 +15,8 @@ use tokio::task::JoinHandle;
 use super::waiting::Waiting;
 use super::{Position, Reactor};
 use crate::clock::now_ms;
-use crate::commit::GroupCommit;
 use crate::commit::writer::{self, LARGE_GROUP_BYTES};
+use crate::stores::{FIRST_STORE, Store, StoreIndex, Stores};
 use crate::task::{catch_panic, spawn_local};
 
 /// A partition, as far as the commit task needs it. It is a type parameter, so that the path of a record has no virtual call.
@@ -37,6 +37,8 @@ impl Confirm for Infallible {
 pub struct CommitQueue<P> {
     reactor: Rc<Reactor>,
     partitions: Waiting<(Arc<P>, i64)>,
+    /// Those of [`Stores::others`], in the queue of the first store.
+    others: Vec<Rc<Self>>,
 }
 
 impl<P> Deref for CommitQueue<P> {
@@ -49,18 +51,30 @@ impl<P> Deref for CommitQueue<P> {
 
 impl<P: Confirm> CommitQueue<P> {
     /// Creates the reactor with this index on the current thread. No commit happens before [`CommitQueue::spawn_commit_task`].
-    pub fn new(commit: Arc<GroupCommit>, index: usize) -> Rc<Self> {
-        let reactor = Reactor { commit, index, waiters: Waiting::default(), has_looked: Cell::new(false) };
-        Rc::new(CommitQueue { reactor: Rc::new(reactor), partitions: Waiting::default() })
+    pub fn new(stores: &Arc<Stores>, index: usize) -> Rc<Self> {
+        let create = |store: &Store, others: Vec<Rc<Self>>| {
+            let reactor = Reactor {
+                stores: Arc::clone(stores),
+                store: store.index,
+                others: others.iter().map(|other| Rc::clone(&other.reactor)).collect(),
+                commit: Arc::clone(&store.commit),
+                index,
+                waiters: Waiting::default(),
+                has_looked: Cell::new(false),
+            };
+            Rc::new(CommitQueue { reactor: Rc::new(reactor), partitions: Waiting::default(), others })
+        };
+        create(stores.first(), stores.others().iter().map(|store| create(store, Vec::new())).collect())
     }
 
     /// Starts the commit task. It runs until it is aborted or the thread's event loop ends.
     pub fn spawn_commit_task(self: &Rc<Self>) -> JoinHandle<()> {
+        self.others.iter().for_each(|other| drop(other.spawn_commit_task()));
         let queue = Rc::clone(self);
         spawn_local(async move {
             if let Err(reason) = catch_panic(pin!(Rc::clone(&queue).commit_loop())).await {
                 // No other task writes the appends of this thread.
-                queue.commit.shutdown.fail(&format_args!("the commit task panicked; this is a bug: {reason}"));
+                queue.stores.first().shutdown.fail(&format_args!("the commit task panicked; this is a bug: {reason}"));
             }
         })
     }
@@ -77,10 +91,45 @@ impl<P: Confirm> CommitQueue<P> {
 
     /// Begins appends that share a commit, however often the thread serves other connections between them.
     pub fn appends(&self) -> Appends<'_, P> {
-        Appends { queue: self, need_commit: false }
+        Appends { queue: self, stores: 0 }
+    }
+
+    /// The commit task of a further store. It never calls the disk: one that hangs would stop the clients of all stores.
+    async fn hand_over_loop(&self) {
+        let mut failed = pin!(self.commit.shutdown.failed());
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut failed => break,
+                () = self.signal().wake.notified() => self.hand_over(),
+            }
+        }
+        loop {
+            self.partitions.clear(drop);
+            self.waiters.clear(|waiter| waiter.notify_one());
+            self.has_looked.set(true);
+            self.signal().wake.notified().await;
+        }
+    }
+
+    /// As [`CommitQueue::commit`], with the writer threads only.
+    fn hand_over(&self) {
+        self.release();
+        let (storage, sync) = (&self.commit.storage, self.first_durable(true).is_some());
+        if let Some(lsn) = self.first_durable(false) {
+            storage.ask_for_sync(lsn);
+        }
+        let has_round = (sync || storage.has_unwritten_batches()) && self.commit.segment_writer.ask(sync);
+        if self.waits(false) || !has_round && storage.unwritten_bytes() > 0 {
+            self.commit.committer.ask(false);
+        }
+        self.has_looked.set(true);
     }
 
     async fn commit_loop(self: Rc<Self>) {
+        if self.store != FIRST_STORE {
+            return self.hand_over_loop().await;
+        }
         loop {
             let signal = self.signal();
             signal.wake.notified().await;
@@ -191,7 +240,8 @@ impl<P: Confirm> CommitQueue<P> {
 
     /// Returns whether something is left in the queue.
     fn release_queue(&self, durable: bool, needs_segments: bool) -> bool {
-        let reached = Position { lsn: self.commit.reached(durable, needs_segments), durable, needs_segments };
+        let reached =
+            Position { store: self.store, lsn: self.commit.reached(durable, needs_segments), durable, needs_segments };
         // Partitions first: a producer that gets its acknowledgement may fetch the record at once.
         let confirm = |lsn, (partition, end_offset): (Arc<P>, i64)| partition.confirm(lsn, end_offset, durable);
         self.partitions.release(reached, confirm) | self.waiters.release(reached, |_, waiter| waiter.notify_one())
@@ -201,21 +251,24 @@ impl<P: Confirm> CommitQueue<P> {
 /// The appends of one request. Dropping this requests their commit, also after a panic.
 pub struct Appends<'a, P> {
     queue: &'a CommitQueue<P>,
-    need_commit: bool,
+    /// A bit for each store that needs a commit.
+    stores: u128,
 }
 
 impl<P> Appends<'_, P> {
     /// Confirms the records of `partition` below `end_offset` ([`Confirm`]) once the log has reached `position`.
     pub fn confirm_at(&mut self, position: Position, partition: &Arc<P>, end_offset: i64) {
-        self.queue.partitions.push(position, (Arc::clone(partition), end_offset));
-        self.need_commit = true;
+        let queue = position.store.checked_sub(1).map_or(self.queue, |other| &*self.queue.others[usize::from(other)]);
+        queue.partitions.push(position, (Arc::clone(partition), end_offset));
+        self.stores |= 1 << position.store;
     }
 }
 
 impl<P> Drop for Appends<'_, P> {
     fn drop(&mut self) {
-        if self.need_commit {
-            self.queue.ask_for_commit();
+        while self.stores != 0 {
+            self.queue.of(self.stores.trailing_zeros() as StoreIndex).ask_for_commit();
+            self.stores &= self.stores - 1;
         }
     }
 }

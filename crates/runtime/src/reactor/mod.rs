@@ -4,6 +4,8 @@
 //! all that the same turn made ready, writes and syncs inline on a fast disk, or hands that to a writer thread, and releases exactly what the
 //! sync covers. When another thread is committing, this one is woken as soon as that ends and looks again. Appends that need their segment wait apart, for the
 //! segment writer, and hold up no others.
+//!
+//! Each store has its own queues and commit task. Those of the first store pass the positions of other stores on.
 
 mod commit_queue;
 mod waiting;
@@ -19,12 +21,15 @@ use tokio::sync::Notify;
 use self::waiting::Waiting;
 use crate::commit::{GroupCommit, Signal};
 use crate::metrics::ThreadMetrics;
+use crate::stores::{FIRST_STORE, Store, StoreIndex, Stores};
 
 pub use self::commit_queue::{Appends, CommitQueue, Confirm};
 
 /// The position that the write-ahead log must reach before an append is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
+    /// The store of that log.
+    pub store: StoreIndex,
     /// The log position behind the append.
     pub lsn: Lsn,
     /// The log must be synced up to there. Otherwise written is enough.
@@ -35,13 +40,15 @@ pub struct Position {
 
 impl Position {
     /// Returns the position that covers `appended`.
-    pub fn of(appended: &Appended, durable: bool) -> Self {
-        Position { lsn: appended.lsn, durable, needs_segments: appended.needs_segments }
+    pub fn of(store: StoreIndex, appended: &Appended, durable: bool) -> Self {
+        Position { store, lsn: appended.lsn, durable, needs_segments: appended.needs_segments }
     }
 
-    /// Returns a position that is reached only when both are.
+    /// Returns a position that is reached only when both are. They must be of one store.
     pub fn and(self, other: Position) -> Self {
+        assert_eq!(self.store, other.store, "positions of two stores have no order");
         Position {
+            store: self.store,
             lsn: self.lsn.max(other.lsn),
             durable: self.durable || other.durable,
             needs_segments: self.needs_segments || other.needs_segments,
@@ -49,12 +56,17 @@ impl Position {
     }
 }
 
-/// The error of a wait on a node that has failed and is stopping.
+/// The error of a wait on a node or a store that has failed.
 #[derive(Debug)]
 pub struct NodeFailed;
 
 /// Lets the tasks of one thread wait for the write-ahead log. It is never shared, so never locked. A [`CommitQueue`] creates it.
 pub struct Reactor {
+    stores: Arc<Stores>,
+    /// The store of `commit` and `waiters`.
+    store: StoreIndex,
+    /// Those of [`Stores::others`], in the reactor of the first store.
+    others: Vec<Rc<Reactor>>,
     commit: Arc<GroupCommit>,
     index: usize,
     waiters: Waiting<Rc<Notify>>,
@@ -68,34 +80,47 @@ impl Reactor {
         self.index
     }
 
+    /// Returns the stores of the node.
+    #[inline]
+    pub fn stores(&self) -> &Stores {
+        &self.stores
+    }
+
+    /// Returns the store of a partition or a position.
+    #[inline]
+    pub fn store(&self, index: StoreIndex) -> &Arc<Store> {
+        self.stores.at(index)
+    }
+
     /// Returns the counters of this thread.
     #[inline]
     pub fn metrics(&self) -> &ThreadMetrics {
         self.commit.metrics.thread(self.index)
     }
 
-    /// Wakes `waiter` once the log has reached `position`.
+    /// Wakes `waiter` once the log has reached `position`, or its store is offline.
     pub fn wake_at(&self, position: Position, waiter: &Rc<Notify>) {
-        self.waiters.push(position, Rc::clone(waiter));
-        self.ask_for_commit();
+        let reactor = self.of(position.store);
+        reactor.waiters.push(position, Rc::clone(waiter));
+        reactor.ask_for_commit();
     }
 
     /// Returns whether the log has reached `position`.
     #[inline]
     pub fn reached(&self, position: Position) -> bool {
-        position.lsn <= self.commit.reached(position.durable, position.needs_segments)
+        position.lsn <= self.of(position.store).commit.reached(position.durable, position.needs_segments)
     }
 
     /// Waits until the log has reached `position`.
     ///
     /// # Errors
-    /// If the node failed: it never will.
+    /// If the node or the store failed: it never will.
     pub async fn until(&self, position: Position) -> Result<(), NodeFailed> {
         let waiter = Rc::new(Notify::new());
         let mut stopping = self.commit.shutdown.stopping();
         while !self.reached(position) {
             // Before waiting for a change: the failure may be older than the receiver of changes.
-            if self.commit.shutdown.has_failed() {
+            if self.commit.shutdown.has_failed() || self.store(position.store).is_offline() {
                 return Err(NodeFailed);
             }
             self.wake_at(position, &waiter);
@@ -105,6 +130,11 @@ impl Reactor {
             }
         }
         Ok(())
+    }
+
+    #[inline]
+    fn of(&self, store: StoreIndex) -> &Reactor {
+        if store == FIRST_STORE { self } else { &self.others[usize::from(store) - 1] }
     }
 
     #[inline]

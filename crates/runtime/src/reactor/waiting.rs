@@ -39,6 +39,11 @@ impl<T> Waiting<T> {
         !queue.is_empty()
     }
 
+    /// Removes all items, whatever they wait for.
+    pub(super) fn clear(&self, release: impl FnMut(T)) {
+        self.0.iter().flatten().flat_map(RefCell::take).map(|(_, item)| item).for_each(release);
+    }
+
     fn queue(&self, durable: bool, needs_segments: bool) -> &RefCell<VecDeque<(Lsn, T)>> {
         &self.0[usize::from(needs_segments)][usize::from(durable)]
     }

@@ -12,7 +12,6 @@
 use std::time::Duration;
 
 use chronik_coordinator::thread::ThreadContext;
-use chronik_log::Lsn;
 use chronik_replica::partition::probe::{NotLeader, PendingProbe};
 use chronik_runtime::reactor::Position;
 use chronik_runtime::turn::Turns;
@@ -74,15 +73,14 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
 /// A raised log start that is not durable yet.
 struct Deletion {
     low_watermark: i64,
-    lsn: Lsn,
+    position: Position,
     followers: Option<PendingProbe>,
 }
 
 impl Deletion {
     /// Returns the low watermark when the deletion survives a failover.
     async fn finish(self, apis: &PartitionApis, thread: &ThreadContext, deadline: Instant) -> Result<i64, ErrorCode> {
-        let position = Position { lsn: self.lsn, durable: true, needs_segments: true };
-        thread.until(position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        thread.until(self.position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
         let Some(followers) = self.followers else { return Ok(self.low_watermark) };
         let mut stopping = apis.shutdown.stopping();
         tokio::select! {
@@ -135,7 +133,8 @@ async fn delete(
     let low_watermark = partition.start_offset();
     // The metadata holds the start of a tiered partition.
     let waits = image.is_level_6() && partition.is_replicated() && partition.settings().tier.is_none();
-    Ok(Deletion { low_watermark, lsn, followers: waits.then(|| partition.probe(Proof::LogStart, leader_epoch)) })
+    let position = Position { store: partition.store, lsn, durable: true, needs_segments: true };
+    Ok(Deletion { low_watermark, position, followers: waits.then(|| partition.probe(Proof::LogStart, leader_epoch)) })
 }
 
 fn result(partition_index: i32, deleted: Result<i64, ErrorCode>) -> DeleteRecordsPartitionResult {

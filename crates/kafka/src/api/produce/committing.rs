@@ -11,6 +11,7 @@ use bytes::BytesMut;
 use chronik_replica::partition::lead::NotCommitted;
 use chronik_replica::partition::{Partition, Waiter};
 use chronik_runtime::reactor::Position;
+use chronik_runtime::stores::Store;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_wire::produce::{PartitionResponse, ProduceResponse};
 use chronik_wire::{EncodeError, ErrorCode, RequestHeader};
@@ -46,9 +47,18 @@ impl Open {
     }
 }
 
+/// A batch that waits for a further store of this node, which may go offline instead.
+pub(crate) struct Unwritten {
+    /// The index among the response's partitions.
+    pub index: usize,
+    pub store: Arc<Store>,
+    pub position: Position,
+}
+
 /// What an answer waits for.
 pub(crate) struct Waits {
     pub open: Vec<Open>,
+    pub unwritten: Vec<Unwritten>,
     /// The log position for the part of the request that needs no other node.
     pub position: Option<Position>,
     pub(crate) deadline: Instant,
@@ -82,7 +92,13 @@ impl Committing {
             }
             None => is_late.then(|| Err(NotCommitted::TimedOut.into())),
         });
-        self.waits.open.is_empty()
+        self.decide_unwritten(Store::is_offline);
+        self.waits.open.is_empty() && self.waits.unwritten.is_empty()
+    }
+
+    /// Returns the positions in all stores at which it has to be looked at again.
+    pub(crate) fn positions(&self) -> impl Iterator<Item = Position> {
+        self.waits.unwritten.iter().map(|batch| batch.position).chain(self.waits.position)
     }
 
     /// Returns whether a decided request has succeeded for all its partitions.
@@ -97,6 +113,7 @@ impl Committing {
 
     /// The node stops: whoever leads next is to be asked.
     pub(crate) fn give_up(&mut self) {
+        self.decide_unwritten(|_| true);
         self.decide(|open| {
             let became = open.outcome();
             Some(became.unwrap_or(Err(NotCommitted::NotLeader)).map_err(Failure::from))
@@ -116,6 +133,18 @@ impl Committing {
         out: &mut BytesMut,
     ) -> Result<(), EncodeError> {
         encode(std::mem::replace(&mut self.response, EMPTY), &self.header, apis, connection, out)
+    }
+
+    fn decide_unwritten(&mut self, is_given_up: impl Fn(&Store) -> bool) {
+        self.waits.unwritten.retain(|Unwritten { index, store, position }| {
+            let waits = position.lsn > store.commit.reached(position.durable, position.needs_segments);
+            let fails = waits && is_given_up(store);
+            if fails {
+                let partition = &mut self.response.partitions[*index];
+                *partition = failed(partition.index, NotCommitted::NotLeader.into());
+            }
+            waits && !fails
+        });
     }
 
     fn decide(&mut self, decide: impl Fn(&Open) -> Option<Result<(), Failure>>) {

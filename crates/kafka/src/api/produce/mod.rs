@@ -28,7 +28,7 @@ use chronik_coordinator::thread::ThreadContext;
 use chronik_coordinator::transaction::TransactionCoordinator;
 use chronik_log::batch::BatchView;
 use chronik_log::records::AcceptedIds;
-use chronik_log::{Admission, Storage};
+use chronik_log::Admission;
 use chronik_replica::partition::Waiter;
 use chronik_replica::partition::append::{AppendInfo, ProduceError};
 use chronik_replica::partition::appender::Appends;
@@ -40,6 +40,7 @@ use chronik_runtime::config::Config;
 use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::reactor::Position;
 use chronik_runtime::settings::Settings;
+use chronik_runtime::stores::{FIRST_STORE, StoreIndex, Stores};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::{self, Image, topic_name};
@@ -52,7 +53,7 @@ use crate::context::ConnectionContext;
 use crate::errors::{self, BadRequest};
 use crate::listeners::ClientListeners;
 use crate::quota::QuotaManager;
-use committing::{Committing, Open, Waits};
+use committing::{Committing, Open, Unwritten, Waits};
 pub use schemas::SchemaSource;
 use schemas::{Refresh, SchemaDoubt};
 pub use stalled::StalledPartitions;
@@ -66,8 +67,6 @@ pub struct ProduceApis {
     pub settings: Arc<Settings>,
     /// The broker configs that are stored in the metadata.
     pub dynamic: Arc<DynamicBrokerConfig>,
-    /// Tells whether the log has room.
-    pub storage: Arc<Storage>,
     /// Validates large compressed batches.
     pub blocking: Arc<BlockingPool>,
     /// The metadata of the cluster.
@@ -96,8 +95,8 @@ pub(crate) enum Produced {
     Committing(Box<Committing>),
     /// acks=0: there is none.
     NoAnswer,
-    /// Nothing was taken, or nothing more: the log's memory is full for the moment.
-    NoRoom(Option<Box<PartialProduce>>),
+    /// Nothing was taken, or nothing more: the memory of this store is full for the moment.
+    NoRoom(Option<Box<PartialProduce>>, StoreIndex),
     /// Some of its batches have to be looked into on another thread ([`examine_rest`]); then it is to be served again.
     TakesLong(Box<PartialProduce>),
 }
@@ -112,6 +111,7 @@ pub(crate) struct PartialProduce {
     refresh: Refresh,
     position: Option<Position>,
     open: Vec<Open>,
+    unwritten: Vec<Unwritten>,
     partitions: Vec<PartitionResponse>,
 }
 
@@ -187,8 +187,8 @@ pub(crate) async fn serve(
         }));
     }
     let request = ProduceRequest::parse(body, header.api_version)?;
-    if !apis.storage.has_room(frame.len()) {
-        return Ok(Produced::NoRoom(partial));
+    if let Some(store) = store_without_room(apis, thread.stores(), &request, frame.len()) {
+        return Ok(Produced::NoRoom(partial, store));
     }
     // The verification and the appends must see the same partitions.
     let image = apis.metadata.image();
@@ -217,6 +217,7 @@ pub(crate) async fn serve(
         examined: VecDeque::new(),
         position: None,
         open: Vec::new(),
+        unwritten: Vec::new(),
         partitions: Vec::new(),
         appends: thread.appends(),
         turns: Turns::default(),
@@ -227,20 +228,34 @@ pub(crate) async fn serve(
         Some(partial) => {
             let partial = *partial;
             since = Some(partial.since);
-            work.refresh = partial.refresh;
+            (work.refresh, work.unwritten) = (partial.refresh, partial.unwritten);
             (work.examined, work.verified) = (partial.examined, partial.verified);
             (work.position, work.open, work.partitions) = (partial.position, partial.open, partial.partitions);
         }
     }
     if !work.take_all(access, &request, refusal).await {
-        let Work { examined, verified, refresh, position, open, partitions, .. } = work;
+        let Work { examined, verified, refresh, position, open, unwritten, partitions, .. } = work;
         let since = since.unwrap_or_else(Instant::now);
-        let partial = PartialProduce { since, examined, verified, refresh, position, open, partitions };
+        let partial = PartialProduce { since, examined, verified, refresh, position, open, unwritten, partitions };
         return Ok(Produced::TakesLong(Box::new(partial)));
     }
     tracing::trace!(peer = %connection.peer, version = header.api_version, partitions = work.partitions.len(), "produce");
     let throttle_time_ms = apis.quotas.charge_produce(connection, &header, frame.len());
     work.answer(connection, &request, &header, throttle_time_ms, answers, waiter)
+}
+
+/// Returns a store that the request has to wait for. A slow disk holds up only the requests for its partitions.
+fn store_without_room(apis: &ProduceApis, stores: &Stores, request: &ProduceRequest<'_>, bytes: usize) -> Option<StoreIndex> {
+    stores.iter().find(|store| store.lacks_room(bytes))?;
+    if stores.others().is_empty() {
+        return Some(FIRST_STORE);
+    }
+    let image = apis.metadata.image();
+    request.topics().find_map(|sent| {
+        let topic = topic_id(&image, &sent).ok()?;
+        let held = sent.partitions().filter_map(|sent| apis.partitions.partition(LogId { topic, partition: sent.index }));
+        held.map(|partition| partition.store).find(|store| stores.at(*store).lacks_room(bytes))
+    })
 }
 
 /// Why a partition took nothing, and which records were at fault (KIP-467).
@@ -348,6 +363,7 @@ struct Work<'a> {
     position: Option<Position>,
     /// What waits for other nodes.
     open: Vec<Open>,
+    unwritten: Vec<Unwritten>,
     partitions: Vec<PartitionResponse>,
     appends: Appends<'a>,
     turns: Turns,
@@ -472,6 +488,10 @@ impl Work<'_> {
 
     /// Remembers the furthest position. What must be on disk is further than anything only written.
     fn wait_for(&mut self, position: Position) {
+        if position.store != FIRST_STORE {
+            let store = Arc::clone(self.thread.store(position.store));
+            return self.unwritten.push(Unwritten { index: self.partitions.len(), store, position });
+        }
         self.position = Some(self.position.map_or(position, |before| before.and(position)));
     }
 
@@ -494,12 +514,13 @@ impl Work<'_> {
         let mut response = request.response();
         response.partitions = self.partitions;
         response.throttle_time_ms = throttle_time_ms;
-        if !self.open.is_empty() {
+        if !self.open.is_empty() || !self.unwritten.is_empty() {
             let patience = Duration::from_millis(request.timeout_ms().max(0).unsigned_abs().into());
             // Who has gone is noticed when the answer is due.
             let patience = patience.min(self.apis.settings.connection_idle_max);
             let waits = Waits {
                 open: self.open,
+                unwritten: self.unwritten,
                 position: self.position,
                 deadline: Instant::now() + patience,
                 waiter: Arc::clone(waiter.get_or_insert_default()),

@@ -80,10 +80,11 @@ fn start(config: Config, cluster: &ClusterConfig) -> Running<ReplicaNode> {
     let fixture = ReplicaFixture::with_replication(MetadataFixture::with_config(config, 2).unwrap(), replication);
     fixture.subscribe(Box::new(()));
     let (producer, mut batches) = unbounded_channel::<(LogId, Produce, mpsc::Sender<Written>)>();
+    let stores = Arc::clone(&fixture.stores);
     let (commit, partitions) = (Arc::clone(&fixture.commit), Arc::clone(&fixture.partitions));
     let mut stopping = fixture.shutdown.stopping();
     let reactor = async move || {
-        let appender = appender::start(Arc::clone(&commit), 0);
+        let appender = appender::start(&stores, 0);
         let serving = async {
             while let Some((log, produce, tell)) = batches.recv().await {
                 let (appender, commit) = (Rc::clone(&appender), Arc::clone(&commit));
@@ -99,8 +100,7 @@ fn start(config: Config, cluster: &ClusterConfig) -> Running<ReplicaNode> {
     let handles = ReplicationHandles {
         config: Arc::clone(&fixture.config),
         settings: Arc::clone(&fixture.settings),
-        storage: Arc::clone(&fixture.storage),
-        commit: Arc::clone(&fixture.commit),
+        stores: Arc::clone(&fixture.stores),
         shutdown: Arc::clone(&fixture.shutdown),
         transport: Arc::default(),
         metadata: Arc::clone(&fixture.metadata),
