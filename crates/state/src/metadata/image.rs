@@ -17,6 +17,7 @@ use crate::link::Links;
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::features::implied_level;
 use crate::metadata::quorum::Quorum;
+use crate::metadata::topic_sizes::TopicSizes;
 use crate::metadata::record::*;
 use crate::metadata::shared_map::SharedMap;
 use crate::metadata::topic_name::{may_collide, unified};
@@ -41,6 +42,7 @@ pub struct Image {
     /// Names that hold '.' or '_', by the form in which they could collide in a metric's name.
     collisions: SharedMap<Arc<str>, Arc<BTreeSet<Arc<str>>>>,
     partition_count: usize,
+    pub(super) topic_sizes: TopicSizes,
     leaderless: SharedMap<LogId, ()>,
     tier: Catalog,
     links: Links,
@@ -471,6 +473,7 @@ impl Image {
         };
         if Arc::make_mut(topic).partitions.insert(record.partition, partition).is_none() {
             self.partition_count += 1;
+            self.topic_sizes.resize(topic.partitions.len() - 1, topic.partitions.len());
         }
         self.note_leader(LogId { topic: record.topic_id, partition: record.partition }, record.leader);
     }
@@ -527,6 +530,7 @@ impl Image {
         self.topic_set_hash ^= id_hash(record.topic_id);
         self.topic_ids.remove(&topic.name);
         self.partition_count -= topic.partitions.len();
+        self.topic_sizes.resize(topic.partitions.len(), 0);
         for (index, _) in topic.partitions.iter().filter(|(_, partition)| partition.leader == NO_LEADER) {
             self.leaderless.remove(&LogId { topic: topic.id, partition: *index });
         }

@@ -38,6 +38,7 @@ pub mod sites;
 pub mod succession;
 pub mod survey;
 pub mod topic_name;
+mod topic_sizes;
 mod topics;
 mod version;
 

@@ -1,5 +1,5 @@
 //! Which brokers get the replicas of a new partition: round robin, so that leaders are spread evenly, each copy in a rack of its own as far as
-//! there are racks.
+//! there are racks. The distance from the leader to its followers changes with each round, so that the partitions of a failed node go to all others.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -9,12 +9,13 @@ use alloc::vec::Vec;
 use crate::ids::BrokerId;
 use crate::metadata::image::Image;
 use crate::metadata::sites::place_by_site;
+use crate::metadata::topic_sizes::{TopicSizes, Turn};
 
-/// Replicas for `count` partitions, the preferred leader of each first; `start` is how many partitions were placed
+/// Replicas for `count` partitions, the preferred leader of each first; `earlier` has the topics that were placed
 /// before. Brokers that may lead come first, fenced ones only fill up. Errors are in Kafka's words.
 pub(crate) fn place(
     image: &Image,
-    start: usize,
+    earlier: &TopicSizes,
     count: usize,
     replication_factor: usize,
     leader_site: Option<&str>,
@@ -36,16 +37,23 @@ pub(crate) fn place(
         ));
     }
     if image.brokers().any(|broker| broker.site.is_some()) {
-        return place_by_site(image, start..start + count, replication_factor, leader_site);
+        return place_by_site(image, earlier, count, replication_factor, leader_site);
     }
-    let ring = |turn: usize| {
-        let rotated = active.iter().cycle().skip(turn % active.len()).take(active.len());
+    let ring = |Turn { leader, round }| {
+        let mut rotated = active.clone();
+        rotated.rotate_left(leader);
+        let in_other_racks: Vec<usize> = (1..active.len()).filter(|at| rotated[*at].0 != rotated[0].0).collect();
+        let skipped = match in_other_racks.len() {
+            0 => round % (active.len() - 1).max(1),
+            count => in_other_racks[round % count] - 1,
+        };
+        rotated[1..].rotate_left(skipped);
         let mut racks = BTreeSet::new();
-        let (firsts, others): (Vec<_>, Vec<_>) = rotated.partition(|(rack, _)| racks.insert(rack));
+        let (firsts, others): (Vec<_>, Vec<_>) = rotated.into_iter().partition(|(rack, _)| racks.insert(*rack));
         let ids = firsts.into_iter().chain(others).map(|(_, id)| id);
         ids.chain(fenced.iter().copied()).take(replication_factor).collect()
     };
-    Ok((start..start + count).map(ring).collect())
+    Ok(earlier.turns(count, active.len()).map(ring).collect())
 }
 
 /// Where a broker stands: one that does not say is in a rack of its own.

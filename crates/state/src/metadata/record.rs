@@ -140,7 +140,7 @@ pub enum Transition {
 pub struct RebalanceRecord {
     /// A rebalance is under way.
     pub is_active: bool,
-    /// Partitions with fewer replicas get this many.
+    /// Partitions with fewer replicas get this many. It is 0 unless an operator has asked for the rebalance.
     pub copies: u16,
     /// The rate at which each node sends moving replicas, in the place of its configured one.
     pub throttle_bytes_per_second: Option<u64>,

@@ -12,6 +12,7 @@ use crate::metadata::configs::validate_topic_configs;
 use crate::metadata::image::Topic;
 use crate::metadata::placement::place;
 use crate::metadata::quorum::Quorum;
+use crate::metadata::topic_sizes::TopicSizes;
 use crate::metadata::record::{
     ConfigRecord, ConfigResource, ConfigResourceKind, NO_LEADER, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
@@ -170,9 +171,11 @@ impl Controller {
         let count = additional_partitions(wanted, first)?;
         check_request_size(placed + count, " additional")?;
         let replication_factor = topic.replication_factor();
+        let mut sizes = self.image.topic_sizes.clone();
+        sizes.resize(0, placed);
         let replicas = match &wanted.assignments {
             Some(assignments) => self.assigned(assignments, count, first, replication_factor)?,
-            None => place(&self.image, self.image.partition_count() + placed, count, replication_factor, topic.leader_site())
+            None => place(&self.image, &sizes, count, replication_factor, topic.leader_site())
                 .map_err(MetadataError::InvalidReplicationFactor)?,
         };
         let replicas = self.held_by_all(replicas);
@@ -300,8 +303,8 @@ impl<'a> TopicCreation<'a> {
         topics: &[CreatableTopic],
     ) -> Decision<Vec<Result<CreatedTopic, MetadataError>>> {
         let validate_only = self.validate_only;
-        let in_image = if validate_only { 0 } else { self.placed };
-        let mut part = CreationPart { controller, request: self, in_image, records: Vec::new() };
+        let sizes = controller.image.topic_sizes.clone();
+        let mut part = CreationPart { controller, request: self, sizes, records: Vec::new() };
         let reply = topics.iter().map(|topic| part.add(topic)).collect();
         Decision { records: if validate_only { Vec::new() } else { part.records }, reply }
     }
@@ -311,8 +314,8 @@ impl<'a> TopicCreation<'a> {
 struct CreationPart<'a, 'b> {
     controller: &'a Controller,
     request: &'a mut TopicCreation<'b>,
-    /// How many partitions of the request the image has already.
-    in_image: usize,
+    /// Of the image and of the topics that this part has accepted.
+    sizes: TopicSizes,
     records: Vec<Record>,
 }
 
@@ -392,8 +395,7 @@ impl CreationPart<'_, '_> {
         };
         check_request_size(self.request.placed + partitions as usize, "")?;
         let image = &self.controller.image;
-        let start = image.partition_count() + self.request.placed - self.in_image;
-        place(image, start, partitions as usize, replication_factor as usize, leader_site).map_err(|why| {
+        place(image, &self.sizes, partitions as usize, replication_factor as usize, leader_site).map_err(|why| {
             let text = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
             MetadataError::InvalidReplicationFactor(text)
         })
@@ -436,6 +438,7 @@ impl CreationPart<'_, '_> {
             self.request.forms.insert(unified(&name), name.clone());
         }
         self.request.placed += replicas.len();
+        self.sizes.resize(0, replicas.len());
         let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: name.clone() };
         self.records.extend(self.controller.image.mark_first_restore(configs));
         self.records.push(Record::Topic(TopicRecord { topic_id, name }));

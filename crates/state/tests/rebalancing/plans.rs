@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use chronik_state::metadata::members::Command;
+use chronik_state::metadata::members::{Command, plan};
+use chronik_state::metadata::record::{RebalanceRecord, Record};
 
 use crate::cluster::{Cluster, remove, spread};
 
@@ -28,7 +29,15 @@ fn assert_even(cluster: &mut Cluster, shape: &str) {
     for topic in cluster.image().topics() {
         assert!(spread(&cluster.weigh(|log| u64::from(log.topic == topic.id))) <= 1, "{shape}: {}", topic.name);
     }
-    assert_eq!(cluster.command(Command::Rebalance { copies: 0 }).unwrap().moves, [], "{shape}: a second rebalance");
+    let mut image = cluster.image().clone();
+    image.apply(&Record::Rebalance(RebalanceRecord { is_active: true, ..image.rebalance() }));
+    assert_eq!(plan(&image, &cluster.sizes).moves, [], "{shape}: a second rebalance");
+    // An operator's rebalance has a further goal, the successors.
+    let replicas = cluster.replicas();
+    cluster.command(Command::Rebalance { copies: 0 }).unwrap();
+    cluster.settle();
+    assert_eq!(cluster.replicas(), replicas, "{shape}");
+    assert_eq!(cluster.command(Command::Rebalance { copies: 0 }).unwrap().moves, [], "{shape}: a second request");
 }
 
 #[test]

@@ -172,7 +172,11 @@ fn leaders_follow_the_config_and_no_balancer_moves_them() {
         }
         assert_eq!(cluster.image().overloaded_leaders(), [0; 0]);
         assert_eq!(cluster.controller.shed_leaders(&[]).reply, 0);
-        assert_eq!(cluster.command(Command::Rebalance { copies: 0 }).unwrap().moves, []);
+        let moves = cluster.command(Command::Rebalance { copies: 0 }).unwrap().moves;
+        assert!(
+            moves.iter().all(|planned| planned.to[0] == planned.from[0] && planned.added().count() == 0),
+            "{moves:?}"
+        );
     }
 }
 

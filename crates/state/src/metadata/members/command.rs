@@ -353,7 +353,7 @@ fn start_rebalance(image: &Image, copies: u16, rebalance: &mut RebalanceRecord) 
             "first add nodes and start them, or ask for fewer copies",
         ));
     }
-    (rebalance.is_active, rebalance.copies) = (true, rebalance.copies.max(copies));
+    (rebalance.is_active, rebalance.copies) = (true, rebalance.copies.max(copies).max(1));
     Ok(Vec::new())
 }
 

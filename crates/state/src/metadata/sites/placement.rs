@@ -9,20 +9,22 @@ use alloc::vec::Vec;
 use crate::ids::BrokerId;
 use crate::metadata::Image;
 use crate::metadata::record::BrokerRecord;
+use crate::metadata::topic_sizes::{TopicSizes, Turn};
 
 /// Returns the most replicas that one site may have of a partition with so many: fewer than a majority.
 pub(crate) fn replicas_per_site_max(copies: usize) -> usize {
     (copies / 2).max(1)
 }
 
-/// Returns the replicas of the partitions with these `turns`, the preferred leader first. At least one node must run,
+/// Returns the replicas of `count` further partitions, the preferred leader first. At least one node must run,
 /// and `copies` must be registered. A site that is down gets its share, so that it is complete when it returns.
 ///
 /// # Errors
 /// One site would get a majority of the replicas.
 pub(crate) fn place_by_site(
     image: &Image,
-    turns: core::ops::Range<usize>,
+    earlier: &TopicSizes,
+    count: usize,
     copies: usize,
     leader_site: Option<&str>,
 ) -> Result<Vec<Vec<BrokerId>>, String> {
@@ -33,20 +35,33 @@ pub(crate) fn place_by_site(
         leaders.retain(|at| is_in_leader_site(*at));
     }
     let site_max = if image.has_sites() { replicas_per_site_max(copies) } else { copies };
+    let turns = earlier.turns(count, leaders.len());
+    // With equal sites whose nodes all lead, each round gives all nodes the same number of replicas.
+    let mut site_sizes: BTreeMap<Option<&str>, usize> = BTreeMap::new();
+    ring.iter().for_each(|node| *site_sizes.entry(node.site_name()).or_default() += 1);
+    let rounds_are_even = leaders.len() == ring.len() && site_sizes.values().min() == site_sizes.values().max();
     let mut held = vec![0usize; ring.len()];
     // The leaders are fixed, so the followers make up for all of them from the start.
-    turns.clone().for_each(|turn| held[leaders[turn % leaders.len()]] += 1);
-    let place = |turn: usize| {
-        let mut chosen = vec![leaders[turn % leaders.len()]];
+    turns.clone().for_each(|turn| held[leaders[turn.leader]] += 1);
+    let place = |turn: Turn| {
+        let mut chosen = vec![leaders[turn.leader]];
+        // The search begins at another node in each round, so that the partitions of a failed node go to many others.
+        let others = (1..ring.len()).map(|step| (chosen[0] + step) % ring.len());
+        let (mut others, mut in_own_site): (Vec<_>, Vec<_>) =
+            others.partition(|at| ring[*at].site_name() != ring[chosen[0]].site_name());
+        for nodes in [&mut others, &mut in_own_site] {
+            let skipped = turn.round % nodes.len().max(1);
+            nodes.rotate_left(skipped);
+        }
         while chosen.len() < copies {
             let cost = |at: usize| {
                 let (node, others) = (ring[at], || chosen.iter().map(|other| ring[*other]));
                 let in_site =
                     others().filter(|other| node.site.is_some() && other.site_name() == node.site_name()).count();
                 let in_rack = others().filter(|other| node.rack.is_some() && location(other) == location(node)).count();
-                (in_site, !is_in_leader_site(at), !node.may_lead(), in_rack, held[at])
+                (in_site, !is_in_leader_site(at), !node.may_lead(), in_rack, if rounds_are_even { 0 } else { held[at] })
             };
-            let free = (turn..turn + ring.len()).map(|at| at % ring.len()).filter(|at| !chosen.contains(at));
+            let free = others.iter().chain(&in_own_site).copied().filter(|at| !chosen.contains(at));
             let next = free.min_by_key(|at| cost(*at)).expect("the caller has counted the nodes");
             if cost(next).0 >= site_max {
                 let site = ring[next].site_name().unwrap_or_default();

@@ -4,14 +4,17 @@
 //! 2. The numbers of replicas per node differ by at most one, for each topic and for all together.
 //! 3. The bytes per node differ by at most a fifth of their mean.
 //! 4. The numbers of preferred leaders are even. This copies nothing.
+//! 5. The partitions of each leader have many successors. This copies only if an operator has asked for the rebalance.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use core::ops::Range;
+use core::ops::{Range, RangeInclusive};
 
 use super::layout::{Layout, Node};
+use super::preferred::even_leaders;
+use super::successors::Successors;
 
 /// Replicas among which the one with the best size is chosen.
 const CANDIDATES_MAX: usize = 32;
@@ -19,10 +22,10 @@ const CANDIDATES_MAX: usize = 32;
 const DISK_GAP_BYTES_MIN: u64 = 64 << 20;
 /// Replicas of two nodes that are considered for an exchange.
 const EXCHANGES_MAX: usize = 256;
-/// Passes over the disks.
+/// Passes over the disks, and over the successors.
 const PASSES_MAX: usize = 16;
 
-pub(super) fn rebalance(layout: &mut Layout<'_>) {
+pub(super) fn rebalance(layout: &mut Layout<'_>, is_requested: bool) {
     spread_over_racks(layout);
     let nodes = layout.receivers().len().max(1);
     let mean = Mean {
@@ -33,12 +36,33 @@ pub(super) fn rebalance(layout: &mut Layout<'_>) {
     for scope in layout.topics.clone().into_iter().chain(core::iter::once(0..layout.partitions.len())) {
         even_counts(layout, scope, mean, &mut counts);
     }
+    let gap_bytes_max = (mean.bytes / 5).max(DISK_GAP_BYTES_MIN);
     for _ in 0..PASSES_MAX {
-        if !even_disks(layout, (mean.bytes / 5).max(DISK_GAP_BYTES_MIN)) {
+        if !even_disks(layout, gap_bytes_max) {
             break;
         }
     }
-    super::preferred::even_leaders(layout);
+    even_leaders(layout);
+    let mut successors = Successors::of(layout);
+    for _ in 0..PASSES_MAX {
+        if successors.reorder(layout) {
+            continue;
+        }
+        if !is_requested || !successors.exchange(layout, &even_bytes(layout, gap_bytes_max)) {
+            break;
+        }
+        // The new replicas may allow better leaders.
+        even_leaders(layout);
+        successors = Successors::of(layout);
+    }
+}
+
+/// Returns the bytes per node within which the disks stay even, or get no worse.
+fn even_bytes(layout: &Layout<'_>, gap_bytes_max: u64) -> RangeInclusive<u64> {
+    let bytes = || layout.receivers().map(|node| layout.nodes[node].bytes);
+    let (least, most) = (bytes().min().unwrap_or(0), bytes().max().unwrap_or(0));
+    let margin = gap_bytes_max.saturating_sub(most - least) / 2;
+    least.saturating_sub(margin)..=most + margin
 }
 
 /// The share of one node.
@@ -63,17 +87,6 @@ fn spread_over_racks(layout: &mut Layout<'_>) {
             }
         }
     }
-}
-
-fn may_shift(layout: &Layout<'_>, partition: usize, from: usize, to: usize) -> bool {
-    layout.accepts(to, partition)
-        && layout.is_movable(partition)
-        && layout.crowding(partition, to, Some(from)) <= layout.crowding(partition, from, Some(from))
-}
-
-/// Returns whether a topic stays even when one of its replicas moves.
-fn has_more_of(layout: &Layout<'_>, topic: usize, from: usize, to: usize) -> bool {
-    layout.of_topic(topic, from) > layout.of_topic(topic, to)
 }
 
 /// Evens out the replicas of one topic, or of all. `counts` is all zeros before and after.
@@ -120,11 +133,11 @@ fn choose(
     let mut last = None;
     let mut keeps_topic_even = |topic: usize| {
         last = last.filter(|(known, _)| *known == topic);
-        last.get_or_insert_with(|| (topic, layout.topics[topic] == *scope || has_more_of(layout, topic, from, to))).1
+        last.get_or_insert_with(|| (topic, layout.topics[topic] == *scope || layout.has_more_of(topic, from, to))).1
     };
     let in_turn = held.range(cursor..scope.end).chain(held.range(scope.start..cursor)).copied();
     let candidates =
-        in_turn.filter(|at| may_shift(layout, *at, from, to) && keeps_topic_even(layout.partitions[*at].topic));
+        in_turn.filter(|at| layout.may_shift(*at, from, to) && keeps_topic_even(layout.partitions[*at].topic));
     candidates.take(CANDIDATES_MAX).min_by_key(|at| {
         let copies = layout.is_stored(from, *at) && !layout.is_stored(to, *at);
         (copies, layout.partitions[*at].bytes.abs_diff(wanted_bytes))
@@ -169,7 +182,7 @@ fn exchange(layout: &mut Layout<'_>, full: usize, empty: usize, gap_bytes_max: u
         held.sort_unstable();
         held
     };
-    let larger = by_size(full).into_iter().rev().filter(|(_, large)| may_shift(layout, *large, full, empty));
+    let larger = by_size(full).into_iter().rev().filter(|(_, large)| layout.may_shift(*large, full, empty));
     let larger: Vec<(u64, usize)> = larger.take(EXCHANGES_MAX).collect();
     let mut smaller: Vec<_> = by_size(empty).into_iter().map(|(bytes, small)| (bytes, small, Offer::Any)).collect();
     let mut has_changed = false;
@@ -178,15 +191,15 @@ fn exchange(layout: &mut Layout<'_>, full: usize, empty: usize, gap_bytes_max: u
         if gap <= gap_bytes_max {
             break;
         }
-        let (may_leave_topic, of_topic) = (has_more_of(layout, topic, full, empty), &layout.topics[topic]);
+        let (may_leave_topic, of_topic) = (layout.has_more_of(topic, full, empty), &layout.topics[topic]);
         let fitting = |(_, small, offer): &mut (u64, usize, Offer)| {
             let needed = if of_topic.contains(small) { Offer::WithinTopic } else { Offer::Any };
             if *offer < needed || (needed == Offer::Any && !may_leave_topic) {
                 return None;
             }
-            if !may_shift(layout, *small, empty, full) {
+            if !layout.may_shift(*small, empty, full) {
                 *offer = Offer::Never;
-            } else if needed == Offer::Any && !has_more_of(layout, layout.partitions[*small].topic, empty, full) {
+            } else if needed == Offer::Any && !layout.has_more_of(layout.partitions[*small].topic, empty, full) {
                 *offer = Offer::WithinTopic;
             }
             (*offer >= needed).then_some(*small)
@@ -194,7 +207,7 @@ fn exchange(layout: &mut Layout<'_>, full: usize, empty: usize, gap_bytes_max: u
         let first = smaller.partition_point(|(bytes, ..)| *bytes < given_bytes.saturating_sub(gap / 4 * 3));
         // An exchange of similar sizes copies much and gains little.
         let mut worthwhile = smaller[first..].iter_mut().take_while(|(bytes, ..)| *bytes < given_bytes / 2);
-        if let Some(small) = worthwhile.find_map(fitting).filter(|_| may_shift(layout, large, full, empty)) {
+        if let Some(small) = worthwhile.find_map(fitting).filter(|_| layout.may_shift(large, full, empty)) {
             layout.shift(large, Some(full), Some(empty));
             layout.shift(small, Some(empty), Some(full));
             has_changed = true;

@@ -149,6 +149,18 @@ impl<'a> Layout<'a> {
         self.nodes[node].receives && has_room && !self.partitions[partition].replicas.contains(&node)
     }
 
+    /// Returns whether a rebalance may move a replica, without harm to the spread over sites and racks.
+    pub(super) fn may_shift(&self, partition: usize, from: usize, to: usize) -> bool {
+        self.accepts(to, partition)
+            && self.is_movable(partition)
+            && self.crowding(partition, to, Some(from)) <= self.crowding(partition, from, Some(from))
+    }
+
+    /// Returns whether a topic stays even when one of its replicas moves.
+    pub(super) fn has_more_of(&self, topic: usize, from: usize, to: usize) -> bool {
+        self.of_topic(topic, from) > self.of_topic(topic, to)
+    }
+
     pub(super) fn has_free_space(&self, node: usize) -> bool {
         self.nodes[node].free_bytes > 0
     }

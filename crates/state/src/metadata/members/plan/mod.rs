@@ -4,6 +4,7 @@ mod even;
 mod layout;
 mod preferred;
 mod required;
+mod successors;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -61,7 +62,7 @@ pub fn plan(image: &Image, sizes: &Sizes) -> Plan {
     let waits_for: Vec<BrokerId> =
         expected.filter(|node| rebalance.is_active && !node.may_lead()).map(|node| node.id).collect();
     if rebalance.is_active && waits_for.is_empty() {
-        even::rebalance(&mut layout);
+        even::rebalance(&mut layout, rebalance.copies > 0);
     }
     let mut moves = layout.moves();
     // Copies on dead nodes are restored first, and copies are given up last.
