@@ -113,12 +113,6 @@ impl Scheduler {
                 || !machines.queue.is_active_since(now_us.saturating_sub(BACKGROUND_LASTS_US)))
     }
 
-    /// Returns whether producers keep the disk at work with commits that wait for its latency more than for its bandwidth.
-    pub fn is_streaming_briefly(&self) -> bool {
-        let (machines, now_us) = self.lock();
-        machines.policy.is_streaming_briefly(now_us)
-    }
-
     /// Gives background work more of the disk for a moment, because producers would soon wait for it.
     pub fn hurry(&self) {
         let (mut machines, now_us) = self.lock();

@@ -140,11 +140,6 @@ impl Storage {
         self.shared.wal.has_awaited_entries()
     }
 
-    /// Returns whether an entry that is too small for a stream has not been written yet.
-    pub fn has_unwritten_small_entry(&self) -> bool {
-        self.shared.wal.has_unwritten_small_entry()
-    }
-
     /// Lets the next commit make the entries before `lsn` durable, also those that did not ask for it.
     pub fn ask_for_sync(&self, lsn: Lsn) {
         self.shared.wal.ask_for_sync(lsn);

@@ -15,7 +15,6 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use chronik_state::disk::commits::STREAMING_BYTES_MIN;
 use chronik_state::ids::{LogId, TimestampMs};
 use parking_lot::{Condvar, Mutex};
 
@@ -79,8 +78,6 @@ pub(crate) struct Wal {
     appended: AtomicU64,
     written: AtomicU64,
     durable: AtomicU64,
-    /// The end of the last entry below [`STREAMING_BYTES_MIN`].
-    small_entry: AtomicU64,
     /// Bytes of blocks placed since the start, headers and padding counted: what files and memory are used up by.
     placed: AtomicU64,
     /// The next file, while it is being made ready.
@@ -219,11 +216,6 @@ impl Wal {
         self.durable.load(Ordering::Acquire)
     }
 
-    /// Returns whether an entry below [`STREAMING_BYTES_MIN`] has not been written yet.
-    pub(crate) fn has_unwritten_small_entry(&self) -> bool {
-        self.small_entry.load(Ordering::Relaxed) > self.written_lsn()
-    }
-
     /// Bytes of blocks placed since the start, headers and padding counted.
     pub(crate) fn placed_bytes(&self) -> u64 {
         self.placed.load(Ordering::Relaxed)
@@ -315,9 +307,6 @@ impl Wal {
         }
         let open = placing.open.as_ref().map_or(0, |open| open.memory.length());
         self.placed.store(placing.placed + open.next_multiple_of(BLOCK_BYTES) as u64, Ordering::Relaxed);
-        if (entry.payload_bytes as u64) < STREAMING_BYTES_MIN {
-            self.small_entry.store(placing.next_lsn, Ordering::Relaxed);
-        }
         self.appended.store(placing.next_lsn, Ordering::Release);
         Some(reserved)
     }

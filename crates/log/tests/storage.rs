@@ -42,22 +42,6 @@ fn what_is_appended_is_read_and_acknowledged_by_position() {
 }
 
 #[test]
-fn a_small_entry_is_seen_among_large_ones_until_it_is_written() {
-    let directory = tempfile::tempdir().unwrap();
-    let (storage, _) = open(directory.path());
-    let log = storage.create(LOG, LogConfig::default()).unwrap();
-    storage.commit().unwrap();
-    let large = "a".repeat(40_000);
-    let seen = [large.as_str(), "b", large.as_str()].map(|value| {
-        log.append(batch(&[value]).as_valid(), at(1)).unwrap();
-        storage.has_unwritten_small_entry()
-    });
-    assert_eq!(seen, [false, true, true]);
-    storage.commit().unwrap();
-    assert!(!storage.has_unwritten_small_entry());
-}
-
-#[test]
 fn a_follower_holds_the_bytes_of_its_leader() {
     let (leader, follower) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let bytes = {

@@ -260,7 +260,6 @@ impl Opening<'_> {
             oldest_commit: AtomicU64::new(0),
             finished: Mutex::new(0),
             has_finished: Condvar::new(),
-            small_entry: AtomicU64::new(0),
             is_contended: AtomicBool::new(false),
             waker: OnceLock::new(),
         })

@@ -1,6 +1,5 @@
 //! Group commit: the threads of a node share the writes and syncs of one write-ahead log.
 
-mod gatherer;
 pub(crate) mod signal;
 pub(crate) mod writer;
 
@@ -13,7 +12,6 @@ use chronik_log::{Lsn, Storage};
 use chronik_state::health::Shortage;
 use tokio::sync::Notify;
 
-use self::gatherer::Gatherer;
 use self::writer::WriterThread;
 use crate::maintenance::MaintenanceWaker;
 use crate::metrics::Metrics;
@@ -31,8 +29,6 @@ pub struct GroupCommit {
     signals: Box<[Signal]>,
     /// Commit in a reactor's place.
     pub(crate) committer: WriterThread,
-    /// Lets one of those threads wait for the requests of a stream.
-    pub(crate) gatherer: Gatherer,
     /// Writes large batches to their segments.
     pub(crate) segment_writer: WriterThread,
     /// Reserves space in segments for them.
@@ -58,7 +54,6 @@ impl GroupCommit {
             metrics,
             maintenance,
             committer: WriterThread::default(),
-            gatherer: Gatherer::new(),
             segment_writer: WriterThread::default(),
             reserver: WriterThread::default(),
             flusher: WriterThread::default(),

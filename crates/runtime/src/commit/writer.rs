@@ -185,15 +185,14 @@ fn flush(commit: &GroupCommit) -> Result<(), Fatal> {
 }
 
 fn commit_groups(commit: &GroupCommit) -> Result<(), Fatal> {
-    let commit_once = || {
-        let committed = commit_entries(commit)?;
-        if matches!(committed, Commit::Done { .. }) {
-            after_commit(commit)?;
-        }
-        Ok(committed)
-    };
     while commit.committer.asked().is_some() {
-        while commit.gatherer.commit(&commit.storage, commit_once)? {}
+        while matches!(commit_entries(commit)?, Commit::Done { .. }) {
+            after_commit(commit)?;
+            // Entries that came meanwhile do not wait until their reactor has been woken and has asked again.
+            if !commit.storage.has_awaited_entries() {
+                break;
+            }
+        }
     }
     Ok(())
 }

@@ -193,18 +193,14 @@ impl<P: Confirm> CommitQueue<P> {
     /// Writes to the page cache here. It waits for the disk only if that is measured to be shorter than a hand-off is worth.
     fn commit_entries(&self) -> Result<(), Fatal> {
         let (storage, began) = (&self.commit.storage, Instant::now());
-        let is_busy = match self.at_disk(|| storage.begin_commit(false))? {
-            Begun::NeedsDisk => false,
-            Begun::Busy => true,
+        match self.at_disk(|| storage.begin_commit(false))? {
+            Begun::NeedsDisk => {}
             Begun::Written => {
                 self.commit.metrics.wal_sync.observe(began.elapsed());
                 return Ok(());
             }
             Begun::Open(open) => return open.finish(),
-            Begun::Idle => return Ok(()),
-        };
-        if self.commit.gatherer.takes_request(storage) || is_busy {
-            return Ok(());
+            Begun::Idle | Begun::Busy => return Ok(()),
         }
         let is_short = storage.unwritten_bytes() < LARGE_GROUP_BYTES && storage.is_commit_short();
         if is_short || !self.commit.committer.ask(false) {
