@@ -125,7 +125,7 @@ impl ScheduledFile {
         let mut buffers = buffers.to_vec();
         let mut rest = buffers.as_mut_slice();
         while !rest.is_empty() {
-            let bytes = self.scheduler.write_piece_bytes(class, total_bytes(rest));
+            let bytes = self.scheduler.piece_bytes(total_bytes(rest));
             let _turn = self.scheduler.turn(class, bytes, true, true);
             self.file.write_at(&front(rest, bytes as usize), position)?;
             IoSlice::advance_slices(&mut rest, bytes as usize);

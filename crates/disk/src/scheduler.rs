@@ -179,7 +179,6 @@ impl Scheduler {
         let (mut machines, now_us) = self.lock();
         machines.commits_in_flight -= 1;
         machines.count(IoClass::Commit, bytes, 0);
-        machines.queue.count_committed(bytes, now_us);
         machines.policy.on_commit(bytes, now_us - began_us, is_overlapped, now_us);
         if bytes <= SMALL_COMMIT_BYTES {
             machines.queue.on_commit(now_us - began_us, now_us);
@@ -208,15 +207,6 @@ impl Scheduler {
     /// Returns whether the window has room for `bytes` in one request.
     pub(super) fn takes_whole(&self, bytes: u64) -> bool {
         self.machines.lock().queue.takes_whole(bytes)
-    }
-
-    /// Returns how many of `bytes` the next write of `class` may move.
-    pub(super) fn write_piece_bytes(&self, class: IoClass, bytes: u64) -> u64 {
-        let (mut machines, now_us) = self.lock();
-        if matches!(class, IoClass::SegmentWrite | IoClass::Checkpoint) && machines.policy.is_stream_alone(now_us) {
-            return bytes;
-        }
-        machines.queue.write_piece_bytes(class, bytes, now_us)
     }
 
     /// Waits for the turn of a transfer, or else of a sync. With `may_wait` false it returns none instead of waiting.

@@ -4,7 +4,6 @@
 //! node lives for the others only while its disk does.
 
 pub mod commits;
-mod inflow;
 pub mod schedule;
 mod window;
 

@@ -255,37 +255,6 @@ fn large_commits_are_a_stream_on_a_disk_that_is_half_idle_if_they_are_brief() {
 }
 
 #[test]
-fn a_busy_disk_streams_briefly_only_if_its_latency_is_the_limit() {
-    let streams_briefly = |bytes, took_us, stall_us| {
-        let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-        for _ in 0..100 {
-            commit(&mut policy, now_us, 3, took_us, bytes, took_us);
-            commit(&mut policy, now_us, 1, stall_us, bytes, stall_us);
-        }
-        assert!(!policy.is_streaming_briefly(*now_us + SECOND_US), "the commits have ended");
-        policy.is_streaming_briefly(*now_us)
-    };
-    assert!(streams_briefly(400 * KIB, 900, 900));
-    assert!(streams_briefly(400 * KIB, 900, 4_000), "some flushes wait behind segment writes");
-    assert!(!streams_briefly(132_000, 2_060, 2_060), "the smallest large commits of a network disk");
-    assert!(!streams_briefly(800 * KIB, 1_500, 1_500), "the bandwidth is the limit");
-    assert!(!streams_briefly(16 * KIB, 1_200, 1_200), "small commits");
-}
-
-#[test]
-fn a_small_producer_ends_the_time_that_a_stream_is_alone() {
-    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-    let mut is_alone_after = |count, bytes| {
-        commit(&mut policy, now_us, count, 1_000, bytes, 900);
-        policy.is_stream_alone(*now_us)
-    };
-    assert!(is_alone_after(500, 400 * KIB));
-    assert!(is_alone_after(1, 100 * KIB), "a straggler of the stream");
-    assert!(!is_alone_after(1, 4 * KIB) && !is_alone_after(100, 400 * KIB));
-    assert!(is_alone_after(200, 400 * KIB));
-}
-
-#[test]
 fn a_slow_moment_begins_no_rounds_in_a_stream_of_brief_commits() {
     let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
     commit(&mut policy, now_us, 1_000, 1_000, 400_000, 1_000);
@@ -410,17 +379,4 @@ fn large_batches_do_not_keep_later_small_ones_from_being_written_once() {
         policy.end_round(start, 8_000_000, 4, *now_us);
     }
     assert_eq!(policy.plan(*now_us).write_once_bytes, Some(37_500));
-}
-
-#[test]
-fn pieces_of_segment_writes_grow_with_the_rate_of_commits() {
-    let piece_at = |kib_per_ms: u64, class, now_us| {
-        let mut scheduler = DiskScheduler::<()>::default();
-        (0..1_000).for_each(|ms| scheduler.count_committed(kib_per_ms * KIB, ms * 1_000));
-        scheduler.write_piece_bytes(class, u64::MAX, now_us)
-    };
-    assert_eq!(piece_at(512, IoClass::SegmentWrite, SECOND_US), 5_120 * KIB);
-    assert_eq!(piece_at(10, IoClass::SegmentWrite, SECOND_US), 128 * KIB, "a slow producer keeps short waits");
-    assert_eq!(piece_at(512, IoClass::Compaction, SECOND_US), 128 * KIB, "other work need not keep up");
-    assert_eq!(piece_at(512, IoClass::SegmentWrite, 2 * SECOND_US), 128 * KIB, "the commits have ended");
 }

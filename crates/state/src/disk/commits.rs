@@ -34,8 +34,6 @@ const BREAK_EVEN_BYTES_MAX: u64 = 1 << 20;
 /// bandwidth. A round of that size waits for the latency several times, and costs more processor time than a second write.
 const BRIEF_US: u64 = 2_000;
 pub(super) const BRIEF_BYTES: u64 = 512 << 10;
-/// Fewer bytes come from a producer that does not stream, and cares for latency.
-pub const STREAMING_BYTES_MIN: u64 = 32 << 10;
 /// Brief commits that are not small are a stream if one is in flight for this part of the time.
 const STREAMING_PERCENT_MIN: u64 = 10;
 /// A stream still counts as brief for so long after its last brief period. Otherwise a slow moment would begin rounds, which
@@ -88,8 +86,6 @@ pub struct CommitPolicy {
     is_brief: bool,
     brief_until_us: u64,
     streaming_until_us: u64,
-    /// Commits below `STREAMING_BYTES_MIN` are expected until this time.
-    bystanders_until_us: u64,
     transferred_bytes: u64,
     bandwidth: Bandwidth,
     break_even_bytes: Option<u64>,
@@ -157,9 +153,6 @@ impl CommitPolicy {
         self.note_load(bytes, took_us, now_us);
         if bytes > SMALL_COMMIT_BYTES {
             return;
-        }
-        if bytes < STREAMING_BYTES_MIN {
-            self.bystanders_until_us = now_us + 2 * PERIOD_US;
         }
         let latency_us = average(&mut self.latency_us, took_us);
         let limit_us = if self.is_inline { HAND_OFF_FROM_US } else { INLINE_BELOW_US };
@@ -236,16 +229,6 @@ impl CommitPolicy {
     /// the disk is busy, or a stream of commits stays brief beside that work.
     pub fn is_streaming(&self, now_us: u64) -> bool {
         now_us < self.streaming_until_us
-    }
-
-    /// Returns whether the stream consists of brief commits. Their number, more than their bytes, then sets the processor time.
-    pub fn is_streaming_briefly(&self, now_us: u64) -> bool {
-        self.is_brief && self.is_streaming(now_us)
-    }
-
-    /// Returns whether such a stream has the commits to itself. It waits for all its segment writes, however they are cut.
-    pub fn is_stream_alone(&self, now_us: u64) -> bool {
-        self.is_streaming_briefly(now_us) && now_us >= self.bystanders_until_us
     }
 
     /// Returns the moving average of the latency of small commits.

@@ -6,7 +6,6 @@
 
 use alloc::collections::BTreeMap;
 
-use super::inflow::Inflow;
 use super::window::Window;
 
 /// The cost of an operation that moves few bytes: a disk limits operations as well as bytes.
@@ -116,7 +115,6 @@ pub enum Wait {
 #[derive(Debug)]
 pub struct DiskScheduler<W> {
     window: Window,
-    inflow: Inflow,
     queue: BTreeMap<Ticket, (u64, W)>,
     /// The start of each class's next request, and that of the last request that began.
     class_clocks: [u64; IoClass::ALL.len()],
@@ -133,7 +131,6 @@ impl<W> Default for DiskScheduler<W> {
     fn default() -> Self {
         DiskScheduler {
             window: Window::default(),
-            inflow: Inflow::default(),
             queue: BTreeMap::new(),
             class_clocks: Default::default(),
             clock: 0,
@@ -166,21 +163,6 @@ impl<W> DiskScheduler<W> {
     /// Returns whether a transfer of `bytes` that loses by being cut may go as one request. It may fill the whole window.
     pub fn takes_whole(&mut self, bytes: u64) -> bool {
         2 * self.piece_bytes(bytes) >= bytes
-    }
-
-    /// As [`DiskScheduler::piece_bytes`], for a write. Segment writes have to keep up with the commits. If those bring
-    /// many bytes, small pieces cost processor time and leave the disk no less busy, so the pieces grow with that rate.
-    pub fn write_piece_bytes(&mut self, class: IoClass, bytes: u64, now_us: u64) -> u64 {
-        let bytes_min = match class {
-            IoClass::SegmentWrite | IoClass::Checkpoint => self.inflow.piece_bytes(now_us),
-            _ => 0,
-        };
-        self.piece_bytes(bytes).max(bytes.min(bytes_min / OPERATION_BYTES * OPERATION_BYTES))
-    }
-
-    /// Counts the bytes of a commit of the write-ahead log.
-    pub fn count_committed(&mut self, bytes: u64, now_us: u64) {
-        self.inflow.add(bytes, now_us);
     }
 
     /// Puts a request in the queue.
