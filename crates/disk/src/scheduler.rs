@@ -109,8 +109,7 @@ impl Scheduler {
     pub fn is_commit_short(&self) -> bool {
         let (machines, now_us) = self.lock();
         machines.policy.plan(now_us).is_inline
-            && (machines.policy.is_streaming(now_us)
-                || !machines.queue.is_active_since(now_us.saturating_sub(BACKGROUND_LASTS_US)))
+            && (self.is_busy() || !machines.queue.is_active_since(now_us.saturating_sub(BACKGROUND_LASTS_US)))
     }
 
     /// Gives background work more of the disk for a moment, because producers would soon wait for it.

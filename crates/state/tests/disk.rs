@@ -240,40 +240,6 @@ fn a_minority_of_late_commits_causes_a_hand_off_only_if_they_are_very_late() {
 }
 
 #[test]
-fn large_commits_are_a_stream_on_a_disk_that_is_half_idle_if_they_are_brief() {
-    let is_streaming = |every_us, bytes, took_us| {
-        let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-        commit(&mut policy, now_us, 500, every_us, bytes, took_us);
-        assert!(!policy.is_streaming(*now_us + SECOND_US), "the commits have ended");
-        policy.is_streaming(*now_us)
-    };
-    assert!(is_streaming(1_000, 400 * KIB, 400));
-    assert!(is_streaming(8_000, 400 * KIB, 8_000), "a busy disk");
-    assert!(!is_streaming(20_000, 400 * KIB, 8_000), "the commits wait behind other work");
-    assert!(!is_streaming(SECOND_US, 400 * KIB, 400), "few commits");
-    assert!(!is_streaming(1_000, 16 * KIB, 200), "small commits");
-}
-
-#[test]
-fn a_slow_moment_begins_no_rounds_in_a_stream_of_brief_commits() {
-    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-    commit(&mut policy, now_us, 1_000, 1_000, 400_000, 1_000);
-    assert_eq!(commit(&mut policy, now_us, 100, 4_000, 400_000, 4_000).write_once_bytes, Some(512 * KIB));
-    let stays_slow = commit(&mut policy, now_us, 500, 4_000, 400_000, 4_000);
-    assert_eq!(stays_slow.write_once_bytes, Some(120_000));
-}
-
-#[test]
-fn a_few_long_waits_end_a_stream_of_brief_commits() {
-    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-    for _ in 0..20 {
-        commit(&mut policy, now_us, 7, 2_500, 400 * KIB, 500);
-        commit(&mut policy, now_us, 1, 16_000, 400 * KIB, 16_000);
-        assert!(!policy.is_streaming(*now_us));
-    }
-}
-
-#[test]
 fn commits_overlap_only_on_a_disk_that_takes_several() {
     // The second commit begins 300 µs after the first, and ends as much later, or a whole commit later.
     for (gap_us, depth) in [(300, 2), (1_200, 1)] {
@@ -308,30 +274,6 @@ fn a_fast_disk_does_not_try_to_write_small_batches_once() {
         commit(&mut CommitPolicy::default(), &mut 0, 1_000, 500, 1_000_000, 500).write_once_bytes,
         Some(600_000)
     );
-}
-
-#[test]
-fn a_producer_that_waits_for_the_latency_of_a_fast_disk_keeps_to_the_write_ahead_log() {
-    let plan = |bytes, took_us| commit(&mut CommitPolicy::default(), &mut 0, 1_000, took_us, bytes, took_us);
-    assert_eq!(plan(400_000, 1_000).write_once_bytes, Some(512 * KIB));
-    assert_eq!(plan(800_000, 1_000).write_once_bytes, Some(240_000), "large commits");
-    assert_eq!(plan(400_000, 4_000).write_once_bytes, Some(30_000), "a slow disk");
-    assert!(
-        plan(132_000, 2_060).write_once_bytes.is_some_and(|bytes| bytes < 30_000),
-        "the smallest large commits of a network disk"
-    );
-}
-
-#[test]
-fn brief_rounds_end_although_a_slow_moment_has_begun_them() {
-    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-    assert_eq!(commit(&mut policy, now_us, 100, 4_000, 400_000, 4_000).write_once_bytes, Some(30_000));
-    for _ in 0..200 {
-        let start = policy.begin_round(*now_us);
-        *now_us += 1_200;
-        policy.end_round(start, 400_000, 1, *now_us);
-    }
-    assert_eq!(policy.plan(*now_us).write_once_bytes, Some(512 * KIB));
 }
 
 #[test]

@@ -30,15 +30,6 @@ const MEASURE_PAUSE_US_MAX: u64 = 60_000_000;
 /// The limits of the size from which writing once pays on a busy disk.
 const BREAK_EVEN_BYTES_MIN: u64 = 16 << 10;
 const BREAK_EVEN_BYTES_MAX: u64 = 1 << 20;
-/// A commit that is both shorter and smaller than this is *brief*: it has waited for the disk's latency, and hardly for its
-/// bandwidth. A round of that size waits for the latency several times, and costs more processor time than a second write.
-const BRIEF_US: u64 = 2_000;
-pub(super) const BRIEF_BYTES: u64 = 512 << 10;
-/// Brief commits that are not small are a stream if one is in flight for this part of the time.
-const STREAMING_PERCENT_MIN: u64 = 10;
-/// A stream still counts as brief for so long after its last brief period. Otherwise a slow moment would begin rounds, which
-/// are not brief and so would go on.
-const BRIEF_LASTS_US: u64 = 2_000_000;
 /// A partition's part of a round beside its transfer, until rounds have been measured.
 const GUESSED_SYNC_US: u64 = 300;
 /// The cost of writing bytes again, with their index, checkpoints and journal, in percent of these bytes.
@@ -82,10 +73,6 @@ pub struct CommitPolicy {
     is_inline: bool,
     period: Period,
     is_busy: bool,
-    /// Most bytes of the last period came in brief commits or rounds, or until `brief_until_us` in ones of that size.
-    is_brief: bool,
-    brief_until_us: u64,
-    streaming_until_us: u64,
     transferred_bytes: u64,
     bandwidth: Bandwidth,
     break_even_bytes: Option<u64>,
@@ -103,11 +90,6 @@ struct Period {
     busy_until_us: u64,
     small_bytes: u64,
     large_bytes: u64,
-    /// The part of both that came in commits of less than `BRIEF_BYTES`, and in brief ones.
-    modest_bytes: u64,
-    brief_bytes: u64,
-    /// The part of `busy_us` that these commits took.
-    brief_us: u64,
 }
 
 /// The sums of the rounds since the last estimate.
@@ -219,16 +201,9 @@ impl CommitPolicy {
             depth: if overlaps { OVERLAPPING_COMMITS_MAX } else { 1 },
             write_once_bytes: self.is_busy.then(|| match self.bandwidth.is_measuring(now_us) {
                 true => BREAK_EVEN_BYTES_MAX,
-                false if self.is_brief => self.break_even_bytes(now_us).max(BRIEF_BYTES),
                 false => self.break_even_bytes(now_us),
             }),
         }
-    }
-
-    /// Returns whether producers cause background work all the time, so that its presence says nothing about the next commit:
-    /// the disk is busy, or a stream of commits stays brief beside that work.
-    pub fn is_streaming(&self, now_us: u64) -> bool {
-        now_us < self.streaming_until_us
     }
 
     /// Returns the moving average of the latency of small commits.
@@ -248,30 +223,13 @@ impl CommitPolicy {
     /// A disk is busy if it nearly always has a commit, and most bytes come in large ones.
     fn note_load(&mut self, bytes: u64, took_us: u64, now_us: u64) {
         let period = &mut self.period;
-        let busy_us = took_us.min(now_us - period.busy_until_us);
-        period.busy_us += busy_us;
+        period.busy_us += took_us.min(now_us - period.busy_until_us);
         period.busy_until_us = now_us;
         *(if bytes > SMALL_COMMIT_BYTES { &mut period.large_bytes } else { &mut period.small_bytes }) += bytes;
-        period.modest_bytes += if bytes < BRIEF_BYTES { bytes } else { 0 };
-        if took_us < BRIEF_US && bytes < BRIEF_BYTES {
-            period.brief_bytes += bytes;
-            period.brief_us += busy_us;
-        }
         let length_us = now_us - period.began_us;
         if length_us >= PERIOD_US {
             let percent_min = if self.is_busy { 50 } else { 70 };
-            let is_loaded =
-                |percent| period.large_bytes > period.small_bytes && period.busy_us * 100 >= length_us * percent;
-            self.is_busy = is_loaded(percent_min);
-            let is_most = |bytes| 2 * bytes > period.small_bytes + period.large_bytes;
-            let is_brief = is_most(period.brief_bytes);
-            let stays_brief = is_brief && 2 * period.brief_us > period.busy_us;
-            let is_streaming = self.is_busy || (stays_brief && is_loaded(STREAMING_PERCENT_MIN));
-            if is_brief && is_streaming {
-                self.brief_until_us = now_us + BRIEF_LASTS_US;
-            }
-            self.is_brief = is_brief || (now_us < self.brief_until_us && is_most(period.modest_bytes));
-            self.streaming_until_us = if is_streaming { now_us + 2 * PERIOD_US } else { 0 };
+            self.is_busy = period.large_bytes > period.small_bytes && period.busy_us * 100 >= length_us * percent_min;
             let transferred_bytes = self.transferred_bytes;
             if self.is_busy {
                 self.bandwidth.on_period((transferred_bytes - period.transferred_bytes) * 1_000 / length_us, now_us);
