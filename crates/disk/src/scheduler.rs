@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use chronik_state::disk::commits::{CommitPlan, CommitPolicy, RoundStart, SMALL_COMMIT_BYTES};
+use chronik_state::disk::commits::{CommitPlan, CommitPolicy, SMALL_COMMIT_BYTES};
 use chronik_state::disk::schedule::{DiskScheduler, IoClass, Turn, Wait};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
@@ -80,7 +80,6 @@ impl Machines {
     }
 
     fn count(&mut self, class: IoClass, bytes: u64, waited_us: u64) {
-        self.policy.on_transfer(bytes);
         let usage = &mut self.classes[class as usize];
         usage.bytes += bytes;
         usage.requests += 1;
@@ -147,16 +146,10 @@ impl Scheduler {
         now_us < machines.small_commits_until_us
     }
 
-    /// Returns the beginning of a round, for [`Scheduler::end_round`].
-    pub fn begin_round(&self) -> RoundStart {
-        let (machines, now_us) = self.lock();
-        machines.policy.begin_round(now_us)
-    }
-
     /// Notes a round that producers have waited for.
-    pub fn end_round(&self, start: RoundStart, bytes: u64, partitions: usize) {
+    pub fn on_round(&self, bytes: u64, began_us: u64) {
         let (mut machines, now_us) = self.lock();
-        machines.policy.end_round(start, bytes, partitions as u64, now_us);
+        machines.policy.on_round(bytes, now_us - began_us, now_us);
         self.publish(machines.policy.plan(now_us));
     }
 

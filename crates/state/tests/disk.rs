@@ -207,7 +207,6 @@ fn commit(
 ) -> CommitPlan {
     for _ in 0..count {
         *now_us += every_us;
-        policy.on_transfer(bytes);
         policy.on_commit(bytes, took_us, false, *now_us);
     }
     policy.plan(*now_us)
@@ -259,66 +258,13 @@ fn only_a_busy_disk_writes_smaller_batches_once() {
     let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
     assert_eq!(commit(&mut policy, now_us, 500, 1_200, 16 * KIB, 1_200).write_once_bytes, None, "small commits");
     assert_eq!(commit(&mut policy, now_us, 20, 50_000, 1_000_000, 9_200).write_once_bytes, None, "rare commits");
-    assert_eq!(
-        commit(&mut policy, now_us, 20, 9_200, 1_000_000, 9_200).write_once_bytes,
-        Some(1024 * KIB),
-        "it measures"
-    );
-    assert_eq!(commit(&mut policy, now_us, 50, 9_200, 1_000_000, 9_200).write_once_bytes, Some(32_608), "109 MB/s");
+    assert_eq!(commit(&mut policy, now_us, 50, 9_200, 1_000_000, 9_200).write_once_bytes, Some(32 * KIB));
     assert_eq!(commit(&mut policy, now_us, 5, SECOND_US, KIB, 1_200).write_once_bytes, None);
 }
 
 #[test]
-fn a_fast_disk_does_not_try_to_write_small_batches_once() {
-    assert_eq!(
-        commit(&mut CommitPolicy::default(), &mut 0, 1_000, 500, 1_000_000, 500).write_once_bytes,
-        Some(600_000)
-    );
-}
-
-#[test]
-fn the_size_from_which_writing_once_pays_follows_the_cost_of_a_round() {
-    // At 125 MB/s a round of 2 MB on 16 partitions transfers for 16 ms, and each further millisecond is worth 125 kB.
-    // Rounds of 24 ms still pay, so they do not raise the estimate above its first value.
-    for (took_us, bytes) in
-        [(16_000, 16 * KIB), (20_000, 31_250), (24_000, 37_500), (40_000, 187_500), (160_000, 1024 * KIB)]
-    {
-        let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-        // Until the bandwidth is measured only once a minute.
-        commit(&mut policy, now_us, 2_800, 8_000, 1_000_000, 8_000);
-        for _ in 0..(12 * SECOND_US / took_us).max(80) {
-            let start = policy.begin_round(*now_us);
-            *now_us += took_us;
-            policy.end_round(start, 2_000_000, 16, *now_us);
-        }
-        let found = policy.plan(*now_us).write_once_bytes.unwrap();
-        assert!(found.abs_diff(bytes) < 100, "{found} bytes after rounds of {took_us} µs");
-        assert_eq!(commit(&mut policy, now_us, 1_500, 8_000, 1_000_000, 8_000).write_once_bytes, Some(37_500));
-    }
-}
-
-#[test]
-fn one_stalled_round_does_not_end_writing_once() {
-    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-    commit(&mut policy, now_us, 2_800, 8_000, 1_000_000, 8_000);
-    for took_us in [24_000; 300].into_iter().chain([500_000]) {
-        let start = policy.begin_round(*now_us);
-        *now_us += took_us;
-        policy.end_round(start, 2_000_000, 16, *now_us);
-    }
-    let found = policy.plan(*now_us).write_once_bytes.unwrap();
-    assert_eq!(found, 37_500 * 5 / 4);
-}
-
-#[test]
-fn large_batches_do_not_keep_later_small_ones_from_being_written_once() {
-    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-    commit(&mut policy, now_us, 2_800, 8_000, 1_000_000, 8_000);
-    // Rounds at nine tenths of the bandwidth: each of their four partitions seems to cost 219 kB.
-    for _ in 0..100 {
-        let start = policy.begin_round(*now_us);
-        *now_us += 71_000;
-        policy.end_round(start, 8_000_000, 4, *now_us);
-    }
-    assert_eq!(policy.plan(*now_us).write_once_bytes, Some(37_500));
+fn rounds_keep_the_disk_busy() {
+    let mut policy = CommitPolicy::default();
+    (1..20).for_each(|round| policy.on_round(2_000_000, 16_000, round * 16_000));
+    assert_eq!(policy.plan(0).write_once_bytes, Some(32 * KIB));
 }

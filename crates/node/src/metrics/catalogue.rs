@@ -385,7 +385,7 @@ pub(crate) const DISK_COMMIT_DEPTH: Metric = Metric {
 pub(crate) const DISK_WRITE_ONCE: Metric = Metric {
     unit: BYTES,
     stability: Stability::Evolving,
-    help: "Bytes of a partition in one commit from which they are written once. The node measures it on a busy disk.",
+    help: "Bytes of a partition in one commit from which they are written once. It is lower on a busy disk.",
     ..gauge("chronik_disk_write_once_bytes")
 };
 pub(crate) const REPLICA_LAG: Metric = Metric {

@@ -93,7 +93,7 @@ impl Shared {
 
     /// See [`Storage::write_round`](crate::Storage::write_round).
     pub(crate) fn write_round(&self, sync: bool) -> Result<Commit, UpkeepError> {
-        let began = self.disk.scheduler().map(|scheduler| scheduler.begin_round());
+        let began = self.disk.scheduler().map(|scheduler| scheduler.now_us());
         let is_awaited = self.is_awaited();
         let catches_up =
             !is_awaited && self.references.queue.lock().synced_class_lsn > self.wal.segment_marks.synced_lsn();
@@ -127,7 +127,7 @@ impl Shared {
             round.parts.iter().for_each(|part| part.log.note_round(part.bytes));
             if let Some((scheduler, began)) = self.disk.scheduler().zip(began).filter(|_| is_awaited && round.bytes > 0)
             {
-                scheduler.end_round(began, round.bytes, round.parts.len());
+                scheduler.on_round(round.bytes, began);
             }
             Ok(if round.bytes > 0 { Commit::Done { durable_lsn: self.durable_lsn() } } else { Commit::Idle })
         })
