@@ -26,7 +26,6 @@ pub struct Scheduler {
 struct Machines {
     queue: DiskScheduler<Arc<Condvar>>,
     policy: CommitPolicy,
-    commits_in_flight: usize,
     small_commits_until_us: u64,
     classes: [ClassUsage; IoClass::ALL.len()],
 }
@@ -95,19 +94,19 @@ impl Scheduler {
 
     /// Returns the counters and the present choices.
     pub fn usage(&self) -> DiskUsage {
-        let (machines, now_us) = self.lock();
+        let machines = self.machines.lock();
         DiskUsage {
             classes: machines.classes,
             window_bytes: machines.queue.window_bytes(),
             commit_latency: machines.policy.latency_us().map(Duration::from_micros),
-            plan: machines.policy.plan(now_us),
+            plan: machines.policy.plan(),
         }
     }
 
     /// Returns whether the next commit is likely to be shorter than a hand-off to another thread is worth.
     pub fn is_commit_short(&self) -> bool {
         let (machines, now_us) = self.lock();
-        machines.policy.plan(now_us).is_inline
+        machines.policy.plan().is_inline
             && (self.is_busy() || !machines.queue.is_active_since(now_us.saturating_sub(BACKGROUND_LASTS_US)))
     }
 
@@ -150,7 +149,7 @@ impl Scheduler {
     pub fn on_round(&self, bytes: u64, began_us: u64) {
         let (mut machines, now_us) = self.lock();
         machines.policy.on_round(bytes, now_us - began_us, now_us);
-        self.publish(machines.policy.plan(now_us));
+        self.publish(machines.policy.plan());
     }
 
     /// Notes a write to the page cache that an acknowledgement has waited for.
@@ -163,21 +162,17 @@ impl Scheduler {
 
     /// Runs a commit of the write-ahead log that an acknowledgement waits for, and measures it.
     pub(super) fn commit<T>(&self, bytes: u64, call: impl FnOnce() -> T) -> T {
-        let (mut machines, began_us) = self.lock();
-        let is_overlapped = machines.commits_in_flight > 0;
-        machines.commits_in_flight += 1;
-        drop(machines);
+        let began_us = self.now_us();
         let done = call();
         let (mut machines, now_us) = self.lock();
-        machines.commits_in_flight -= 1;
         machines.count(IoClass::Commit, bytes, 0);
-        machines.policy.on_commit(bytes, now_us - began_us, is_overlapped, now_us);
+        machines.policy.on_commit(bytes, now_us - began_us, now_us);
         if bytes <= SMALL_COMMIT_BYTES {
             machines.queue.on_commit(now_us - began_us, now_us);
             machines.small_commits_until_us = now_us + SMALL_COMMITS_LAST_US;
             machines.wake_next();
         }
-        self.publish(machines.policy.plan(now_us));
+        self.publish(machines.policy.plan());
         done
     }
 

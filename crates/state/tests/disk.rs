@@ -207,15 +207,15 @@ fn commit(
 ) -> CommitPlan {
     for _ in 0..count {
         *now_us += every_us;
-        policy.on_commit(bytes, took_us, false, *now_us);
+        policy.on_commit(bytes, took_us, *now_us);
     }
-    policy.plan(*now_us)
+    policy.plan()
 }
 
 #[test]
 fn commits_are_inline_only_while_they_are_measured_to_be_short() {
     let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-    assert!(!policy.plan(0).is_inline);
+    assert!(!policy.plan().is_inline);
     assert!(commit(&mut policy, now_us, 10, 1_000, KIB, 200).is_inline);
     assert!(commit(&mut policy, now_us, 1, 50_000, KIB, 50_000).is_inline, "one stall is not the disk's latency");
     let slow = commit(&mut policy, now_us, 30, 2_000, KIB, 1_200);
@@ -231,26 +231,11 @@ fn a_minority_of_late_commits_causes_a_hand_off_only_if_they_are_very_late() {
             commit(&mut policy, now_us, 4 - late_of_four, 1_000, KIB, short_us);
             commit(&mut policy, now_us, late_of_four, late_us, KIB, late_us);
         }
-        policy.plan(*now_us).is_inline
+        policy.plan().is_inline
     };
     assert!(is_inline(400, 3_000, 1), "a busy host");
     assert!(!is_inline(400, 50_000, 1) && !is_inline(200, 50_000, 1), "a disk that stalls");
     assert!(!is_inline(400, 1_200, 3), "most commits are late");
-}
-
-#[test]
-fn commits_overlap_only_on_a_disk_that_takes_several() {
-    // The second commit begins 300 µs after the first, and ends as much later, or a whole commit later.
-    for (gap_us, depth) in [(300, 2), (1_200, 1)] {
-        let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-        for _ in 0..100 {
-            commit(&mut policy, now_us, 1, 2_000, KIB, 1_200);
-            *now_us += gap_us;
-            policy.on_commit(KIB, 900 + gap_us, true, *now_us);
-        }
-        assert_eq!(policy.plan(*now_us).depth, depth);
-        assert_eq!(policy.plan(*now_us + 11 * SECOND_US).depth, 2);
-    }
 }
 
 #[test]
@@ -266,5 +251,5 @@ fn only_a_busy_disk_writes_smaller_batches_once() {
 fn rounds_keep_the_disk_busy() {
     let mut policy = CommitPolicy::default();
     (1..20).for_each(|round| policy.on_round(2_000_000, 16_000, round * 16_000));
-    assert_eq!(policy.plan(0).write_once_bytes, Some(32 * KIB));
+    assert_eq!(policy.plan().write_once_bytes, Some(32 * KIB));
 }

@@ -14,11 +14,8 @@ const INLINE_BELOW_US: u64 = 550;
 const STALLS_FACTOR: u64 = 3;
 const STALL_US_MAX: u64 = 20_000;
 
-/// Commits that a disk gets at once, if it takes several. More would use up the operations that a network disk allows.
+/// Commits that a disk gets at once. More would use up the operations that a network disk allows.
 pub const OVERLAPPING_COMMITS_MAX: usize = 2;
-/// After so many overlapping commits that ended one after the other, the disk gets one at a time for a while.
-const SERIAL_COMMITS: u32 = 64;
-const SERIAL_US: u64 = 10_000_000;
 
 /// The load is judged over periods of this length.
 const PERIOD_US: u64 = 100_000;
@@ -39,16 +36,12 @@ pub struct CommitPlan {
 /// See the module.
 #[derive(Debug, Default)]
 pub struct CommitPolicy {
-    /// The moving average of small commits, and the end of the last one.
+    /// The moving average of small commits.
     latency_us: Option<u64>,
-    last_commit_us: u64,
     /// The moving share of small commits that exceed the limit for a hand-off, in thousandths.
     long_permille: Option<u64>,
     /// Their moving average with its stalls.
     latency_with_stalls_us: Option<u64>,
-    /// Overlapping commits since two last ended so close together that the disk must have worked on both.
-    serial_commits: u32,
-    serial_until_us: u64,
     is_inline: bool,
     period: Period,
     is_busy: bool,
@@ -65,8 +58,8 @@ struct Period {
 }
 
 impl CommitPolicy {
-    /// Notes a commit of the write-ahead log. `is_overlapped`: another one was in flight when it began.
-    pub fn on_commit(&mut self, bytes: u64, took_us: u64, is_overlapped: bool, now_us: u64) {
+    /// Notes a commit of the write-ahead log.
+    pub fn on_commit(&mut self, bytes: u64, took_us: u64, now_us: u64) {
         self.note_load(bytes, took_us, now_us);
         if bytes > SMALL_COMMIT_BYTES {
             return;
@@ -76,13 +69,6 @@ impl CommitPolicy {
         let long_permille = plain_average(&mut self.long_permille, if took_us < limit_us { 0 } else { 1_000 });
         let with_stalls_us = plain_average(&mut self.latency_with_stalls_us, took_us.min(STALL_US_MAX));
         self.is_inline = latency_us < limit_us || (long_permille < 500 && with_stalls_us < STALLS_FACTOR * limit_us);
-        let gap_us = now_us - core::mem::replace(&mut self.last_commit_us, now_us);
-        if is_overlapped {
-            self.serial_commits = if gap_us < latency_us / 2 { 0 } else { self.serial_commits + 1 };
-            if self.serial_commits >= SERIAL_COMMITS {
-                (self.serial_commits, self.serial_until_us) = (0, now_us + SERIAL_US);
-            }
-        }
     }
 
     /// Notes a round that has written `bytes` to segments, and synced them.
@@ -91,11 +77,11 @@ impl CommitPolicy {
     }
 
     /// Returns the choices for the next commits.
-    pub fn plan(&self, now_us: u64) -> CommitPlan {
-        let overlaps = !self.is_inline && now_us >= self.serial_until_us;
+    pub fn plan(&self) -> CommitPlan {
         CommitPlan {
             is_inline: self.is_inline,
-            depth: if overlaps { OVERLAPPING_COMMITS_MAX } else { 1 },
+            // A second short commit would only halve the groups, and hold up a second reactor.
+            depth: if self.is_inline { 1 } else { OVERLAPPING_COMMITS_MAX },
             write_once_bytes: self.is_busy.then_some(BUSY_WRITE_ONCE_BYTES),
         }
     }
