@@ -224,21 +224,6 @@ fn commits_are_inline_only_while_they_are_measured_to_be_short() {
 }
 
 #[test]
-fn a_minority_of_late_commits_causes_a_hand_off_only_if_they_are_very_late() {
-    let is_inline = |short_us, late_us, late_of_four| {
-        let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-        for _ in 0..50 {
-            commit(&mut policy, now_us, 4 - late_of_four, 1_000, KIB, short_us);
-            commit(&mut policy, now_us, late_of_four, late_us, KIB, late_us);
-        }
-        policy.plan().is_inline
-    };
-    assert!(is_inline(400, 3_000, 1), "a busy host");
-    assert!(!is_inline(400, 50_000, 1) && !is_inline(200, 50_000, 1), "a disk that stalls");
-    assert!(!is_inline(400, 1_200, 3), "most commits are late");
-}
-
-#[test]
 fn only_a_busy_disk_writes_smaller_batches_once() {
     let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
     assert_eq!(commit(&mut policy, now_us, 500, 1_200, 16 * KIB, 1_200).write_once_bytes, None, "small commits");

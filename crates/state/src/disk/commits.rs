@@ -9,10 +9,6 @@ pub const SMALL_COMMIT_BYTES: u64 = 128 << 10;
 /// of a commit; the two limits keep it from changing with each commit.
 const HAND_OFF_FROM_US: u64 = 750;
 const INLINE_BELOW_US: u64 = 550;
-/// A few late commits are usually the work of a busy host, which delays a hand-off as well. So while most commits are short,
-/// their average may reach this multiple of the limits. A stall counts in full there, up to `STALL_US_MAX`.
-const STALLS_FACTOR: u64 = 3;
-const STALL_US_MAX: u64 = 20_000;
 
 /// Commits that a disk gets at once. More would use up the operations that a network disk allows.
 pub const OVERLAPPING_COMMITS_MAX: usize = 2;
@@ -38,10 +34,6 @@ pub struct CommitPlan {
 pub struct CommitPolicy {
     /// The moving average of small commits.
     latency_us: Option<u64>,
-    /// The moving share of small commits that exceed the limit for a hand-off, in thousandths.
-    long_permille: Option<u64>,
-    /// Their moving average with its stalls.
-    latency_with_stalls_us: Option<u64>,
     is_inline: bool,
     period: Period,
     is_busy: bool,
@@ -66,9 +58,7 @@ impl CommitPolicy {
         }
         let latency_us = average(&mut self.latency_us, took_us);
         let limit_us = if self.is_inline { HAND_OFF_FROM_US } else { INLINE_BELOW_US };
-        let long_permille = plain_average(&mut self.long_permille, if took_us < limit_us { 0 } else { 1_000 });
-        let with_stalls_us = plain_average(&mut self.latency_with_stalls_us, took_us.min(STALL_US_MAX));
-        self.is_inline = latency_us < limit_us || (long_permille < 500 && with_stalls_us < STALLS_FACTOR * limit_us);
+        self.is_inline = latency_us < limit_us;
     }
 
     /// Notes a round that has written `bytes` to segments, and synced them.
@@ -108,9 +98,5 @@ impl CommitPolicy {
 
 /// Updates a moving average and returns it. One stall of the disk counts as no more than four times the average.
 fn average(average: &mut Option<u64>, sample: u64) -> u64 {
-    plain_average(average, average.map_or(sample, |before| sample.min(4 * before + 16)))
-}
-
-fn plain_average(average: &mut Option<u64>, sample: u64) -> u64 {
-    *average.insert(average.map_or(sample, |before| (15 * before + sample) / 16))
+    *average.insert(average.map_or(sample, |before| (15 * before + sample.min(4 * before + 16)) / 16))
 }
