@@ -161,8 +161,6 @@ pub trait DiskFile: Send + Sync {
     fn start_writeback(&self, _bytes_max: u64) {}
     /// Waits for the writeback that has been started.
     fn await_writeback(&self) {}
-    /// Removes from the page cache the bytes that the last sync has made durable.
-    fn evict_synced(&self) {}
     /// Writes, and returns when what was written here is durable. Says nothing about earlier writes.
     fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Makes everything written so far durable, and the length with it (`fdatasync`).

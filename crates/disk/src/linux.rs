@@ -81,10 +81,6 @@ impl DiskFile for BufferedFile {
         self.dirty.await_writeback(&self.file);
     }
 
-    fn evict_synced(&self) {
-        self.dirty.evict_synced(&self.file);
-    }
-
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         let written = write_all(&self.file, buffers, position, ReadWriteFlags::empty());
         self.dirty.note_written(position, total_bytes(buffers));
@@ -189,10 +185,6 @@ impl DiskFile for CachedFile {
 
     fn await_writeback(&self) {
         self.cached.await_writeback();
-    }
-
-    fn evict_synced(&self) {
-        self.cached.evict_synced();
     }
 
     fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io::{self, IoSliceMut};
 use std::num::NonZeroU64;
-use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -220,9 +219,6 @@ struct DirtyRange {
     end: u64,
     /// Fewer than the range has, if direct writes lie in between.
     bytes: u64,
-    /// The first byte written since the last sync began, and the range that this sync covers.
-    unsynced_start: Option<u64>,
-    synced: Range<u64>,
 }
 
 impl DirtyPages {
@@ -232,7 +228,6 @@ impl DirtyPages {
             (range.start, range.end) = (position, position);
         }
         (range.start, range.end) = (range.start.min(position), range.end.max(position + bytes));
-        range.unsynced_start.get_or_insert(position);
         range.bytes = (range.bytes + bytes).min(range.end - range.start);
     }
 
@@ -265,20 +260,9 @@ impl DirtyPages {
         await_range(file, 0, 0, &mut self.failure.lock());
     }
 
-    pub(super) fn evict_synced(&self, file: &File) {
-        let synced = std::mem::take(&mut self.range.lock().synced);
-        if !synced.is_empty() {
-            // The system evicts only whole folios, so the one at the end of the previous range is still there.
-            let start = synced.start - synced.start % FOLIO_BYTES_MAX;
-            let _ = fadvise(file, start, NonZeroU64::new(synced.end - start), Advice::DontNeed);
-        }
-    }
-
     pub(super) fn sync(&self, file: &File) -> io::Result<()> {
         let mut failure = self.failure.lock();
-        let mut range = self.range.lock();
-        (range.bytes, range.synced) = (0, range.unsynced_start.take().unwrap_or(range.end)..range.end);
-        drop(range);
+        self.range.lock().bytes = 0;
         if failure.is_none() {
             *failure = rustix::io::retry_on_intr(|| rustix::fs::fdatasync(file)).err();
         }

@@ -272,10 +272,6 @@ impl DiskFile for ScheduledFile {
         self.file.await_writeback();
     }
 
-    fn evict_synced(&self) {
-        self.file.evict_synced();
-    }
-
     fn sync(&self) -> io::Result<()> {
         if self.is_wal {
             return self.commit(self.file.dirty_bytes(), || self.file.sync());

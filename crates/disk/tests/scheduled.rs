@@ -3,13 +3,21 @@
 use std::io::{ErrorKind, IoSlice};
 use std::sync::Arc;
 
-use chronik_disk::{Disk, IoClass, OpenMode, RealDisk, ScheduledDisk, as_class, from_cache_only};
+use chronik_disk::{Disk, DiskFile, IoClass, OpenMode, RealDisk, ScheduledDisk, as_class, from_cache_only};
 
 const BYTES: usize = 3 << 20;
 
 #[repr(align(4096))]
 #[derive(Clone)]
 struct Block([u8; 4096]);
+
+#[cfg(target_os = "linux")]
+fn evict(file: &dyn DiskFile) {
+    rustix::fs::fadvise(file.descriptor().unwrap(), 0, None, rustix::fs::Advice::DontNeed).unwrap();
+}
+
+#[cfg(not(target_os = "linux"))]
+fn evict(_: &dyn DiskFile) {}
 
 fn bytes_of(disk: &ScheduledDisk, class: IoClass) -> u64 {
     disk.scheduler().unwrap().usage().classes[class as usize].bytes
@@ -43,7 +51,7 @@ fn a_read_that_misses_the_page_cache_is_refused_or_scheduled() {
     let file = disk.open(&path, OpenMode::Write).unwrap();
     file.write_cached(&[IoSlice::new(&written)], 0).unwrap();
     file.sync().unwrap();
-    file.evict_synced();
+    evict(file.as_ref());
     let mut read = vec![0; written.len() + 100];
     // A file system in memory evicts nothing.
     if !file.is_cached(0, BYTES as u64) {
@@ -64,7 +72,7 @@ fn the_load_of_a_folio_reads_nothing_else() {
     let written: Vec<_> = (0..4 * FOLIO).map(|index| (index / 1000) as u8).collect();
     file.write_cached(&[IoSlice::new(&written)], 0).unwrap();
     file.sync().unwrap();
-    file.evict_synced();
+    evict(file.as_ref());
     let is_evicted = !file.is_cached(3 * FOLIO, 1);
     for position in [0, 2 * FOLIO] {
         file.load(position, FOLIO).unwrap();

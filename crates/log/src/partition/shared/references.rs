@@ -91,8 +91,6 @@ pub(crate) struct Queue {
     /// The ends of the last references that wait for a sync: of any, and of one that a producer waits for.
     pub(super) synced_class_lsn: Lsn,
     pub(super) awaited_lsn: Lsn,
-    /// The time of the newest append that the last sync covered.
-    pub(super) synced_ms: TimestampMs,
     /// Logs whose segment has no reserved space, or little.
     wanting_space: Vec<LogId>,
     /// Logs whose active segment may have reserved space.

@@ -18,9 +18,6 @@ const WRITEBACK_STEP_BYTES: u64 = 1 << 20;
 /// otherwise write its part first, and then commit the journal by itself.
 const REPEATED_FROM_BYTES: u64 = 4 << 20;
 const WRITEBACKS_MAX: usize = 4;
-/// From this rate on, synced batches leave the page cache. The next ones then get the same memory: on a virtual machine,
-/// new pages cost many times as much as the copy.
-const EVICTED_BYTES_PER_MS: u64 = 150_000;
 
 impl Queue {
     fn unsynced_segments(&self) -> Vec<Arc<Segment>> {
@@ -52,18 +49,18 @@ impl Shared {
         });
         self.wal.check()?;
         references.sync_calls.during(|| self.write_back());
-        let mut queue = references.queue.lock();
+        let queue = references.queue.lock();
         let (mut segments, count) = (queue.unsynced_segments(), queue.unsynced.len());
-        let Some(newest_ms) = queue.unsynced.back().map(|last| last.appended_ms) else { return Ok(()) };
-        let elapsed_ms = newest_ms.abs_diff(std::mem::replace(&mut queue.synced_ms, newest_ms));
-        let is_fast = references.unsynced_bytes() / elapsed_ms.max(1) >= EVICTED_BYTES_PER_MS;
         drop(queue);
+        if count == 0 {
+            return Ok(());
+        }
         if self.options.lacks(Mutation::ReferenceBeforeSegments) {
             segments.clear();
         } else if self.options.lacks(Mutation::RoundBeforeAllSegments) {
             segments.truncate(1);
         }
-        references.sync_calls.during(|| self.sync_side_by_side(&segments, is_fast))?;
+        references.sync_calls.during(|| self.sync_side_by_side(&segments))?;
         let mut queue = references.queue.lock();
         let bytes = queue.unsynced.drain(..count).map(|pending| pending.batch.bytes).sum();
         references.unsynced_bytes.fetch_sub(bytes, Ordering::SeqCst);
@@ -108,11 +105,10 @@ impl Shared {
         }
     }
 
-    fn sync_side_by_side(&self, segments: &[Arc<Segment>], is_fast: bool) -> Result<(), Fatal> {
+    fn sync_side_by_side(&self, segments: &[Arc<Segment>]) -> Result<(), Fatal> {
         let sync = |index: usize| {
             segments[index].sync_records(self.disk.as_ref())?;
             self.references.sync_calls.note_progress();
-            segments[index].open_data().filter(|_| is_fast).inspect(|file| file.evict_synced());
             Ok(())
         };
         let synced = self.disk.for_each(segments.len(), &sync);
