@@ -117,13 +117,6 @@ impl Scheduler {
         machines.wake_next();
     }
 
-    /// Ends the pauses of background work, because segment writes fall behind the commits.
-    pub fn end_pauses(&self) {
-        let mut machines = self.machines.lock();
-        machines.queue.end_pauses();
-        machines.wake_next();
-    }
-
     /// Returns the number of commits that may be in flight.
     pub fn commit_depth(&self) -> usize {
         self.depth.load(Ordering::Relaxed)

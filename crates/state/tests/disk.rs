@@ -158,7 +158,7 @@ fn hurried_work_gets_a_window_whatever_the_commits_take() {
 }
 
 #[test]
-fn pauses_end_for_segment_writes_that_fall_behind_and_the_window_stays_small() {
+fn pauses_follow_a_late_commit_and_end_for_urgent_work() {
     let mut scheduler = DiskScheduler::default();
     let transfer = |scheduler: &mut DiskScheduler<()>, now_us| {
         let ticket = scheduler.enqueue(IoClass::SegmentWrite, KIB, ());
@@ -170,9 +170,9 @@ fn pauses_end_for_segment_writes_that_fall_behind_and_the_window_stays_small() {
     assert!(transfer(&mut scheduler, 1_000));
     scheduler.on_commit(50_000, 53_000);
     assert!(!transfer(&mut scheduler, 53_000), "a pause follows");
-    scheduler.end_pauses();
+    scheduler.hurry(55_000);
     assert!(transfer(&mut scheduler, 55_000));
-    assert_eq!(scheduler.window_bytes(), 256 * KIB);
+    assert_eq!(scheduler.window_bytes(), 1024 * KIB);
 }
 
 #[test]

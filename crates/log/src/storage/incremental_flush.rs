@@ -39,12 +39,7 @@ impl Storage {
         let shared = &self.shared;
         shared.pool.prepare();
         let zeros = ZEROS_FACTOR * shared.options.step_bytes_min;
-        let is_behind = shared.is_falling_behind();
-        if is_behind && let Some(scheduler) = shared.disk.scheduler() {
-            scheduler.end_pauses();
-        }
-        // Zeros that wait are no reason for another step: a checkpoint would never find the steps at an end.
-        let has_more_zeros = !is_behind && shared.wants_spare(drain) && !shared.wal.prepare_some(zeros)?;
+        let has_more_zeros = shared.wants_spare(drain) && !shared.wal.prepare_some(zeros)?;
         let mut ease = shared.ease.lock();
         if !drain {
             ease.drain_passes = 0;
@@ -152,29 +147,6 @@ mod tests {
             assert!(pool.free_chunks() >= 20);
             keep_house(40);
             assert!(pool.free_chunks() < 5, "{} are left", pool.free_chunks());
-        }
-    }
-
-    #[test]
-    fn tails_that_fall_behind_go_before_the_zeros_of_the_next_file() {
-        for in_steps in [true, false] {
-            let directory = tempfile::tempdir().unwrap();
-            let options = StorageOptions { materialise_bytes: 20_000, wal_file_bytes: 256 << 10, wal_reserve_bytes: 16 << 10, ..StorageOptions::new(directory.path()) };
-            let (storage, _) = Storage::open(Arc::new(RealDisk), options, 0).unwrap();
-            let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
-            let mut builder = BatchBuilder::new();
-            builder.record(1, None, Some(&[7; 40_000]), &[]);
-            let batch = builder.build();
-            for _ in 0..2 {
-                log.append(batch.as_valid(), Append { leader_epoch: 1, now_ms: 0, sync: SyncClass::Commit, privileged: false }).unwrap();
-                storage.commit().unwrap();
-            }
-            assert!(!storage.flush_step(0, true).unwrap(), "the tails came too fast for steps, so the checkpoint follows");
-            let keep_house = || if in_steps { storage.flush_step(1_000, false).map(drop) } else { storage.upkeep(1_000, false) }.unwrap();
-            keep_house();
-            assert_eq!((storage.shared.tail_memory(), storage.shared.wal.needs_spare(), storage.pressure().due), (0, true, true));
-            keep_house();
-            assert!(!storage.shared.wal.needs_spare());
         }
     }
 

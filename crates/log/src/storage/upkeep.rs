@@ -157,7 +157,7 @@ impl Storage {
         let shared = &self.shared;
         shared.pool.prepare();
         // On a full disk the rest is what makes room.
-        let prepared = match shared.wants_spare(force) && (force || !shared.is_falling_behind()) {
+        let prepared = match shared.wants_spare(force) {
             true => shared.wal.prepare(),
             false => Ok(()),
         };

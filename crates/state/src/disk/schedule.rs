@@ -240,13 +240,6 @@ impl<W> DiskScheduler<W> {
         self.paused_until_us = 0;
     }
 
-    /// Notes that segment writes fall behind the commits. Pauses end, since they would lead to a [hurry](Self::hurry),
-    /// whose window delays commits more than the smallest one does.
-    pub fn end_pauses(&mut self) {
-        self.window.end_pauses();
-        self.paused_until_us = 0;
-    }
-
     /// Returns whether a request was in flight at `time_us` or later.
     pub fn is_active_since(&self, time_us: u64) -> bool {
         self.in_flight_bytes > 0 || self.last_finished_us.is_some_and(|last_us| last_us >= time_us)

@@ -68,10 +68,6 @@ impl Window {
         self.budget_bytes = self.budget_bytes.max(HURRIED_BYTES_MIN);
     }
 
-    pub(super) fn end_pauses(&mut self) {
-        self.budget_bytes = self.bytes();
-    }
-
     pub(super) fn on_commit(&mut self, took_us: u64, is_disturbed: bool, now_us: u64) {
         let creep = |shortest_us| if is_disturbed { shortest_us } else { shortest_us + shortest_us / 16 + 1 };
         let shortest_us = self.shortest_us.map_or(took_us, creep).min(took_us);

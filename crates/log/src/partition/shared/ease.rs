@@ -66,15 +66,6 @@ impl Shared {
         is_wanted && (!self.is_loaded() || self.wal.is_half_used())
     }
 
-    /// Whether the tails of a moderate load have grown well beyond a pass. They then go before the zeros of the next file.
-    /// A fast load always has such tails, and on a full disk the next file shows whether there is room again.
-    pub(crate) fn is_falling_behind(&self) -> bool {
-        self.tail_memory() >= self.pass_bytes() * 3 / 2
-            && !self.is_fast.load(Ordering::Relaxed)
-            && !self.is_loaded()
-            && !self.is_full()
-    }
-
     /// Whether producers need the disk's bandwidth, and gain little from the zeros of a file that their load hardly fills.
     fn is_loaded(&self) -> bool {
         let references = &self.references;
