@@ -22,7 +22,7 @@ pub struct StorageOptions {
     pub checkpoint_distance_bytes: u64,
     /// Appends wait when so much has been appended since the last checkpoint.
     pub wal_bytes_max: u64,
-    /// The tail is moved to segments when it is this large.
+    /// The tail is moved to segments when it is this large; later if it belongs to many logs.
     pub materialise_bytes: u64,
     /// What one step of [`Storage::flush_step`] writes at least.
     pub step_bytes_min: u64,
@@ -86,7 +86,7 @@ impl StorageOptions {
             reference_bytes_min: 256 << 10,
             round_bytes: 8 << 20,
             segment_space_bytes: 64 << 20,
-            direct_write_bytes: 512 << 10,
+            direct_write_bytes: 256 << 10,
             index_interval_bytes: 4096,
             aligned_batch_bytes: 32 << 10,
             chunk_bytes: 2 << 20,

@@ -163,7 +163,7 @@ impl PartitionLog {
         let disk = self.shared.disk.as_ref();
         let buffers: Vec<IoSlice<'_>> = step.batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
         let files = step.segment.write(disk).map_err(failed)?;
-        let write = || match !step.is_cached && total_bytes(&buffers) >= self.shared.direct_write_bytes() {
+        let write = || match !step.is_cached && total_bytes(&buffers) >= self.shared.options.direct_write_bytes as u64 {
             true => write_gathered(files.data.as_ref(), &self.shared.pool, &buffers, step.active.length),
             false => files.data.write_cached(&buffers, step.active.length),
         };

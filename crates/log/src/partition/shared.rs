@@ -56,8 +56,6 @@ pub(crate) struct Shared {
     pub(crate) checkpoint_at: AtomicU64,
     /// The next move of the tails is due when they hold so much memory.
     pub(crate) pass_bytes: AtomicU64,
-    /// The last pass followed a fast load.
-    pub(crate) is_fast: AtomicBool,
     pub(crate) removed: Removed,
     /// What the start found in the write-ahead log.
     pub(crate) replayed: u64,

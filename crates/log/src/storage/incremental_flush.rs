@@ -8,16 +8,12 @@ use chronik_state::ids::{LogId, Offset, TimestampMs};
 use super::Storage;
 use crate::disk::{IoClass, as_class};
 use crate::errors::UpkeepError;
-use crate::partition::shared::ease::{Ease, Pass, is_fast};
+use crate::partition::shared::ease::{Ease, Pass};
 
-/// A step moves this part of the tails, if it is no less than the least that a step writes: the more comes in, the more goes out.
-const STEP_SHARE: u64 = 32;
 /// So many times the least that a step writes it writes of zeros to the next file of the write-ahead log.
 const ZEROS_FACTOR: u64 = 2;
 /// Before a checkpoint, which moves in one go what is left: this part of what is moved at other times.
 const DRAINED_SHARE: u64 = 8;
-/// And no more passes than this, if so much comes in that they do not get there.
-const DRAIN_PASSES_MAX: u32 = 4;
 
 impl Storage {
     /// Writes one small step of the records that are due for their segments. Returns whether another step should follow.
@@ -42,7 +38,7 @@ impl Storage {
         let has_more_zeros = shared.wants_spare(drain) && !shared.wal.prepare_some(zeros)?;
         let mut ease = shared.ease.lock();
         if !drain {
-            ease.drain_passes = 0;
+            ease.is_drained = false;
         }
         let more = self.ease_tails(&mut ease, now_ms, drain)?;
         drop(ease);
@@ -58,21 +54,17 @@ impl Storage {
         let held = shared.tail_memory();
         if ease.pass.is_none() {
             let wanted = if drain { shared.options.materialise_bytes / DRAINED_SHARE } else { shared.pass_bytes() };
-            let no_time = drain && is_fast(held, now_ms - ease.began_ms);
-            if held < wanted || no_time || ease.drain_passes >= DRAIN_PASSES_MAX {
-                ease.drain_passes = 0;
+            if held < wanted || ease.is_drained {
+                ease.is_drained = false;
                 return Ok(false);
             }
-            ease.begin(shared, now_ms);
             let placed = shared.wal.placed_bytes();
-            let logs = std::mem::take(&mut shared.lists.lock().ripe);
-            ease.pass = Some(Pass { logs, current: None, placed });
+            let logs = shared.take_ripe();
+            ease.pass = Some(Pass { logs, current: None, placed, stepped: placed });
         }
-        let mut left = match ease.is_fast {
-            true => u64::MAX,
-            false => (held / STEP_SHARE).max(shared.options.step_bytes_min) * if drain { 2 } else { 1 },
-        };
         let pass = ease.pass.as_mut().expect("begun above");
+        let placed = shared.wal.placed_bytes();
+        let mut left = (2 * (placed - std::mem::replace(&mut pass.stepped, placed))).max(shared.options.step_bytes_min);
         while let Some((id, until)) = pass.next(self) {
             // One that was deleted meanwhile has nothing left to be moved.
             if let Some(log) = self.log(id) {
@@ -89,7 +81,7 @@ impl Storage {
         }
         shared.moved_at.fetch_max(pass.placed, Ordering::Relaxed);
         ease.pass = None;
-        ease.drain_passes += u32::from(drain);
+        ease.is_drained = drain;
         Ok(true)
     }
 }

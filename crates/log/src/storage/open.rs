@@ -86,7 +86,6 @@ impl Storage {
             moved_at: AtomicU64::new(0),
             checkpoint_at: AtomicU64::new(0),
             pass_bytes: AtomicU64::new(options.materialise_bytes),
-            is_fast: AtomicBool::new(false),
             removed: Default::default(),
             replayed: replayed.bytes,
             open_files,

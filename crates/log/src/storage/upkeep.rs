@@ -198,9 +198,9 @@ impl Storage {
         if shared.tail_memory() < shared.options.materialise_bytes {
             return Ok(());
         }
-        shared.begin_whole_pass(now_ms);
+        shared.end_pass();
         let placed = shared.wal.placed_bytes();
-        let ripe = std::mem::take(&mut shared.lists.lock().ripe);
+        let ripe = shared.take_ripe();
         let mut logs = self.log_list(ripe).into_iter();
         while let Some(log) = logs.next() {
             if let Err(error) = log.materialise(now_ms) {

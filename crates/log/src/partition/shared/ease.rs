@@ -2,18 +2,13 @@
 
 use std::sync::atomic::Ordering;
 
-use chronik_state::ids::{LogId, Offset, TimestampMs};
+use chronik_state::ids::{LogId, Offset};
 
 use crate::options::StorageOptions;
 use crate::partition::shared::Shared;
 
-/// Where more comes in than this in a second, passes are made in one go: the disk has no time to lose between steps.
-const FAST_BYTES_PER_S: u64 = 64 << 20;
-/// A fast load on many logs is moved up to so many times later: each write to a segment costs two incomplete blocks and an index entry.
-const WIDE_FACTOR: u64 = 2;
-
-/// Under such a load, writes go past the page cache from this part of `direct_write_bytes` on.
-const FAST_DIRECT_SHARE: u64 = 4;
+/// A pass is due at this part of `tail_bytes_max` at the latest, so that it is urgent before producers wait.
+const PASS_SHARE: u64 = 4;
 /// Batches of references that are not durable yet, from which the disk counts as loaded.
 const LOADED_BYTES: u64 = 4 << 20;
 
@@ -21,25 +16,8 @@ const LOADED_BYTES: u64 = 4 << 20;
 #[derive(Default)]
 pub(crate) struct Ease {
     pub(crate) pass: Option<Pass>,
-    /// When the last pass began.
-    pub(crate) began_ms: TimestampMs,
-    /// So much came in before the last pass that it was made in one go.
-    pub(crate) is_fast: bool,
-    /// Passes that have ended since a checkpoint was wanted.
-    pub(crate) drain_passes: u32,
-}
-
-impl Ease {
-    /// Notes how much has come in since the last pass began, and decides when the next one is due.
-    pub(crate) fn begin(&mut self, shared: &Shared, now_ms: TimestampMs) {
-        self.is_fast = is_fast(shared.tail_memory(), now_ms - self.began_ms);
-        self.began_ms = now_ms;
-        shared.is_fast.store(self.is_fast, Ordering::Relaxed);
-        let StorageOptions { materialise_bytes, step_bytes_min, .. } = shared.options;
-        let logs = if self.is_fast { shared.lists.lock().ripe.len() as u64 } else { 1 };
-        let bytes = (logs * step_bytes_min).clamp(materialise_bytes, WIDE_FACTOR * materialise_bytes);
-        shared.pass_bytes.store(bytes, Ordering::Relaxed);
-    }
+    /// A pass has ended since a checkpoint was wanted.
+    pub(crate) is_drained: bool,
 }
 
 /// A move of all tails, as they were when it began.
@@ -50,11 +28,8 @@ pub(crate) struct Pass {
     pub(crate) current: Option<(LogId, Offset)>,
     /// What had been placed in the write-ahead log.
     pub(crate) placed: u64,
-}
-
-/// Whether so much in so short a time is moved in one go.
-pub(crate) fn is_fast(bytes: u64, elapsed_ms: i64) -> bool {
-    bytes.saturating_mul(1_000) / elapsed_ms.max(1) as u64 > FAST_BYTES_PER_S
+    /// The same when the last step began.
+    pub(crate) stepped: u64,
 }
 
 impl Shared {
@@ -73,21 +48,18 @@ impl Shared {
             || self.disk.scheduler().is_some_and(|scheduler| scheduler.is_busy())
     }
 
-    /// The size from which a write to a segment goes past the page cache. A disk that takes a fast load has operations to spare.
-    pub(crate) fn direct_write_bytes(&self) -> u64 {
-        self.options.direct_write_bytes as u64
-            / if self.is_fast.load(Ordering::Relaxed) { FAST_DIRECT_SHARE } else { 1 }
-    }
-
     /// The memory of the tails from which a pass is due.
     pub(crate) fn pass_bytes(&self) -> u64 {
         self.pass_bytes.load(Ordering::Relaxed)
     }
 
-    /// Notes that a pass begins that is made in one go.
-    pub(crate) fn begin_whole_pass(&self, now_ms: TimestampMs) {
-        self.end_pass();
-        self.ease.lock().begin(self, now_ms);
+    /// Takes the logs with a tail for a pass. The next pass waits until each of so many logs can get a large write.
+    pub(crate) fn take_ripe(&self) -> Vec<LogId> {
+        let logs = std::mem::take(&mut self.lists.lock().ripe);
+        let StorageOptions { materialise_bytes, step_bytes_min, tail_bytes_max, .. } = self.options;
+        let bytes = (logs.len() as u64 * step_bytes_min).min(tail_bytes_max / PASS_SHARE);
+        self.pass_bytes.store(bytes.max(materialise_bytes), Ordering::Relaxed);
+        logs
     }
 
     /// Gives what is left of a pass back to those whose tails wait.

@@ -208,7 +208,8 @@ impl Shared {
         if self.disk.scheduler().is_some_and(|scheduler| scheduler.has_small_commits()) {
             return self.write_paced(parts);
         }
-        let is_direct = |part: &&Part| part.class == SyncClass::Commit && part.bytes >= self.direct_write_bytes();
+        let is_direct =
+            |part: &&Part| part.class == SyncClass::Commit && part.bytes >= self.options.direct_write_bytes as u64;
         let writers = parts.iter().filter(is_direct).count().clamp(1, DIRECT_WRITERS);
         let (next, failed) = (AtomicUsize::new(0), Mutex::new(Ok(())));
         let write = |_| {
