@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use crate::mutation::Mutation;
 use crate::wal::recover::AcceptedLoss;
 
+/// Appends wait when the tail holds so many passes.
+pub(crate) const TAIL_PASSES: u64 = 4;
+
 /// How the storage is laid out. The defaults are right for a server; tests make everything small.
 #[derive(Debug, Clone)]
 pub struct StorageOptions {
@@ -28,6 +31,10 @@ pub struct StorageOptions {
     pub step_bytes_min: u64,
     /// Appends wait when the tail is this large.
     pub tail_bytes_max: u64,
+    /// Threads that write the segments of different logs at the same time.
+    pub writer_threads: usize,
+    /// A pass over many logs waits for so much at most. The tail may grow to four passes, also beyond `tail_bytes_max`.
+    pub pass_bytes_max: u64,
     /// Appends are refused when the file system has less left.
     pub disk_reserve_bytes: u64,
     /// After an entry that waits for no sync, so many commits use the page cache: the next such entry would wait behind a
@@ -81,6 +88,8 @@ impl StorageOptions {
             materialise_bytes: 8 << 20,
             step_bytes_min: 256 << 10,
             tail_bytes_max: 64 << 20,
+            writer_threads: 1,
+            pass_bytes_max: 16 << 20,
             disk_reserve_bytes: 64 << 20,
             cached_commits: 64,
             reference_bytes_min: 256 << 10,

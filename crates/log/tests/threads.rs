@@ -21,6 +21,8 @@ fn id(partition: i32) -> LogId {
 fn options(directory: &std::path::Path) -> StorageOptions {
     let mut options = StorageOptions::new(directory);
     options.wal_file_bytes = 512 << 10;
+    options.writer_threads = 3;
+    options.pass_bytes_max = 0;
     options.checkpoint_distance_bytes = 600 << 10;
     options.materialise_bytes = 100 << 10;
     options.step_bytes_min = 20 << 10;

@@ -131,6 +131,7 @@ pub(crate) fn storage_options(config: &Config) -> StorageOptions {
         // Appends must not wait for a checkpoint that is not due yet.
         wal_bytes_max: defaults.wal_bytes_max.max(config.checkpoint_distance_bytes.saturating_mul(2)),
         wal_directory: config.wal_dir.clone(),
+        writer_threads: config.reactor_count().div_ceil(2),
         wal_file_bytes: config.wal_file_bytes,
         checkpoint_distance_bytes: config.checkpoint_distance_bytes,
         disk_reserve_bytes: config.disk_reserve_bytes,

@@ -47,13 +47,13 @@ struct Move {
 }
 
 impl PartitionLog {
-    /// Moves the tail as it is now, for who has taken the log from the list of those with a tail.
-    pub(crate) fn materialise(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
-        self.materialise_some(self.log_end_offset(), u64::MAX, now_ms).map(drop)
+    /// Returns the bytes that are in no segment yet.
+    pub(crate) fn tail_bytes(&self) -> u64 {
+        self.state.lock().tail_bytes
     }
 
-    /// The same as far as `until`, and of that no more than about `bytes_max`. While something is left of that, the log is the
-    /// caller's still; afterwards it is in the list again if it has a tail.
+    /// Moves about `bytes_max` of the batches before `until`, for a pass that has taken the log from the list of those with a
+    /// tail. Once all of them are moved, the log is in that list again if it has a tail.
     pub(crate) fn materialise_some(
         &self,
         until: Offset,

@@ -246,6 +246,31 @@ impl Shared {
         (tail, self.checkpoint_distance().saturating_sub(found(&self.checkpoint_at)))
     }
 
+    /// Calls `write` for the items in their order, on up to `threads` threads. After an error no further item is begun.
+    pub(crate) fn write_side_by_side<T: Sync>(
+        &self,
+        items: &[T],
+        threads: usize,
+        write: &(dyn Fn(&T) -> Result<(), UpkeepError> + Sync),
+    ) -> Result<(), UpkeepError> {
+        let (next, failed) = (AtomicUsize::new(0), Mutex::new(None));
+        let work = |_| {
+            while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
+                if let Err(error) = write(item) {
+                    next.store(items.len(), Ordering::Relaxed);
+                    *failed.lock() = Some(error);
+                }
+            }
+            Ok(())
+        };
+        let written = self.disk.for_each(threads.min(items.len()), &work);
+        written.map_err(|(_, error)| self.wal.stop(Fatal::io("writing", &self.options.data_directory, &error)))?;
+        let Some(error) = failed.into_inner() else { return Ok(()) };
+        // An error that passes must not hide another thread's fatal one.
+        self.wal.check()?;
+        Err(error)
+    }
+
     /// Closes files of segments if too many are open.
     pub(crate) fn limit_open(&self) -> Result<(), UpkeepError> {
         if !self.open_files.are_too_many() {

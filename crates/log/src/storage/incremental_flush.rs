@@ -3,12 +3,12 @@
 
 use std::sync::atomic::Ordering;
 
-use chronik_state::ids::{LogId, Offset, TimestampMs};
+use chronik_state::ids::TimestampMs;
 
 use super::Storage;
 use crate::disk::{IoClass, as_class};
 use crate::errors::UpkeepError;
-use crate::partition::shared::ease::{Ease, Pass};
+use crate::partition::shared::ease::{Ease, Pass, PassTail};
 
 /// So many times the least that a step writes it writes of zeros to the next file of the write-ahead log.
 const ZEROS_FACTOR: u64 = 2;
@@ -28,6 +28,16 @@ impl Storage {
             self.shared.found_no_room();
         }
         done
+    }
+
+    /// Moves every tail to segments in one step, if together they hold `bytes_min` of memory.
+    pub(super) fn materialise(&self, bytes_min: u64, now_ms: TimestampMs) -> Result<(), UpkeepError> {
+        if self.shared.tail_memory() < bytes_min {
+            return Ok(());
+        }
+        self.shared.end_pass();
+        let mut ease = self.shared.ease.lock();
+        self.continue_pass(&mut ease, u64::MAX, now_ms)
     }
 
     fn do_step(&self, now_ms: TimestampMs, drain: bool) -> Result<bool, UpkeepError> {
@@ -58,42 +68,47 @@ impl Storage {
                 ease.is_drained = false;
                 return Ok(false);
             }
-            let placed = shared.wal.placed_bytes();
-            let logs = shared.take_ripe();
-            ease.pass = Some(Pass { logs, current: None, placed, stepped: placed });
         }
-        let pass = ease.pass.as_mut().expect("begun above");
-        let placed = shared.wal.placed_bytes();
-        let mut left = (2 * (placed - std::mem::replace(&mut pass.stepped, placed))).max(shared.options.step_bytes_min);
-        while let Some((id, until)) = pass.next(self) {
-            // One that was deleted meanwhile has nothing left to be moved.
-            if let Some(log) = self.log(id) {
-                let moved = log.materialise_some(until, left, now_ms)?;
-                left = left.saturating_sub(moved.bytes);
-                if !moved.is_done {
-                    return Ok(true);
-                }
-            }
-            pass.current = None;
-            if left == 0 {
-                return Ok(true);
-            }
-        }
-        shared.moved_at.fetch_max(pass.placed, Ordering::Relaxed);
-        ease.pass = None;
-        ease.is_drained = drain;
+        self.continue_pass(ease, shared.options.step_bytes_min, now_ms)?;
+        ease.is_drained = drain && ease.pass.is_none();
         Ok(true)
     }
-}
 
-impl Pass {
-    /// The log whose turn it is, and how far its tail is moved: what is appended later is for another pass.
-    fn next(&mut self, storage: &Storage) -> Option<(LogId, Offset)> {
-        while self.current.is_none() {
-            let id = self.logs.pop()?;
-            self.current = storage.log(id).map(|log| (id, log.log_end_offset()));
+    /// Lets each writer move `bytes_min`, or twice what has come in since the last step: the steps keep up with any load.
+    fn continue_pass(&self, ease: &mut Ease, bytes_min: u64, now_ms: TimestampMs) -> Result<(), UpkeepError> {
+        let (shared, writers) = (&self.shared, self.shared.options.writer_threads);
+        let pass = ease.pass.get_or_insert_with(|| self.begin_pass());
+        let placed = shared.wal.placed_bytes();
+        let bytes = bytes_min.max(2 * (placed - std::mem::replace(&mut pass.stepped, placed)));
+        let (mut left, mut step) = (bytes.saturating_mul(writers as u64), Vec::new());
+        while let Some(tail) = pass.tails.pop_if(|_| left > 0) {
+            left = left.saturating_sub(tail.bytes.min(bytes));
+            step.push(tail);
         }
-        self.current
+        let written = shared.write_side_by_side(&step, writers, &|tail| {
+            // A log that was deleted meanwhile has nothing left to be moved.
+            let moved = self.log(tail.log).map(|log| log.materialise_some(tail.until, bytes, now_ms)).transpose()?;
+            tail.is_moved.store(moved.is_none_or(|moved| moved.is_done), Ordering::Relaxed);
+            Ok(())
+        });
+        pass.tails.extend(step.into_iter().rev().filter(|tail| !tail.is_moved.load(Ordering::Relaxed)));
+        if pass.tails.is_empty() {
+            shared.moved_at.fetch_max(pass.placed, Ordering::Relaxed);
+            ease.pass = None;
+        }
+        written
+    }
+
+    fn begin_pass(&self) -> Pass {
+        let (placed, mut tails) = (self.shared.wal.placed_bytes(), Vec::new());
+        for log in self.log_list(self.shared.take_ripe()) {
+            // In this order: the lock waits for an append that has its place already.
+            let (bytes, until) = (log.tail_bytes(), log.log_end_offset());
+            tails.push(PassTail { log: log.id(), until, bytes, is_moved: false.into() });
+        }
+        // The largest go first, so that the writers end together.
+        tails.sort_unstable_by_key(|tail| tail.bytes);
+        Pass { tails, placed, stepped: placed }
     }
 }
 
@@ -101,7 +116,7 @@ impl Pass {
 mod tests {
     use std::sync::Arc;
 
-    use chronik_state::ids::TopicId;
+    use chronik_state::ids::{LogId, TopicId};
 
     use super::*;
     use crate::disk::RealDisk;
@@ -146,7 +161,7 @@ mod tests {
     fn nobody_waits_for_what_a_start_has_found() {
         let directory = tempfile::tempdir().unwrap();
         let open = || {
-            let options = StorageOptions { materialise_bytes: 20_000, tail_bytes_max: 100_000, ..StorageOptions::new(directory.path()) };
+            let options = StorageOptions { materialise_bytes: 20_000, pass_bytes_max: 20_000, tail_bytes_max: 100_000, ..StorageOptions::new(directory.path()) };
             Storage::open(Arc::new(RealDisk), options, 0).unwrap().0
         };
         let fill = |storage: &Storage| {

@@ -8,6 +8,7 @@ use super::Storage;
 use crate::disk::{IoClass, as_class, as_class_unless_commit};
 use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::mutation::Mutation;
+use crate::options::TAIL_PASSES;
 use crate::wal::Lsn;
 
 /// A tail is urgent, and a checkpoint, when it is so many times as large as when it is due.
@@ -38,7 +39,7 @@ impl Storage {
     pub fn needs_upkeep_for(&self, bytes: usize) -> bool {
         let (shared, options) = (&self.shared, &self.shared.options);
         let (tail, _) = shared.since_start();
-        let has_room = fits(tail, bytes, options.tail_bytes_max)
+        let has_room = fits(tail, bytes, options.tail_bytes_max.max(TAIL_PASSES * shared.pass_bytes()))
             && fits(shared.checkpoint_distance(), bytes, options.wal_bytes_max);
         !has_room && !shared.is_full()
     }
@@ -176,7 +177,7 @@ impl Storage {
         if shared.checkpoint_distance() >= shared.options.checkpoint_distance_bytes || (force && self.is_unsettled()) {
             as_class_unless_commit(IoClass::Checkpoint, || self.checkpoint(now_ms, false))?;
         } else {
-            self.materialise(now_ms)?;
+            self.materialise(shared.options.materialise_bytes, now_ms)?;
         }
         self.limit_memory(now_ms);
         as_class(IoClass::Release, || shared.release_some());
@@ -189,29 +190,6 @@ impl Storage {
             }
         }
         prepared.map_err(UpkeepError::from)
-    }
-
-    /// Moves every tail to segments, if together they hold much memory: a single record holds a piece of memory that
-    /// others have left.
-    fn materialise(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
-        let shared = &self.shared;
-        if shared.tail_memory() < shared.options.materialise_bytes {
-            return Ok(());
-        }
-        shared.end_pass();
-        let placed = shared.wal.placed_bytes();
-        let ripe = shared.take_ripe();
-        let mut logs = self.log_list(ripe).into_iter();
-        while let Some(log) = logs.next() {
-            if let Err(error) = log.materialise(now_ms) {
-                let mut lists = shared.lists.lock();
-                lists.ripe.push(log.id());
-                lists.ripe.extend(logs.map(|log| log.id()));
-                return Err(error);
-            }
-        }
-        shared.moved_at.fetch_max(placed, Ordering::Relaxed);
-        Ok(())
     }
 
     /// Lets go of what a busy node need not hold in memory.

@@ -404,6 +404,8 @@ fn tiny(random: &mut Random, plan: &Plan) -> StorageOptions {
     options.open_files_max = *random.pick(&[6, usize::MAX, usize::MAX]);
     options.logs_at_stop_max = *random.pick(&[1, usize::MAX]);
     options.seed = random.number();
+    let mut sizes = Random::new(options.seed);
+    options.writer_threads = *sizes.pick(&[1, 3]);
     options.mutation = plan.mutation;
     options
 }

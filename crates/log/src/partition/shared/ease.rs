@@ -1,14 +1,12 @@
 //! The progress of upkeep in small steps, which `storage/incremental_flush.rs` takes.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_state::ids::{LogId, Offset};
 
 use crate::options::StorageOptions;
 use crate::partition::shared::Shared;
 
-/// A pass is due at this part of `tail_bytes_max` at the latest, so that it is urgent before producers wait.
-const PASS_SHARE: u64 = 4;
 /// Batches of references that are not durable yet, from which the disk counts as loaded.
 const LOADED_BYTES: u64 = 4 << 20;
 
@@ -22,14 +20,21 @@ pub(crate) struct Ease {
 
 /// A move of all tails, as they were when it began.
 pub(crate) struct Pass {
-    /// Logs whose turn is to come.
-    pub(crate) logs: Vec<LogId>,
-    /// The one whose turn it is, and how far it is moved.
-    pub(crate) current: Option<(LogId, Offset)>,
+    /// The tails that are left, the largest last.
+    pub(crate) tails: Vec<PassTail>,
     /// What had been placed in the write-ahead log.
     pub(crate) placed: u64,
     /// The same when the last step began.
     pub(crate) stepped: u64,
+}
+
+/// The part of one log in a pass.
+pub(crate) struct PassTail {
+    pub(crate) log: LogId,
+    /// Later batches belong to the next pass.
+    pub(crate) until: Offset,
+    pub(crate) bytes: u64,
+    pub(crate) is_moved: AtomicBool,
 }
 
 impl Shared {
@@ -56,8 +61,8 @@ impl Shared {
     /// Takes the logs with a tail for a pass. The next pass waits until each of so many logs can get a large write.
     pub(crate) fn take_ripe(&self) -> Vec<LogId> {
         let logs = std::mem::take(&mut self.lists.lock().ripe);
-        let StorageOptions { materialise_bytes, step_bytes_min, tail_bytes_max, .. } = self.options;
-        let bytes = (logs.len() as u64 * step_bytes_min).min(tail_bytes_max / PASS_SHARE);
+        let StorageOptions { materialise_bytes, step_bytes_min, pass_bytes_max, .. } = self.options;
+        let bytes = (logs.len() as u64 * step_bytes_min).min(pass_bytes_max);
         self.pass_bytes.store(bytes.max(materialise_bytes), Ordering::Relaxed);
         logs
     }
@@ -65,9 +70,7 @@ impl Shared {
     /// Gives what is left of a pass back to those whose tails wait.
     pub(crate) fn end_pass(&self) {
         if let Some(pass) = self.ease.lock().pass.take() {
-            let mut lists = self.lists.lock();
-            lists.ripe.extend(pass.current.map(|(id, _)| id));
-            lists.ripe.extend(pass.logs);
+            self.lists.lock().ripe.extend(pass.tails.iter().map(|tail| tail.log));
         }
     }
 }

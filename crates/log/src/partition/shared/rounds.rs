@@ -7,10 +7,9 @@
 //! ```
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{Offset, TimestampMs};
-use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
 use super::Shared;
@@ -29,7 +28,7 @@ const SHORT_ROUND_BYTES: u64 = 512 << 10;
 const CATCH_UP_SHARE: u64 = 2;
 /// How often a round on a busy disk takes further batches before it syncs.
 const GATHERINGS_MAX: usize = 4;
-/// Threads that write past the page cache. Each needs a chunk of memory.
+/// Threads that write past the page cache, however few cores there are. Each needs a chunk of memory.
 const DIRECT_WRITERS: usize = 4;
 
 /// The oldest unwritten batches.
@@ -210,35 +209,29 @@ impl Shared {
         }
         let is_direct =
             |part: &&Part| part.class == SyncClass::Commit && part.bytes >= self.options.direct_write_bytes as u64;
-        let writers = parts.iter().filter(is_direct).count().clamp(1, DIRECT_WRITERS);
-        let (next, failed) = (AtomicUsize::new(0), Mutex::new(Ok(())));
-        let write = |_| {
-            while let Some(part) = parts.get(next.fetch_add(1, Ordering::Relaxed)) {
-                if let Err(error) = self.write_part(part, u64::MAX) {
-                    *failed.lock() = Err(error);
-                    break;
-                }
-            }
-            Ok(())
-        };
-        let written = self.disk.for_each(writers, &write);
-        written.map_err(|(_, error)| self.wal.stop(Fatal::io("writing", &self.options.data_directory, &error)))?;
-        failed.into_inner()
+        let writers = parts.iter().filter(is_direct).count().min(DIRECT_WRITERS).max(self.options.writer_threads);
+        self.write_side_by_side(parts, writers, &|part| self.write_part(part, u64::MAX).map(drop))
     }
 
-    /// Writes one log after the other, so that a small commit finds about [`PACED_BYTES`] in the disk's queue.
+    /// Writes a few logs at a time, so that a small commit finds about [`PACED_BYTES`] in the disk's queue.
     fn write_paced(&self, parts: &[Part]) -> Result<(), UpkeepError> {
+        let write = |parts: &[Part]| {
+            self.write_side_by_side(parts, self.options.writer_threads, &|part| {
+                while !self.write_part(part, PACED_BYTES)? {}
+                Ok(())
+            })
+        };
         let (mut first, mut bytes) = (0, 0);
         for (index, part) in parts.iter().enumerate() {
-            while !self.write_part(part, PACED_BYTES)? {}
             bytes += if part.class == SyncClass::Commit { part.bytes } else { 0 };
             if bytes >= PACED_BYTES {
+                write(&parts[first..=index])?;
                 let files = parts[first..=index].iter().filter_map(|part| part.segment.open_data());
                 files.for_each(|file| file.await_writeback());
                 (first, bytes) = (index + 1, 0);
             }
         }
-        Ok(())
+        write(&parts[first..])
     }
 
     /// Returns whether all of the part is written.
