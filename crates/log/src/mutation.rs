@@ -52,6 +52,10 @@ pub enum Mutation {
     RoundBeforeAllSegments,
     /// The files of a log are not compared with its checkpoint, so that only a reader finds one missing.
     FilesUninspected,
+    /// A long replay leaves out the batches before a reference that it has to verify.
+    OmittedBeforeReference,
+    /// A long replay leaves out the batches of a log that it has to truncate.
+    OmittedBeforeCut,
     /// A move of the write-ahead log writes to its target before the data directory names that target.
     MoveUnannounced,
     /// A move switches to copies that were not synced.

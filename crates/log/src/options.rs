@@ -35,6 +35,8 @@ pub struct StorageOptions {
     pub writer_threads: usize,
     /// A pass over many logs waits for so much at most. The tail may grow to four passes, also beyond `tail_bytes_max`.
     pub pass_bytes_max: u64,
+    /// A start holds so much of the write-ahead log in memory. It reads a longer one three times, and writes its batches to segments.
+    pub replay_bytes_max: usize,
     /// Appends are refused when the file system has less left.
     pub disk_reserve_bytes: u64,
     /// After an entry that waits for no sync, so many commits use the page cache: the next such entry would wait behind a
@@ -90,6 +92,7 @@ impl StorageOptions {
             tail_bytes_max: 64 << 20,
             writer_threads: 1,
             pass_bytes_max: 16 << 20,
+            replay_bytes_max: 128 << 20,
             disk_reserve_bytes: 64 << 20,
             cached_commits: 64,
             reference_bytes_min: 256 << 10,

@@ -115,6 +115,13 @@ fn it_is_noticed_when_files_are_closed_before_they_are_synced() {
     assert_noticed(&Plan { mutation: Some(Mutation::ClosedBeforeSync), ..Plan::default() });
 }
 
+#[test]
+fn it_is_noticed_when_a_long_replay_omits_batches_that_it_needs() {
+    for mutation in [Mutation::OmittedBeforeReference, Mutation::OmittedBeforeCut] {
+        assert_noticed(&Plan { mutation: Some(mutation), ..Plan::default() });
+    }
+}
+
 /// The other rules of `wal_dir` have their tests in `wal_directory.rs`.
 #[test]
 fn it_is_noticed_when_any_rule_of_moves_and_stamps_is_left_out() {

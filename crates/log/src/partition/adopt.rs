@@ -131,6 +131,13 @@ impl PartitionLog {
         Ok(())
     }
 
+    /// Notes the newest timestamp of omitted batches that lie before the reference which was just replayed.
+    pub(crate) fn note_omitted_before_reference(&self, max_timestamp: TimestampMs) {
+        if let Some(ReplayedEnd::Reference(end)) = self.state.lock().replayed_end.as_deref_mut() {
+            end.max_timestamp = end.max_timestamp.max(max_timestamp);
+        }
+    }
+
     /// Finds the segments up to the last batch that a reference spoke of. They may be gone, if the log begins behind them.
     pub(super) fn adopt_segments(&self, state: &mut State, end: ReferredEnd) -> Result<(), StorageError> {
         let later = self.open_for_cut(state, end.cut.base).map_err(|error| self.unreadable(error))?;

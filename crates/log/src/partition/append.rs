@@ -248,6 +248,10 @@ impl PartitionLog {
         producer: Option<ProducerEntry>,
     ) {
         self.note_batch(state, &batch, epoch, producer);
+        self.push_tail(state, batch);
+    }
+
+    pub(super) fn push_tail(&self, state: &mut State, batch: TailBatch) {
         let bytes = batch.bytes.len() as u64;
         state.tail_bytes += bytes;
         state.tail.push_back(batch);

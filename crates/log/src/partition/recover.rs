@@ -70,6 +70,35 @@ impl PartitionLog {
         Ok(())
     }
 
+    /// Replays a batch that the row does not know, without adding it to the tail. Returns its newest timestamp.
+    pub(crate) fn replay_omitted(&self, entry: &ReplayedEntry) -> Result<TimestampMs, StorageError> {
+        let batch = BatchView::parse(&entry.payload).map_err(|error| self.contradiction(entry, error.to_string()))?;
+        let mut state = self.state.lock();
+        self.mark_dirty(&mut state);
+        self.check_replayed(&mut state, entry, &batch)?;
+        self.note_replayed(&mut state, entry, &batch, entry.header.end_lsn());
+        Ok(batch.max_timestamp())
+    }
+
+    /// Adds such a batch to the tail.
+    pub(crate) fn restore_omitted(&self, entry: &ReplayedEntry) -> Result<(), StorageError> {
+        let batch = BatchView::parse(&entry.payload).map_err(|error| self.contradiction(entry, error.to_string()))?;
+        let mut state = self.state.lock();
+        let batch = replayed(&state, entry, &batch, entry.header.end_lsn());
+        self.push_tail(&mut state, batch);
+        Ok(())
+    }
+
+    /// Moves the batches that are restored so far to segments, and frees their memory.
+    pub(crate) fn move_restored(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
+        let _writer = self.segments_writer.lock();
+        let moved = self.move_tail(OFFSET_MAX, u64::MAX, now_ms, false);
+        let mut state = self.state.lock();
+        state.recent = Default::default();
+        state.tail.shrink_to_fit();
+        moved.map(drop)
+    }
+
     /// True if the log's row was taken after the entry at `lsn`.
     pub(crate) fn knows(&self, lsn: Lsn) -> bool {
         lsn < self.state.lock().row_lsn

@@ -11,7 +11,7 @@ use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use parking_lot::{Condvar, Mutex, RwLock};
 use rustc_hash::FxHashSet;
 
-use super::replay::{Logs, replay};
+use super::replay::{Entries, Logs, replay};
 use super::{Recovered, Storage};
 use crate::checkpoint::{CheckpointFile, Loaded};
 use crate::chunk::ChunkPool;
@@ -24,7 +24,6 @@ use crate::partition::shared::Shared;
 use crate::partition::shared::checkpointer::Checkpointer;
 use crate::partition::{OpenFiles, PartitionLog};
 use crate::storage::frugal::FrugalDisk;
-use crate::wal::entry::EntryKind;
 use crate::wal::files::is_log_file;
 use crate::wal::recover::Opening;
 use crate::wal::{SyncClass, WalOptions};
@@ -51,7 +50,7 @@ impl Storage {
         }
         let pool = ChunkPool::new(options.chunk_bytes, options.chunks_kept);
         let (file, loaded) = CheckpointFile::open(&disk, &root)?;
-        let mut entries = Vec::new();
+        let mut entries = Entries::default();
         let (is_torn, marked_disk) = (AtomicBool::new(false), Arc::clone(&disk));
         let on_torn = || {
             is_torn.store(true, Ordering::Relaxed);
@@ -74,7 +73,7 @@ impl Storage {
             moved_wal = wal_directory.relocate(disk.as_ref(), &options)?;
         }
         let opened = opening(&wal_directory).open(&mut |entry| {
-            entries.push(entry);
+            entries.add(entry, options.replay_bytes_max.saturating_sub(pool.live_bytes()));
             Ok(())
         });
         let (wal, replayed) = opened.map_err(|error| with_cause(error, &wal_directory, &root))?;
@@ -110,10 +109,12 @@ impl Storage {
             pool,
         });
         let mut logs = restore(&shared, &loaded).map_err(|what| damaged_row(&root, what))?;
-        let last = entries.iter().rfind(|entry| entry.header.kind != EntryKind::Discard);
-        let end_lsn = last.map_or(loaded.replay_lsn, |entry| entry.header.end_lsn());
-        let torn_logs = replay(&shared, &mut logs, entries, replayed.segments_lsn, &on_torn)?;
+        let end_lsn = entries.appended_lsn.unwrap_or(loaded.replay_lsn);
+        let (torn_logs, omitted) = replay(&shared, &mut logs, &mut entries, replayed.segments_lsn, &on_torn)?;
         check_directories(&shared, &logs)?;
+        omitted.restore(&shared, &logs, &entries, now_ms)?;
+        drop(entries);
+        logs.values().for_each(|log| log.rebuild_transactions_if_small(0));
         let recovered = Recovered {
             entries: replayed.entries,
             bytes: replayed.bytes,

@@ -14,32 +14,32 @@ use crate::partition::shared::Shared;
 use crate::partition::{LogConfig, PartitionLog, Verifier};
 use crate::wal::Lsn;
 use crate::wal::entry::EntryKind;
-use crate::wal::recover::ReplayedEntry;
+use omitted::Omitted;
+
+mod entries;
+mod omitted;
+
+pub(super) use entries::Entries;
 
 pub(super) type Logs = FxHashMap<LogId, Arc<PartitionLog>>;
 
-/// Replays `entries`, verifying the references from `segments_lsn` on. Returns how many logs end at a torn reference.
+/// Replays `entries`, verifying the references from `segments_lsn` on. Returns how many logs end at a torn reference,
+/// and the tails that have to be restored before a log is used.
 pub(super) fn replay(
     shared: &Arc<Shared>,
     logs: &mut Logs,
-    mut entries: Vec<ReplayedEntry>,
+    entries: &mut Entries,
     segments_lsn: Lsn,
     on_damaged_batch: &dyn Fn() -> Result<(), StorageError>,
-) -> Result<usize, StorageError> {
-    remove_discarded(&mut entries);
-    let last_reference = entries.iter().rfind(|entry| entry.header.kind == EntryKind::Reference);
-    let references_end = last_reference.map_or(0, |entry| entry.header.end_lsn());
-    let deleted = deletions(logs, &entries);
-    let is_later = |entry: &&ReplayedEntry| {
-        deleted.get(&entry.header.log).is_some_and(|deleted_at| entry.header.lsn > *deleted_at)
-    };
-    let begun_anew: FxHashSet<LogId> = entries.iter().filter(is_later).map(|entry| entry.header.log).collect();
-    // The directory is the new log's by then, durably.
-    let refers = |entry: &&ReplayedEntry| entry.header.kind == EntryKind::Reference && is_later(entry);
-    let has_files: FxHashSet<LogId> = entries.iter().filter(refers).map(|entry| entry.header.log).collect();
-    let (mut touched, mut torn, mut verifier) = (Vec::new(), BTreeMap::new(), Verifier::default());
-    for entry in entries {
-        let (id, lsn) = (entry.header.log, entry.header.lsn);
+) -> Result<(usize, Omitted), StorageError> {
+    let survey = entries.take_survey(&shared.wal, segments_lsn)?;
+    let deletions = survey.logs.iter().filter_map(|(id, last)| Some((*id, last.deletion?)));
+    let deleted: FxHashMap<_, _> =
+        deletions.filter(|(id, lsn)| logs.get(id).is_none_or(|log| !log.knows(*lsn))).collect();
+    let (mut touched, mut torn, mut verifier) = (FxHashSet::default(), BTreeMap::new(), Verifier::default());
+    let mut omitted = Omitted::default();
+    entries.for_each(&shared.wal, &mut |entry| {
+        let (id, lsn, last) = (entry.header.log, entry.header.lsn, &survey.logs[&entry.header.log]);
         match deleted.get(&id).map(|deleted_at| lsn.cmp(deleted_at)) {
             // Entries before a deletion are skipped: the files of the log may be gone.
             Some(Ordering::Less) => {}
@@ -47,8 +47,9 @@ pub(super) fn replay(
                 // A log of the same name that came after it is all in entries that follow.
                 logs.remove(&id);
                 shared.note_deletion(id, lsn);
-                if begun_anew.contains(&id) {
-                    if !has_files.contains(&id) {
+                if last.any > lsn {
+                    // With a reference, the directory is durably that of the new log.
+                    if last.reference < Some(lsn) {
                         shared.remove_directory_of(id).map_err(|error| StorageError::Stopped(error.to_string()))?;
                     }
                     shared.note_removed(id);
@@ -67,15 +68,18 @@ pub(super) fn replay(
                         on_damaged_batch()?;
                     }
                     torn.insert(id, lsn);
+                } else if entries.is_long {
+                    omitted.replay(shared, log, last, entry)?;
                 } else {
                     log.replay(entry)?;
                 }
-                touched.push(id);
+                touched.insert(id);
             }
         }
-    }
+        Ok(())
+    })?;
+    let mut touched: Vec<_> = touched.into_iter().collect();
     touched.sort_unstable();
-    touched.dedup();
     // The segment of a torn reference may be removed only when its entry is discarded: after another crash, the next start
     // would take the missing file for damage, and the acknowledged batches before the reference with it.
     let waits = |id: &LogId| torn.contains_key(id) && !shared.options.lacks(Mutation::RemovalBeforeDiscard);
@@ -85,31 +89,8 @@ pub(super) fn replay(
     record_torn(shared, logs, &torn)?;
     finish(later)?;
     // Not before: a block must not vouch for a torn reference while the entry that discards it may still be lost.
-    shared.wal.segment_marks.start_at(references_end, segments_lsn);
-    logs.values().for_each(|log| log.rebuild_transactions_if_small(0));
-    Ok(torn.len())
-}
-
-/// Where each log's last deletion lies that its row does not know.
-fn deletions(logs: &Logs, entries: &[ReplayedEntry]) -> FxHashMap<LogId, Lsn> {
-    let headers = entries.iter().map(|entry| &entry.header).filter(|header| header.kind == EntryKind::Delete);
-    let unknown = headers.filter(|header| logs.get(&header.log).is_none_or(|log| !log.knows(header.lsn)));
-    unknown.map(|header| (header.log, header.lsn)).collect()
-}
-
-/// Takes out the entries that an earlier start has discarded, and those that say so.
-fn remove_discarded(entries: &mut Vec<ReplayedEntry>) {
-    let mut discarded_from = FxHashMap::default();
-    entries.reverse();
-    entries.retain(|ReplayedEntry { header, payload }| {
-        if header.kind == EntryKind::Discard {
-            let lsn = payload.first_chunk().map_or(header.lsn, |bytes| Lsn::from_le_bytes(*bytes));
-            let from = discarded_from.entry(header.log).or_insert(header.lsn);
-            *from = lsn.min(*from);
-        }
-        discarded_from.get(&header.log).is_none_or(|from| header.lsn < *from)
-    });
-    entries.reverse();
+    shared.wal.segment_marks.start_at(survey.references_end, segments_lsn);
+    Ok((torn.len(), omitted))
 }
 
 /// Makes durable that these logs end at their torn references.

@@ -24,6 +24,7 @@ use crate::chunk::{ChunkPool, ChunkSlice};
 use crate::disk::{BLOCK_BYTES, Disk, DiskCalls, FileHandle, OpenMode, is_full, read_despite_bad_sectors};
 use crate::errors::StorageError;
 
+mod reread;
 mod room;
 mod unreadable;
 
@@ -46,9 +47,12 @@ pub(crate) struct Replayed {
 }
 
 /// An entry as it is replayed.
+#[derive(Clone)]
 pub(crate) struct ReplayedEntry {
     pub(crate) header: EntryHeader,
     pub(crate) payload: ChunkSlice,
+    /// [`Replayed::segments_lsn`] by the entries before this one.
+    pub(crate) segments_lsn: Lsn,
 }
 
 /// Who takes the entries.
@@ -445,7 +449,7 @@ impl Walk {
             if self.lsn >= self.replay_lsn {
                 replayed.entries += 1;
                 replayed.bytes += header.total_bytes() as u64;
-                replay(ReplayedEntry { header, payload: bytes }).map_err(WalkError::Replay)?;
+                replay(ReplayedEntry { header, payload: bytes, segments_lsn: replayed.segments_lsn }).map_err(WalkError::Replay)?;
             }
             self.lsn += header.total_bytes() as u64;
             // No further than the entries that count: after a torn block, the later positions are used again.

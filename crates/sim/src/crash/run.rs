@@ -406,6 +406,7 @@ fn tiny(random: &mut Random, plan: &Plan) -> StorageOptions {
     options.seed = random.number();
     let mut sizes = Random::new(options.seed);
     options.writer_threads = *sizes.pick(&[1, 3]);
+    options.replay_bytes_max = *sizes.pick(&[0, 20_000, usize::MAX, usize::MAX]);
     options.mutation = plan.mutation;
     options
 }
