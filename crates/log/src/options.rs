@@ -37,6 +37,8 @@ pub struct StorageOptions {
     pub pass_bytes_max: u64,
     /// A start holds so much of the write-ahead log in memory. It reads a longer one three times, and writes its batches to segments.
     pub replay_bytes_max: usize,
+    /// With more changed logs, the distance and the age of checkpoints grow in proportion. A checkpoint syncs so many at a time.
+    pub checkpoint_logs: usize,
     /// Appends are refused when the file system has less left.
     pub disk_reserve_bytes: u64,
     /// After an entry that waits for no sync, so many commits use the page cache: the next such entry would wait behind a
@@ -93,6 +95,7 @@ impl StorageOptions {
             writer_threads: 1,
             pass_bytes_max: 16 << 20,
             replay_bytes_max: 128 << 20,
+            checkpoint_logs: 256,
             disk_reserve_bytes: 64 << 20,
             cached_commits: 64,
             reference_bytes_min: 256 << 10,

@@ -21,6 +21,7 @@ fn id(partition: i32) -> LogId {
 fn options(directory: &std::path::Path) -> StorageOptions {
     let mut options = StorageOptions::new(directory);
     options.wal_file_bytes = 512 << 10;
+    options.checkpoint_logs = 2;
     options.writer_threads = 3;
     options.pass_bytes_max = 0;
     options.checkpoint_distance_bytes = 600 << 10;

@@ -14,8 +14,8 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use chronik_state::ids::LogId;
 use parking_lot::{Condvar, Mutex};
@@ -56,6 +56,10 @@ pub(crate) struct Shared {
     pub(crate) checkpoint_at: AtomicU64,
     /// The next move of the tails is due when they hold so much memory.
     pub(crate) pass_bytes: AtomicU64,
+    /// The free space of the fuller disk beyond its reserve, at the last look.
+    pub(crate) free_bytes: AtomicU64,
+    /// Wakes the requests that wait for room.
+    pub(crate) room_waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
     pub(crate) removed: Removed,
     /// What the start found in the write-ahead log.
     pub(crate) replayed: u64,
@@ -235,6 +239,7 @@ impl Shared {
     /// A write found no room, whatever the file system says is free.
     pub(crate) fn found_no_room(&self) {
         self.removed.release_all();
+        self.free_bytes.store(0, Ordering::Relaxed);
         self.full.store(true, Ordering::Relaxed);
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{LogId, TimestampMs};
+use parking_lot::Mutex;
 
 use super::Storage;
 use crate::checkpoint::{GroupInfo, RowChange};
@@ -26,30 +27,36 @@ impl Storage {
         // In this order: whoever gets a place before this is on the list already.
         let placed = shared.wal.placed_bytes();
         let appended = shared.wal.appended_lsn();
-        let (dirty, removed, replay_lsn) = {
+        let added_bytes = shared.added_distance();
+        let (mut dirty, removed, replay_lsn) = {
             let mut lists = shared.lists.lock();
             let replay_lsn = lists.first_pending_deletion().unwrap_or(appended).min(appended);
             (std::mem::take(&mut lists.dirty), std::mem::take(&mut lists.removed), replay_lsn)
         };
         let settled = dirty.len() + removed.len();
+        // A truncation lists its log again.
+        dirty.sort_unstable();
+        dirty.dedup();
         let all = checkpointer.file.wants_rewrite();
         let logs = self.log_list(if all { self.log_ids() } else { dirty });
         let info = GroupInfo { replay_lsn, clean };
         let mut captured = Vec::with_capacity(logs.len());
         let written = self.write_rows(&mut checkpointer, &logs, &mut captured, &removed, info, all, now_ms);
-        shared.settled(settled);
         if let Err(error) = written {
             captured.resize_with(logs.len(), Captured::default);
             logs.iter().zip(captured).for_each(|(log, captured)| log.give_back(captured));
             removed.into_iter().for_each(|id| shared.note_removed(id));
+            shared.settled(settled);
             return Err(error);
         }
         logs.iter().zip(&captured).for_each(|(log, captured)| log.settle(captured));
         removed.into_iter().for_each(|id| shared.end_deletion(id));
         shared.checkpoint_at.store(placed, Ordering::Relaxed);
         shared.moved_at.fetch_max(placed, Ordering::Relaxed);
+        // Not before: the distance that appends may use shrinks with this count.
+        shared.settled(settled);
         drop(checkpointer);
-        Ok(shared.wal.recycle(replay_lsn)?)
+        Ok(shared.wal.recycle(replay_lsn, added_bytes)?)
     }
 
     #[expect(
@@ -66,18 +73,41 @@ impl Storage {
         all: bool,
         now_ms: TimestampMs,
     ) -> Result<(), UpkeepError> {
-        let mut rows: Vec<_> = removed.iter().copied().map(RowChange::Removed).collect();
-        for log in logs {
-            let mut one = log.capture(now_ms)?;
-            rows.extend(one.row.take().map(|row| RowChange::Set(Box::new(row))));
-            captured.push(one);
+        for group in logs.chunks(self.shared.options.checkpoint_logs) {
+            if !captured.is_empty() {
+                // The syncs of thousands of logs take seconds, in which producers would fill the memory.
+                self.materialise(self.shared.pass_bytes(), now_ms)?;
+                self.limit_memory(now_ms);
+                self.shared.room_waker.get().inspect(|wake| wake());
+            }
+            self.capture_durably(group, captured, now_ms)?;
         }
+        let mut rows: Vec<_> = removed.iter().copied().map(RowChange::Removed).collect();
+        rows.extend(captured.iter_mut().filter_map(|one| one.row.take()).map(|row| RowChange::Set(Box::new(row))));
         self.shared.sync_removed(removed)?;
         // A row may speak of entries after `replay_lsn`: they too must not be lost any more.
         self.shared.wal.sync_all()?;
-        if !self.shared.options.lacks(Mutation::CheckpointBeforeSegments) {
-            sync_captured(captured.iter(), &self.shared)?;
-        }
         checkpointer.write(&self.shared, info, &rows, all)
+    }
+
+    /// Adds one capture for each of `logs`, also after an error, and syncs their segments.
+    fn capture_durably(
+        &self,
+        logs: &[Arc<PartitionLog>],
+        captured: &mut Vec<Captured>,
+        now_ms: TimestampMs,
+    ) -> Result<(), UpkeepError> {
+        let (shared, first) = (&self.shared, captured.len());
+        let slots: Vec<_> = logs.iter().map(|log| (log, Mutex::new(Captured::default()))).collect();
+        let written = shared.write_side_by_side(&slots, shared.options.writer_threads, &|(log, slot)| {
+            *slot.lock() = log.capture(now_ms)?;
+            Ok(())
+        });
+        captured.extend(slots.into_iter().map(|(_, slot)| slot.into_inner()));
+        written?;
+        if shared.options.lacks(Mutation::CheckpointBeforeSegments) {
+            return Ok(());
+        }
+        sync_captured(captured[first..].iter(), shared)
     }
 }

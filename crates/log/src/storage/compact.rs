@@ -19,7 +19,8 @@ impl Storage {
     pub fn compact(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         self.shared.sync_all()?;
         while self.sweep(now_ms)? {}
-        self.checkpoint(now_ms, false)
+        self.checkpoint(now_ms, false)?;
+        Ok(self.shared.wal.trim_spares(0)?)
     }
 
     /// Removes the files of the write-ahead log that wait for their turn: for a node that is not going to write.

@@ -85,6 +85,8 @@ impl Storage {
             moved_at: AtomicU64::new(0),
             checkpoint_at: AtomicU64::new(0),
             pass_bytes: AtomicU64::new(options.materialise_bytes),
+            free_bytes: AtomicU64::new(0),
+            room_waker: Default::default(),
             removed: Default::default(),
             replayed: replayed.bytes,
             open_files,

@@ -1,6 +1,7 @@
 //! What happens when nobody asks: moving the tail to segments, checkpoints, removals, retention.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use chronik_state::ids::{LogId, TimestampMs};
 
@@ -40,21 +41,25 @@ impl Storage {
         let (shared, options) = (&self.shared, &self.shared.options);
         let (tail, _) = shared.since_start();
         let has_room = fits(tail, bytes, options.tail_bytes_max.max(TAIL_PASSES * shared.pass_bytes()))
-            && fits(shared.checkpoint_distance(), bytes, options.wal_bytes_max);
+            && fits(
+                shared.checkpoint_distance(),
+                bytes,
+                options.wal_bytes_max + URGENT_CHECKPOINT * shared.added_distance(),
+            );
         !has_room && !shared.is_full()
     }
 
     /// How much there is to do. Takes no lock.
     pub fn pressure(&self) -> Pressure {
         let shared = &self.shared;
-        let options = &shared.options;
+        let due_distance = shared.due_distance();
         let (tail, distance) = (shared.tail_memory(), shared.checkpoint_distance());
         let (new_tail, new_distance) = shared.since_start();
         let urgent = new_tail >= URGENT_TAIL * shared.pass_bytes()
-            || new_distance >= URGENT_CHECKPOINT * options.checkpoint_distance_bytes
+            || new_distance >= URGENT_CHECKPOINT * due_distance
             || shared.is_full();
         let due = tail >= shared.pass_bytes()
-            || distance >= options.checkpoint_distance_bytes
+            || distance >= due_distance
             || shared.wants_spare(false)
             || shared.has_removable()
             || shared.removed.any();
@@ -68,7 +73,17 @@ impl Storage {
 
     /// True when a checkpoint is due, whatever its age.
     pub fn wants_checkpoint(&self) -> bool {
-        self.shared.checkpoint_distance() >= self.shared.options.checkpoint_distance_bytes
+        self.shared.checkpoint_distance() >= self.shared.due_distance()
+    }
+
+    /// Returns the age at which a checkpoint is due, where it is `age_min` for few changed logs.
+    pub fn checkpoint_age(&self, age_min: Duration) -> Duration {
+        Duration::from_millis(self.shared.scale_by_changed_logs(age_min.as_millis() as u64))
+    }
+
+    /// Has `waker` called when a long checkpoint has made room on its way. Set once; it must not call back.
+    pub fn announce_room_with(&self, waker: impl Fn() + Send + Sync + 'static) {
+        let _ = self.shared.room_waker.set(Box::new(waker));
     }
 
     /// Makes memory ready that appends will need soon.
@@ -116,7 +131,7 @@ impl Storage {
     }
 
     /// Makes everything durable, and puts it away so that the next start has nothing to replay; but where very many logs have changed since
-    /// the last checkpoint they are left to that start, which reads them in one go. A stop would need several syncs for each.
+    /// the last checkpoint by a few records each, they are left to that start, which reads them in one go. A stop would need several syncs for each.
     pub fn close(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         self.shared.sync_all()?;
         let stamped = self.wal_directory.lock().stamp(self.disk(), &self.shared.options);
@@ -125,10 +140,12 @@ impl Storage {
         while self.sweep(now_ms)? && self.shared.wal.needs_downgrade() {}
         self.release_space(Lsn::MAX);
         let changed = self.shared.lists.lock().dirty.len();
-        if changed > self.shared.options.logs_at_stop_max && !self.shared.wal.needs_downgrade() {
+        let is_short = self.replay_bytes() <= URGENT_CHECKPOINT * self.shared.options.checkpoint_distance_bytes;
+        if changed > self.shared.options.logs_at_stop_max && is_short && !self.shared.wal.needs_downgrade() {
             return Ok(());
         }
         self.checkpoint(now_ms, true)?;
+        self.shared.wal.trim_spares(0)?;
         if self.shared.wal.needs_downgrade() { Err(UpkeepError::Full) } else { Ok(()) }
     }
 
@@ -144,6 +161,7 @@ impl Storage {
             shared.removed.release_all();
             free = look();
         }
+        shared.free_bytes.store(free.saturating_sub(reserve), Ordering::Relaxed);
         shared.full.store(free < reserve, Ordering::Relaxed);
         shared.scarce.store(free < reserve / 2, Ordering::Relaxed);
     }
@@ -173,8 +191,11 @@ impl Storage {
             shared.wal.check()?;
             self.release_space(if shared.is_full() { Lsn::MAX } else { shared.forced_lsn.load(Ordering::Relaxed) });
         }
+        if shared.is_full() {
+            shared.wal.trim_spares(0)?;
+        }
         self.sweep(now_ms)?;
-        if shared.checkpoint_distance() >= shared.options.checkpoint_distance_bytes || (force && self.is_unsettled()) {
+        if self.wants_checkpoint() || (force && self.is_unsettled()) {
             as_class_unless_commit(IoClass::Checkpoint, || self.checkpoint(now_ms, false))?;
         } else {
             self.materialise(shared.options.materialise_bytes, now_ms)?;
@@ -187,6 +208,7 @@ impl Storage {
             let end = self.appended_lsn();
             if shared.forced_lsn.swap(end, Ordering::Relaxed) == end {
                 self.rest(forced_ms);
+                shared.wal.trim_spares(0)?;
             }
         }
         prepared.map_err(UpkeepError::from)

@@ -21,7 +21,7 @@ use crate::errors::{Fatal, ReserveError};
 pub(crate) const LOCATION_FILE: &str = "location.wal";
 /// Zeros are written in pieces of this size when a file is made ready.
 const PREWRITE_BYTES: usize = 1 << 20;
-/// How many files are kept ready.
+/// How many files are kept ready, beside those for a longer distance between checkpoints.
 const SPARES_MAX: usize = 2;
 
 /// A file with space of its own, not yet part of the log.
@@ -146,12 +146,28 @@ impl Wal {
         Ok(())
     }
 
-    /// Takes back the files of which no entry at or after `replay_lsn` needs anything.
-    pub(crate) fn recycle(&self, replay_lsn: Lsn) -> Result<(), Fatal> {
-        loop {
-            let Some(file) = self.pop_before(replay_lsn) else { return Ok(()) };
-            self.take_back(&file).map_err(|error| self.stop(Fatal::io("recycling", &file.path, &error)))?;
+    /// Takes back the files of which no entry at or after `replay_lsn` needs anything. It keeps `added_bytes` of them beyond
+    /// the usual number, because a new file has to be written with zeros.
+    pub(crate) fn recycle(&self, replay_lsn: Lsn, added_bytes: u64) -> Result<(), Fatal> {
+        while let Some(file) = self.pop_before(replay_lsn) {
+            self.take_back(&file, added_bytes)
+                .map_err(|error| self.stop(Fatal::io("recycling", &file.path, &error)))?;
         }
+        self.trim_spares(added_bytes)
+    }
+
+    /// Removes the prewritten files that [`Wal::recycle`] would not keep.
+    pub(crate) fn trim_spares(&self, added_bytes: u64) -> Result<(), Fatal> {
+        let mut count = 0;
+        let is_surplus = |spare: &mut Spare| {
+            count += usize::from(spare.is_prewritten);
+            spare.is_prewritten && count > self.spares_max(added_bytes)
+        };
+        let surplus: Vec<_> = self.placing.lock().spares.extract_if(.., is_surplus).collect();
+        for Spare { path, .. } in surplus {
+            self.disk.remove(&path).map_err(|error| self.stop(Fatal::io("removing", &path, &error)))?;
+        }
+        Ok(())
     }
 
     /// Removes the files that are ready for the time after the current one.
@@ -170,9 +186,13 @@ impl Wal {
         files.live.pop_front()
     }
 
-    fn take_back(&self, file: &WalFile) -> io::Result<()> {
+    fn spares_max(&self, added_bytes: u64) -> usize {
+        SPARES_MAX + added_bytes.div_ceil(self.options.file_bytes) as usize
+    }
+
+    fn take_back(&self, file: &WalFile, added_bytes: u64) -> io::Result<()> {
         let usual = file.length == self.options.file_bytes;
-        if !usual || self.placing.lock().spares.len() >= SPARES_MAX {
+        if !usual || self.placing.lock().spares.len() >= self.spares_max(added_bytes) {
             return self.disk.remove(&file.path);
         }
         let path = self.spare_path();

@@ -30,7 +30,8 @@ use crate::partition::registry::PartitionRegistry;
 use compact::Compaction;
 use sync_timer::SyncTimer;
 
-/// After this long without a checkpoint, what is new since the last is checkpointed, however little it is.
+/// After this long without a checkpoint, what is new since the last is checkpointed, however little it is. Many
+/// changed partitions lengthen it.
 const CHECKPOINT_AGE: Duration = Duration::from_secs(10);
 /// So many deleted partitions with files to be removed are worth a line in the log.
 const LEAVING_TOLD: usize = 1_000;
@@ -113,7 +114,7 @@ fn run(upkeep: &LogMaintenance) {
     while !upkeep.shutdown.is_stopping() {
         let pressure = upkeep.storage.pressure();
         upkeep.maintenance.sync_timer.wake_if_needed(&upkeep.storage);
-        let deadline = schedule.next(pressure.dirty);
+        let deadline = schedule.next(pressure.dirty, upkeep.storage.checkpoint_age(CHECKPOINT_AGE));
         let deadline = cleaner.poll(&upkeep.cleaner).map_or(deadline, |round_at| round_at.min(deadline));
         let is_pressed = pressure.urgent || pressure.wants_memory || pressure.due && schedule.step.is_none();
         if !is_pressed || schedule.retry.is_some() {
@@ -132,7 +133,8 @@ fn run(upkeep: &LogMaintenance) {
 struct Schedule {
     retention: Instant,
     producers: Instant,
-    checkpoint: Instant,
+    /// The age of the next checkpoint counts from here.
+    checkpointed: Instant,
     /// The next step of work that has time.
     step: Option<Instant>,
     retry: Option<Instant>,
@@ -148,7 +150,7 @@ impl Schedule {
         Schedule {
             retention: now + upkeep.settings.retention_check_interval,
             producers: now + upkeep.settings.producer_id_expiration_check_interval,
-            checkpoint: now + CHECKPOINT_AGE,
+            checkpointed: now,
             step: None,
             retry: None,
             lacks_descriptors: false,
@@ -156,15 +158,15 @@ impl Schedule {
         }
     }
 
-    fn next(&mut self, dirty: bool) -> Instant {
+    fn next(&mut self, dirty: bool, checkpoint_age: Duration) -> Instant {
         let mut next = self.retention.min(self.producers);
         if self.step.is_some() || self.retry.is_some() {
             // On the way to one, maybe, or it has to wait for space.
         } else if dirty {
-            next = next.min(self.checkpoint);
+            next = next.min(self.checkpointed + checkpoint_age);
         } else {
             // Nothing new: the age of what comes counts from when it comes.
-            self.checkpoint = Instant::now() + CHECKPOINT_AGE;
+            self.checkpointed = Instant::now();
         }
         [self.step, self.retry].into_iter().flatten().fold(next, Instant::min)
     }
@@ -204,7 +206,7 @@ impl Schedule {
         }
         let pressure = upkeep.storage.pressure();
         let room_wanted = upkeep.maintenance.take_room_wanted();
-        let is_old = now >= self.checkpoint;
+        let is_old = now >= self.checkpointed + upkeep.storage.checkpoint_age(CHECKPOINT_AGE);
         if pressure.urgent || room_wanted || self.retry.is_some() {
             let scheduler = upkeep.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());
             // Turns would be too few beside large commits, and producers would stop until all of it is written.
@@ -241,7 +243,7 @@ impl Schedule {
     fn compact(&mut self, upkeep: &LogMaintenance, now: Instant, waiting: Vec<oneshot::Sender<Compacted>>) {
         let done = compact::compact(&upkeep.storage, &upkeep.config);
         match &done {
-            Ok(_) => self.checkpoint = now + CHECKPOINT_AGE,
+            Ok(_) => self.checkpointed = now,
             Err(UpkeepError::Full | UpkeepError::NoDescriptor) => {}
             Err(UpkeepError::Fatal(fatal)) => upkeep.shutdown.fail(fatal),
         }
@@ -253,7 +255,10 @@ impl Schedule {
 
     fn store(&mut self, upkeep: &LogMaintenance, now: Instant, force: bool) {
         self.step = None;
-        match upkeep.storage.upkeep(now_ms(), force) {
+        let stored = upkeep.storage.upkeep(now_ms(), force);
+        // A request that still lacks room asks again. One that has it by now must not force another checkpoint.
+        upkeep.maintenance.take_room_wanted();
+        match stored {
             Ok(()) => {
                 match self.retry.take() {
                     Some(_) if std::mem::take(&mut self.lacks_descriptors) => info!("records are written to segments again"),
@@ -261,7 +266,7 @@ impl Schedule {
                     None => {}
                 }
                 if force {
-                    self.checkpoint = now + CHECKPOINT_AGE;
+                    self.checkpointed = now;
                 }
             }
             Err(error) => self.failed(upkeep, now, &error),
@@ -322,13 +327,13 @@ mod tests {
         let mut schedule = Schedule {
             retention: later,
             producers: later,
-            checkpoint: now,
+            checkpointed: now,
             step: None,
             retry: Some(retry),
             lacks_descriptors: false,
             told_leaving: false,
         };
-        assert_eq!(schedule.next(true), retry);
+        assert_eq!(schedule.next(true, Duration::ZERO), retry);
     }
 }
 

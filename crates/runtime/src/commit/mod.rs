@@ -65,6 +65,12 @@ impl GroupCommit {
                 commit.wake_reactors();
             }
         });
+        let weak = Arc::downgrade(&commit);
+        commit.storage.announce_room_with(move || {
+            if let Some(commit) = weak.upgrade() {
+                commit.announce_room();
+            }
+        });
         commit
     }
 

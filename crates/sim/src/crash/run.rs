@@ -407,6 +407,7 @@ fn tiny(random: &mut Random, plan: &Plan) -> StorageOptions {
     let mut sizes = Random::new(options.seed);
     options.writer_threads = *sizes.pick(&[1, 3]);
     options.replay_bytes_max = *sizes.pick(&[0, 20_000, usize::MAX, usize::MAX]);
+    options.checkpoint_logs = *sizes.pick(&[1, 2, 256, 256]);
     options.mutation = plan.mutation;
     options
 }

@@ -1,6 +1,7 @@
-//! The writer of the checkpoint file.
+//! The writer of the checkpoint file, and the distance between checkpoints.
 
 use std::io;
+use std::sync::atomic::Ordering;
 
 use chronik_state::ids::TimestampMs;
 
@@ -9,6 +10,32 @@ use crate::errors::UpkeepError;
 use crate::partition::shared::Shared;
 use crate::partition::{Captured, PartitionLog, sync_captured};
 use crate::wal::Lsn;
+
+/// The distance and the age of checkpoints grow by this factor at most, and the distance to no more files than this.
+const GROWTH_MAX: usize = 32;
+/// The distance grows to no more than this part of the free space: the write-ahead log can reach a few times the distance.
+const FREE_SHARE: u64 = 8;
+
+impl Shared {
+    /// Scales the distance or the age of checkpoints by the changed logs, each of which costs a checkpoint a sync.
+    pub(crate) fn scale_by_changed_logs(&self, base: u64) -> u64 {
+        let unit = self.options.checkpoint_logs;
+        let logs = self.unsettled.load(Ordering::Relaxed).clamp(unit, GROWTH_MAX * unit);
+        (base.saturating_mul(logs as u64) / unit as u64).max(base)
+    }
+
+    /// Returns the distance at which a checkpoint is due.
+    pub(crate) fn due_distance(&self) -> u64 {
+        let base = self.options.checkpoint_distance_bytes;
+        let free_share = self.free_bytes.load(Ordering::Relaxed) / FREE_SHARE;
+        self.scale_by_changed_logs(base).min(GROWTH_MAX as u64 * self.options.wal_file_bytes).min(free_share).max(base)
+    }
+
+    /// Returns the part of that distance that is owed to many logs.
+    pub(crate) fn added_distance(&self) -> u64 {
+        self.due_distance() - self.options.checkpoint_distance_bytes
+    }
+}
 
 /// The checkpoint file, and where replay would start.
 pub(crate) struct Checkpointer {

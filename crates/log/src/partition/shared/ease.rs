@@ -41,7 +41,7 @@ impl Shared {
     /// Whether the write-ahead log's next file should be made ready: when it is asked for, and `before_checkpoint` if there is none. But where
     /// the checkpoint is due for what has come in, it gives a file back.
     pub(crate) fn wants_spare(&self, before_checkpoint: bool) -> bool {
-        let gives_none = self.checkpoint_distance() < self.options.checkpoint_distance_bytes;
+        let gives_none = self.checkpoint_distance() < self.due_distance();
         let is_wanted = self.wal.wants_spare() || before_checkpoint && gives_none && self.wal.needs_spare();
         is_wanted && (!self.is_loaded() || self.wal.is_half_used())
     }
