@@ -8,9 +8,6 @@ use tracing::warn;
 /// Descriptors beside those of connections: segments in use, write-ahead log, event queues.
 const FOR_FILES: u64 = 2_048;
 
-/// More than this are of no use for segments, even where there is no limit.
-const FOR_SEGMENTS_MAX: u64 = 32_768;
-
 /// How the descriptors are shared out.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Shares {
@@ -29,7 +26,7 @@ impl Shares {
     /// Of `have` descriptors, where `connections` are asked for: those that took the last one would keep a node from opening its next file.
     fn of(have: u64, connections: u64) -> Self {
         let connections = have.saturating_sub(FOR_FILES).max(have / 2).min(connections);
-        let segments = ((have - connections) / 2).min(FOR_SEGMENTS_MAX);
+        let segments = (have - connections) / 2;
         Shares { connections: connections as usize, segments: segments as usize }
     }
 }
@@ -69,6 +66,6 @@ mod tests {
             // The rest is for the write-ahead log, event queues and other nodes.
             assert!(taken <= have - have.min(2_048) / 8 && shares.segments > 0 && shares.connections > 0, "of {have}: {shares:?}");
         }
-        assert_eq!(Shares::of(1 << 20, 20_000), Shares { connections: 20_000, segments: 32_768 });
+        assert_eq!(Shares::of(1 << 20, 20_000), Shares { connections: 20_000, segments: 514_288 });
     }
 }
