@@ -114,7 +114,7 @@ fn checkpoint(data: &Path) -> Vec<String> {
         assert!(!is_last || bytes[at + 6] == 1, "the last group is that of a clean stop");
         let mut row = at + 64;
         for _ in 0..u32_at(&bytes, at + 32) {
-            let sets = bytes[row] == 1;
+            let sets = matches!(bytes[row], 1 | 3);
             if sets {
                 topics.push(hex(&bytes[row + 1..row + 17]));
             }

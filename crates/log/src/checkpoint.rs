@@ -32,7 +32,10 @@ const REWRITE_SLACK_BYTES: u64 = 1 << 20;
 /// What the last whole group left.
 #[derive(Default)]
 pub(crate) struct Loaded {
+    /// The last row of each log, with the producers of its last row that was no update.
     pub(crate) rows: FxHashMap<LogId, Row>,
+    /// The producers of the updates since then, oldest first.
+    pub(crate) producer_changes: FxHashMap<LogId, Vec<Vec<u8>>>,
     /// Replay starts here.
     pub(crate) replay_lsn: Lsn,
     /// It was written by a clean stop.
@@ -203,7 +206,16 @@ impl<'a> Group<'a> {
         for _ in 0..self.rows {
             let change = RowChange::decode(&mut rest).ok_or("a row does not decode")?;
             match change {
-                RowChange::Set(row) => drop(loaded.rows.insert(row.log, *row)),
+                RowChange::Set(mut row) => {
+                    if std::mem::take(&mut row.is_update) {
+                        let previous = loaded.rows.remove(&row.log).ok_or("a row updates a log that has none")?;
+                        let changes = std::mem::replace(&mut row.producers, previous.producers);
+                        loaded.producer_changes.entry(row.log).or_default().push(changes);
+                    } else {
+                        loaded.producer_changes.remove(&row.log);
+                    }
+                    loaded.rows.insert(row.log, *row);
+                }
                 RowChange::Removed(log) => drop(loaded.rows.remove(&log)),
             }
         }

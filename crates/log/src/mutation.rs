@@ -56,6 +56,8 @@ pub enum Mutation {
     OmittedBeforeReference,
     /// A long replay leaves out the batches of a log that it has to truncate.
     OmittedBeforeCut,
+    /// A start takes the producers of the last whole row, without the changes in later rows.
+    ProducerChangesIgnored,
     /// A move of the write-ahead log writes to its target before the data directory names that target.
     MoveUnannounced,
     /// A move switches to copies that were not synced.

@@ -122,6 +122,11 @@ fn it_is_noticed_when_a_long_replay_omits_batches_that_it_needs() {
     }
 }
 
+#[test]
+fn it_is_noticed_when_the_changed_producers_of_a_row_are_lost() {
+    assert_noticed(&Plan { mutation: Some(Mutation::ProducerChangesIgnored), ..Plan::default() });
+}
+
 /// The other rules of `wal_dir` have their tests in `wal_directory.rs`.
 #[test]
 fn it_is_noticed_when_any_rule_of_moves_and_stamps_is_left_out() {

@@ -66,6 +66,7 @@ impl Metadata {
 
     fn load_publisher(&self, image: &Image) -> Result<(), LoadError> {
         self.storage.allow_references(image.allows_references());
+        self.storage.allow_producer_changes(image.is_level_11());
         self.publisher().map_or(Ok(()), |publisher| publisher.load(image))
     }
 
@@ -99,6 +100,7 @@ impl Metadata {
         let before = self.image.swap(Arc::clone(&image));
         self.published.send_replace(());
         self.storage.allow_references(image.allows_references());
+        self.storage.allow_producer_changes(image.is_level_11());
         count_changes(&self.metrics, self.node_id, &before, records);
         changes::tell(&before, &image, records);
         if let Some(publisher) = &publisher {

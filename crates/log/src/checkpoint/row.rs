@@ -6,6 +6,8 @@ use crate::wal::Lsn;
 
 const SET: u8 = 1;
 const REMOVED: u8 = 2;
+/// As `SET`, with only the changed producers. From level 11 on.
+const UPDATE: u8 = 3;
 
 /// What a log looked like when its entries before `lsn` had been applied, and no later ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,8 +25,9 @@ pub(crate) struct Row {
     pub(crate) active: Option<ActiveRow>,
     /// `LeaderEpochs::snapshot`.
     pub(crate) epochs: Vec<u8>,
-    /// `Producers::snapshot`.
+    /// `Producers::snapshot`; in an update, `Producers::changes` since the previous row of the log.
     pub(crate) producers: Vec<u8>,
+    pub(crate) is_update: bool,
 }
 
 /// The segment that is written to.
@@ -55,7 +58,7 @@ impl RowChange {
                 put_log(out, *log);
             }
             RowChange::Set(row) => {
-                out.push(SET);
+                out.push(if row.is_update { UPDATE } else { SET });
                 put_log(out, row.log);
                 out.extend_from_slice(&row.lsn.to_le_bytes());
                 for value in [row.log_start, row.log_end, row.high_watermark, row.bytes as i64, row.oldest_max_timestamp] {
@@ -78,7 +81,7 @@ impl RowChange {
         let log = take_log(rest)?;
         match kind {
             REMOVED => Some(RowChange::Removed(log)),
-            SET => Some(RowChange::Set(Box::new(Row {
+            SET | UPDATE => Some(RowChange::Set(Box::new(Row {
                 log,
                 lsn: u64::from_le_bytes(take(rest)?),
                 log_start: take_i64(rest)?,
@@ -89,6 +92,7 @@ impl RowChange {
                 active: take_active(rest)?,
                 epochs: take_bytes(rest)?,
                 producers: take_bytes(rest)?,
+                is_update: kind == UPDATE,
             }))),
             _ => None,
         }

@@ -25,14 +25,15 @@ use crate::wal::recover::ReplayedEntry;
 
 impl PartitionLog {
     /// The log as its row describes it. Its files are not touched.
-    pub(crate) fn from_row(row: &Row, shared: Arc<Shared>) -> Result<Arc<Self>, String> {
+    pub(crate) fn from_row(row: &Row, producer_changes: &[Vec<u8>], shared: Arc<Shared>) -> Result<Arc<Self>, String> {
         check_numbers(row)?;
         let log = PartitionLog::new(row.log, LogConfig::untold(), shared);
         let epochs = LeaderEpochs::restore(&row.epochs).map_err(|error| error.to_string())?;
         if epochs.latest().is_some_and(|latest| latest.start_offset > row.log_end) {
             return Err("a leader epoch begins behind its end".to_owned());
         }
-        let producers = Producers::restore(&row.producers).map_err(|error| error.to_string())?;
+        let mut producers = Producers::restore_with_changes(&row.producers, producer_changes).map_err(|error| error.to_string())?;
+        producers.mark_stored();
         log.has_transactions.store(producers.aborted_index().is_some(), Ordering::Release);
         log.log_start.store(row.log_start, Ordering::Release);
         log.log_end.store(row.log_end, Ordering::Release);
@@ -128,18 +129,21 @@ impl PartitionLog {
     }
 
     /// Says what the log looks like now, moves its tail to segments that far, and says what has to be synced before the row is
-    /// true. Appends go on meanwhile, and belong to the next row.
-    pub(crate) fn capture(&self, now_ms: TimestampMs) -> Result<Captured, UpkeepError> {
+    /// true. Appends go on meanwhile, and belong to the next row. With `may_update` the row may rely on the previous one.
+    pub(crate) fn capture(&self, may_update: bool, now_ms: TimestampMs) -> Result<Captured, UpkeepError> {
         let _writer = self.segments_writer.lock();
         self.write_aborted_files();
         let (row, aborted_files) = {
             let mut state = self.state.lock();
             state.dirty = false;
-            (self.row(&state), state.changed_aborted_files())
+            (self.take_row(&mut state, may_update), state.changed_aborted_files())
         };
         let moved = self.move_tail(row.log_end, u64::MAX, now_ms, false);
         let mut state = self.state.lock();
-        moved.inspect_err(|_| self.mark_dirty(&mut state))?;
+        moved.inspect_err(|_| {
+            state.producers.mark_all_changed();
+            self.mark_dirty(&mut state);
+        })?;
         if state.deleted {
             return Ok(Captured::default());
         }
@@ -168,11 +172,14 @@ impl PartitionLog {
     pub(crate) fn give_back(&self, captured: Captured) {
         let mut state = self.state.lock();
         state.cut |= captured.cut;
+        state.producers.mark_all_changed();
         state.dirty = false;
         self.mark_dirty(&mut state);
     }
 
-    fn row(&self, state: &State) -> Row {
+    fn take_row(&self, state: &mut State, may_update: bool) -> Row {
+        let changes = if may_update { state.producers.changes() } else { None };
+        state.producers.mark_stored();
         Row {
             log: self.id,
             // Nothing of this log can get a place in the write-ahead log while its state is locked.
@@ -184,7 +191,8 @@ impl PartitionLog {
             oldest_max_timestamp: state.oldest_max_timestamp,
             active: state.active,
             epochs: state.epochs.snapshot(),
-            producers: state.producers.snapshot(),
+            is_update: changes.is_some(),
+            producers: changes.unwrap_or_else(|| state.producers.snapshot()),
         }
     }
 

@@ -60,6 +60,8 @@ pub(crate) struct Shared {
     pub(crate) free_bytes: AtomicU64,
     /// Wakes the requests that wait for room.
     pub(crate) room_waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    /// A row may hold only the producers that have changed.
+    pub(crate) allows_producer_changes: AtomicBool,
     pub(crate) removed: Removed,
     /// What the start found in the write-ahead log.
     pub(crate) replayed: u64,

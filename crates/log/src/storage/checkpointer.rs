@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{LogId, TimestampMs};
 use parking_lot::Mutex;
+use rustc_hash::FxHashSet;
 
 use super::Storage;
 use crate::checkpoint::{GroupInfo, RowChange};
@@ -14,6 +15,11 @@ use crate::partition::shared::checkpointer::Checkpointer;
 use crate::partition::{Captured, PartitionLog, sync_captured};
 
 impl Storage {
+    /// Sets whether a row may hold only the producers that have changed. Versions before 0.13 cannot read such a checkpoint.
+    pub fn allow_producer_changes(&self, are_allowed: bool) {
+        self.shared.allows_producer_changes.store(are_allowed, Ordering::Relaxed);
+    }
+
     /// Moves everything to segments, syncs them, and writes down that replay may start behind it.
     pub(super) fn checkpoint(&self, now_ms: TimestampMs, clean: bool) -> Result<(), UpkeepError> {
         let shared = &self.shared;
@@ -73,6 +79,10 @@ impl Storage {
         all: bool,
         now_ms: TimestampMs,
     ) -> Result<(), UpkeepError> {
+        let has_rows = !all && self.shared.allows_producer_changes.load(Ordering::Relaxed);
+        // A removal also takes the row that a new log with the same id has got meanwhile.
+        let without_row: FxHashSet<LogId> = removed.iter().copied().collect();
+        let may_update = |id: LogId| has_rows && !without_row.contains(&id);
         for group in logs.chunks(self.shared.options.checkpoint_logs) {
             if !captured.is_empty() {
                 // The syncs of thousands of logs take seconds, in which producers would fill the memory.
@@ -80,7 +90,7 @@ impl Storage {
                 self.limit_memory(now_ms);
                 self.shared.room_waker.get().inspect(|wake| wake());
             }
-            self.capture_durably(group, captured, now_ms)?;
+            self.capture_durably(group, &may_update, captured, now_ms)?;
         }
         let mut rows: Vec<_> = removed.iter().copied().map(RowChange::Removed).collect();
         rows.extend(captured.iter_mut().filter_map(|one| one.row.take()).map(|row| RowChange::Set(Box::new(row))));
@@ -94,13 +104,14 @@ impl Storage {
     fn capture_durably(
         &self,
         logs: &[Arc<PartitionLog>],
+        may_update: &(dyn Fn(LogId) -> bool + Sync),
         captured: &mut Vec<Captured>,
         now_ms: TimestampMs,
     ) -> Result<(), UpkeepError> {
         let (shared, first) = (&self.shared, captured.len());
         let slots: Vec<_> = logs.iter().map(|log| (log, Mutex::new(Captured::default()))).collect();
         let written = shared.write_side_by_side(&slots, shared.options.writer_threads, &|(log, slot)| {
-            *slot.lock() = log.capture(now_ms)?;
+            *slot.lock() = log.capture(may_update(log.id()), now_ms)?;
             Ok(())
         });
         captured.extend(slots.into_iter().map(|(_, slot)| slot.into_inner()));

@@ -87,6 +87,7 @@ impl Storage {
             pass_bytes: AtomicU64::new(options.materialise_bytes),
             free_bytes: AtomicU64::new(0),
             room_waker: Default::default(),
+            allows_producer_changes: AtomicBool::new(false),
             removed: Default::default(),
             replayed: replayed.bytes,
             open_files,
@@ -223,7 +224,10 @@ fn open_files(options: &StorageOptions) -> Arc<OpenFiles> {
 
 fn restore(shared: &Arc<Shared>, loaded: &Loaded) -> Result<Logs, String> {
     let rows = loaded.rows.values();
-    rows.map(|row| Ok((row.log, PartitionLog::from_row(row, Arc::clone(shared))?))).collect()
+    let is_ignored = shared.options.lacks(Mutation::ProducerChangesIgnored);
+    let changes =
+        |id: LogId| loaded.producer_changes.get(&id).filter(|_| !is_ignored).map(Vec::as_slice).unwrap_or_default();
+    rows.map(|row| Ok((row.log, PartitionLog::from_row(row, changes(row.log), Arc::clone(shared))?))).collect()
 }
 
 /// Refuses a start without the metadata log, or with an empty `topics`, which is probably not mounted. The loss of another directory

@@ -147,6 +147,7 @@ impl<'a> Run<'a> {
         let steps = 20 + self.random.below(180);
         let mut random = self.random.fork();
         let before = self.disk.operations();
+        storage.allow_producer_changes(life >= self.seed % 2);
         storage.allow_references(self.random.chance(90));
         let mut workload = Workload::new(Arc::clone(&storage), &mut self.model, &mut random, &mut self.now_ms);
         workload.may_be_full = may_be_full;

@@ -11,6 +11,7 @@
 //! ```
 
 mod aborted;
+mod changed;
 mod late;
 mod stored;
 mod transactions;
@@ -20,6 +21,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
 pub use aborted::{AbortedFile, AbortedIndex, AbortedTransaction, FILE_TRANSACTIONS};
+use changed::Changed;
 pub use late::LateBeginnings;
 use transactions::Transactions;
 pub use transactions::{Marker, OpenTransaction};
@@ -126,7 +128,9 @@ pub struct ProducerState {
 /// All producers of one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Producers {
-    states: BTreeMap<ProducerId, ProducerState>,
+    /// Boxed, because ascending ids leave the nodes of the map half empty.
+    states: BTreeMap<ProducerId, Box<ProducerState>>,
+    changed: Changed,
     /// Created by the first transactional batch or marker.
     transactions: Option<Box<Transactions>>,
 }
@@ -152,7 +156,8 @@ impl Producers {
     /// Notes a batch that is in the log at `appended`; `now_ms` restarts the producer's time to idle. Never refuses:
     /// the log has decided.
     pub fn apply(&mut self, batch: &ProducerBatch, appended: Appended, now_ms: TimestampMs) {
-        let state = self.states.entry(batch.producer_id).or_insert_with(|| ProducerState::new(batch.producer_epoch));
+        self.changed.add(batch.producer_id, self.states.len());
+        let state = self.states.entry(batch.producer_id).or_insert_with(|| ProducerState::new(batch.producer_epoch).into());
         state.enter_epoch(batch.producer_epoch);
         state.batches.push(Remembered {
             first_sequence: batch.first_sequence,
@@ -171,7 +176,13 @@ impl Producers {
     /// many were forgotten.
     pub fn expire(&mut self, now_ms: TimestampMs, expiration_ms: i64) -> usize {
         let before = self.states.len();
-        self.states.retain(|_, state| !state.is_idle(now_ms, expiration_ms));
+        self.states.retain(|id, state| {
+            let is_idle = state.is_idle(now_ms, expiration_ms);
+            if is_idle {
+                self.changed.add(*id, before);
+            }
+            !is_idle
+        });
         before - self.states.len()
     }
 
@@ -186,6 +197,7 @@ impl Producers {
     /// batches that are cut now is not asked for; and as its sequences have no gaps, the first of the cut ones says what comes next.
     /// The exception is a cut that removes a settled marker: see [`needs_rebuild`](Self::needs_rebuild).
     pub fn truncate_to(&mut self, end_offset: Offset) {
+        self.mark_all_changed();
         self.undo_markers_from(end_offset);
         self.states.values_mut().for_each(|state| state.truncate_to(end_offset));
         self.list_open_transactions();
@@ -201,6 +213,7 @@ impl Producers {
     /// Reduces the state at a stable offset to the part that a log needs which begins there: the epochs and sequences
     /// of live producers. A transaction that goes on is opened again by its next batch.
     pub fn keep_for_restart(&mut self, is_live: impl Fn(ProducerId) -> bool) {
+        self.mark_all_changed();
         self.states.retain(|id, _| is_live(*id));
         self.states.values_mut().for_each(|state| state.transaction_first_offset = None);
         self.transactions = None;
@@ -228,7 +241,7 @@ impl Producers {
 
     /// All producers by ascending id.
     pub fn iter(&self) -> impl Iterator<Item = (ProducerId, &ProducerState)> {
-        self.states.iter().map(|(id, state)| (*id, state))
+        self.states.iter().map(|(id, state)| (*id, &**state))
     }
 }
 

@@ -63,7 +63,7 @@ impl Checkpointer {
         log: &PartitionLog,
         now_ms: TimestampMs,
     ) -> Result<(), UpkeepError> {
-        let mut captured = log.capture(now_ms)?;
+        let mut captured = log.capture(false, now_ms)?;
         let written = self.write_row(shared, &mut captured);
         if written.is_ok() {
             log.settle(&captured);

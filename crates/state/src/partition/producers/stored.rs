@@ -1,10 +1,12 @@
 //! The producers of a partition as bytes in a checkpoint (docs/format.md).
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::transactions::{RecentMarker, Transactions};
 use super::{AbortedIndex, Appended, BATCHES_REMEMBERED, ProducerState, Producers, Remembered};
+use crate::ids::ProducerId;
 use crate::snapshot::{SnapshotError, SnapshotReader, SnapshotWriter};
 
 /// Written for a partition that never had a transaction, so that earlier versions can read it.
@@ -14,34 +16,74 @@ const TRANSACTIONS_VERSION: u8 = 2;
 impl Producers {
     /// The state as bytes for a checkpoint, all remembered batches included.
     pub fn snapshot(&self) -> Vec<u8> {
-        let version = if self.transactions.is_some() { TRANSACTIONS_VERSION } else { PLAIN_VERSION };
-        let mut writer = SnapshotWriter::new(version);
-        writer.unsigned(self.states.len() as u64);
-        for (producer_id, state) in &self.states {
-            writer.signed(*producer_id);
-            state.write(&mut writer, version);
-        }
-        self.transactions.iter().for_each(|transactions| transactions.write(&mut writer));
-        writer.finish()
+        self.write(self.states.len(), self.iter()).finish()
     }
 
     /// The state that [`snapshot`](Self::snapshot) wrote.
     pub fn restore(bytes: &[u8]) -> Result<Self, SnapshotError> {
-        let mut reader = SnapshotReader::open(bytes, TRANSACTIONS_VERSION)?;
+        Self::restore_with_changes(bytes, &[])
+    }
+
+    /// Returns the changes since [`mark_stored`](Self::mark_stored) as bytes. None if it takes a whole snapshot.
+    pub fn changes(&self) -> Option<Vec<u8>> {
+        let ids = self.changed.0.as_ref()?;
+        let (known, forgotten): (Vec<ProducerId>, Vec<ProducerId>) = ids.iter().partition(|id| self.knows(**id));
+        let mut writer = self.write(known.len(), known.iter().map(|id| (*id, &*self.states[id])));
+        writer.unsigned(forgotten.len() as u64);
+        forgotten.into_iter().for_each(|id| writer.signed(id));
+        Some(writer.finish())
+    }
+
+    /// Notes that the checkpoint has the present state.
+    pub fn mark_stored(&mut self) {
+        self.changed.0 = (!self.is_empty()).then(BTreeSet::new);
+    }
+
+    /// Notes that the checkpoint needs a whole snapshot.
+    pub fn mark_all_changed(&mut self) {
+        self.changed.0 = None;
+    }
+
+    /// The state of a snapshot after the [`changes`](Self::changes) that followed it, oldest first.
+    pub fn restore_with_changes(snapshot: &[u8], changes: &[Vec<u8>]) -> Result<Self, SnapshotError> {
         let mut producers = Producers::default();
-        for _ in 0..reader.unsigned()? {
-            let producer_id = reader.signed()?;
-            if producers.states.last_key_value().is_some_and(|(last, _)| *last >= producer_id) {
-                return Err(SnapshotError::Malformed { what: "producer ids that are not in ascending order" });
+        producers.read(snapshot)?.finish()?;
+        for bytes in changes {
+            let mut reader = producers.read(bytes)?;
+            for _ in 0..reader.unsigned()? {
+                producers.states.remove(&reader.signed()?);
             }
-            producers.states.insert(producer_id, ProducerState::read(&mut reader)?);
+            reader.finish()?;
         }
-        if reader.version() >= TRANSACTIONS_VERSION {
-            producers.transactions = Some(Box::new(Transactions::read(&mut reader)?));
-        }
-        reader.finish()?;
         producers.list_open_transactions();
         Ok(producers)
+    }
+
+    fn write<'a>(&self, count: usize, states: impl Iterator<Item = (ProducerId, &'a ProducerState)>) -> SnapshotWriter {
+        let version = if self.transactions.is_some() { TRANSACTIONS_VERSION } else { PLAIN_VERSION };
+        let mut writer = SnapshotWriter::new(version);
+        writer.unsigned(count as u64);
+        for (producer_id, state) in states {
+            writer.signed(producer_id);
+            state.write(&mut writer, version);
+        }
+        self.transactions.iter().for_each(|transactions| transactions.write(&mut writer));
+        writer
+    }
+
+    fn read<'a>(&mut self, bytes: &'a [u8]) -> Result<SnapshotReader<'a>, SnapshotError> {
+        let (mut reader, mut last_id) = (SnapshotReader::open(bytes, TRANSACTIONS_VERSION)?, None);
+        for _ in 0..reader.unsigned()? {
+            let producer_id = reader.signed()?;
+            if last_id.replace(producer_id) >= Some(producer_id) {
+                return Err(SnapshotError::Malformed { what: "producer ids that are not in ascending order" });
+            }
+            self.states.insert(producer_id, ProducerState::read(&mut reader)?.into());
+        }
+        if reader.version() >= TRANSACTIONS_VERSION {
+            self.transactions = Some(Box::new(Transactions::read(&mut reader)?));
+        }
+        Ok(reader)
     }
 }
 

@@ -84,10 +84,11 @@ impl Producers {
         let (producer_id, offset) = (marker.producer_id, appended.last_offset);
         let transactions = self.transactions.get_or_insert_default();
         let stable_offset = transactions.open.first().map_or(offset, |(first_offset, _)| *first_offset);
-        let before = self.states.get(&producer_id).cloned();
+        let before = self.states.get(&producer_id).map(|state| ProducerState::clone(state));
+        self.changed.add(producer_id, self.states.len());
         transactions.markers.push_back(RecentMarker { offset, producer_id, stable_offset, before });
 
-        let state = self.states.entry(producer_id).or_insert_with(|| ProducerState::new(marker.producer_epoch));
+        let state = self.states.entry(producer_id).or_insert_with(|| ProducerState::new(marker.producer_epoch).into());
         if upheld(Rule::MarkersFenceProducers) {
             state.enter_epoch(marker.producer_epoch);
         }
@@ -170,6 +171,7 @@ impl Producers {
 
     /// Takes over `rebuilt`, to which the batches and markers of all transactional producers in the log were applied.
     pub fn finish_rebuild(&mut self, rebuilt: Producers) {
+        self.mark_all_changed();
         let start_offset = self.aborted_index().map_or(0, AbortedIndex::start_offset);
         for (producer_id, mut state) in rebuilt.states {
             match self.states.get(&producer_id) {
@@ -196,7 +198,7 @@ impl Producers {
         while let Some(marker) = transactions.markers.pop_back_if(|marker| marker.offset >= end_offset) {
             match marker.before {
                 _ if !upheld(Rule::TruncationReopensTransactions) => None,
-                Some(state) => self.states.insert(marker.producer_id, state),
+                Some(state) => self.states.insert(marker.producer_id, state.into()),
                 None => self.states.remove(&marker.producer_id),
             };
         }

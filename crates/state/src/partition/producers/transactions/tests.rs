@@ -136,6 +136,36 @@ fn scan(log: &[Entry]) -> (Offset, Vec<AbortedTransaction>) {
 
 proptest! {
     #[test]
+    fn stored_changes_give_the_same_state(steps in prop::collection::vec((0..14u8, 0..9i64, any::<usize>()), 0..120)) {
+        let (mut producers, mut end) = (Producers::default(), 0);
+        let (mut snapshot, mut changes) = (producers.snapshot(), Vec::new());
+        for (now_ms, (kind, producer_id, choice)) in (0..).zip(steps) {
+            end += 1;
+            match kind {
+                0..5 => producers.apply(&ProducerBatch { is_transactional: kind == 0, ..batch(producer_id, 0, 0) }, at(end), now_ms),
+                5..7 => producers.apply_marker(&Marker { producer_id, commit: kind == 5, ..abort(0, 0) }, at(end), now_ms),
+                7 => _ = producers.expire(now_ms, 15),
+                8 => producers.truncate_to((end - producer_id).max(0)),
+                9 => producers.settle(end),
+                _ => {
+                    match producers.changes() {
+                        Some(bytes) => changes.push(bytes),
+                        None => (snapshot, changes) = (producers.snapshot(), Vec::new()),
+                    }
+                    producers.mark_stored();
+                    prop_assert_eq!(&Producers::restore_with_changes(&snapshot, &changes).unwrap(), &producers);
+                    if let Some(mut damaged) = changes.last().cloned() {
+                        let place = choice % damaged.len();
+                        prop_assert!(Producers::restore_with_changes(&snapshot, &[damaged[..place].to_vec()]).is_err());
+                        damaged[place] ^= (choice >> 16) as u8;
+                        let _ = Producers::restore_with_changes(&snapshot, &[damaged]);
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
     fn the_state_agrees_with_a_scan_of_the_log(steps in prop::collection::vec((0..9u8, 0..4i64, 0..50usize), 0..80)) {
         let (mut producers, mut log, mut committed) = (Producers::default(), Vec::<Entry>::new(), 0);
         for (kind, producer_id, choice) in steps {
