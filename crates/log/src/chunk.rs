@@ -220,7 +220,6 @@ impl ChunkPool {
         self.live_bytes.load(Ordering::Relaxed)
     }
 
-    #[cfg(test)]
     pub(crate) fn free_chunks(&self) -> usize {
         self.free.lock().memories.len()
     }

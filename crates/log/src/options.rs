@@ -8,6 +8,9 @@ use crate::wal::recover::AcceptedLoss;
 /// Appends wait when the tail holds so many passes.
 pub(crate) const TAIL_PASSES: u64 = 4;
 
+/// Larger passes would save few writes, and take long.
+const PASS_BYTES_MAX: u64 = 64 << 20;
+
 /// How the storage is laid out. The defaults are right for a server; tests make everything small.
 #[derive(Debug, Clone)]
 pub struct StorageOptions {
@@ -39,6 +42,8 @@ pub struct StorageOptions {
     pub replay_bytes_max: usize,
     /// With more changed logs, the distance and the age of checkpoints grow in proportion. A checkpoint syncs so many at a time.
     pub checkpoint_logs: usize,
+    /// The memory for the state of producers. At this limit a leader takes no batch from a producer that it does not know.
+    pub producer_bytes_max: u64,
     /// Appends are refused when the file system has less left.
     pub disk_reserve_bytes: u64,
     /// After an entry that waits for no sync, so many commits use the page cache: the next such entry would wait behind a
@@ -96,6 +101,7 @@ impl StorageOptions {
             pass_bytes_max: 16 << 20,
             replay_bytes_max: 128 << 20,
             checkpoint_logs: 256,
+            producer_bytes_max: u64::MAX,
             disk_reserve_bytes: 64 << 20,
             cached_commits: 64,
             reference_bytes_min: 256 << 10,
@@ -119,6 +125,25 @@ impl StorageOptions {
 }
 
 impl StorageOptions {
+    /// Fits the sizes to `log_bytes` of memory: half for the tail or a replay, a quarter for batches that wait for a round, and a
+    /// quarter for the writers. Recent batches use what the tail leaves.
+    #[must_use]
+    pub fn with_memory(self, log_bytes: usize, producer_bytes: usize) -> Self {
+        let half_bytes = log_bytes as u64 / 2;
+        let pass_bytes_max = (half_bytes / TAIL_PASSES).min(PASS_BYTES_MAX);
+        StorageOptions {
+            pass_bytes_max,
+            materialise_bytes: self.materialise_bytes.min(pass_bytes_max),
+            tail_bytes_max: self.tail_bytes_max.min(half_bytes),
+            recent_bytes_max: self.recent_bytes_max.min(log_bytes / 2),
+            replay_bytes_max: log_bytes / 2,
+            chunks_kept: (TAIL_PASSES * pass_bytes_max) as usize / self.chunk_bytes,
+            writer_threads: self.writer_threads.min(log_bytes / 4 / self.chunk_bytes).max(1),
+            producer_bytes_max: producer_bytes as u64,
+            ..self
+        }
+    }
+
     /// Returns the directory of the write-ahead log.
     pub(crate) fn wal_path(&self) -> PathBuf {
         self.wal_directory.clone().unwrap_or_else(|| self.data_directory.join("wal"))

@@ -131,6 +131,8 @@ struct State {
     config: LogConfig,
     epochs: Arc<LeaderEpochs>,
     producers: Producers,
+    /// Their part of `Shared::producers`.
+    counted_producers: u32,
     late_beginnings: LateBeginnings,
     /// Identifies the files of the aborted index that were kept when the others were last removed.
     aborted_files_checksum: u32,
@@ -303,7 +305,9 @@ impl PartitionLog {
     pub fn expire_producers(&self, now_ms: TimestampMs, expiration_ms: i64) -> usize {
         let state = &mut *self.state.lock();
         state.late_beginnings.expire(state.producers.idle(now_ms, expiration_ms));
-        state.producers.expire(now_ms, expiration_ms)
+        let expired = state.producers.expire(now_ms, expiration_ms);
+        self.count_producers(state);
+        expired
     }
 
     /// Returns the directory of its segments.
@@ -339,6 +343,15 @@ impl PartitionLog {
         self.state.lock().last_lsn
     }
 
+    /// Updates the node's count. Rare changes, such as a truncation, leave that to the log's next row.
+    fn count_producers(&self, state: &mut State) {
+        let (before, now) = (state.counted_producers as usize, state.producers.len());
+        if now != before {
+            state.counted_producers = now as u32;
+            self.shared.producers.fetch_add(now.wrapping_sub(before), Ordering::Relaxed);
+        }
+    }
+
     fn set_log_end(&self, offset: Offset) {
         self.log_end.store(offset, Ordering::Release);
     }
@@ -353,12 +366,19 @@ impl PartitionLog {
     }
 }
 
+impl Drop for PartitionLog {
+    fn drop(&mut self) {
+        self.shared.producers.fetch_sub(self.state.get_mut().counted_producers as usize, Ordering::Relaxed);
+    }
+}
+
 impl State {
     fn empty(config: LogConfig) -> Self {
         State {
             config,
             epochs: Arc::default(),
             producers: Producers::default(),
+            counted_producers: 0,
             late_beginnings: LateBeginnings::default(),
             aborted_files_checksum: 0,
             truncations: 0,

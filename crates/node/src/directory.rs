@@ -126,6 +126,7 @@ pub(crate) fn drawn_node_id() -> i32 {
 }
 
 pub(crate) fn storage_options(config: &Config) -> StorageOptions {
+    let shares = config.memory.shares();
     let defaults = StorageOptions::new(&config.data_dir);
     StorageOptions {
         // Appends must not wait for a checkpoint that is not due yet.
@@ -139,4 +140,5 @@ pub(crate) fn storage_options(config: &Config) -> StorageOptions {
         seed: u64::from_le_bytes(*random_id().first_chunk().expect("an id has 16 bytes")),
         ..defaults
     }
+    .with_memory(shares.log_bytes, shares.producer_bytes)
 }

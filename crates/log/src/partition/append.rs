@@ -112,6 +112,10 @@ impl PartitionLog {
                 state.producers.check_guard(producer, guard)?;
             }
             let is_known = state.producers.knows(producer.producer_id);
+            if !is_known && let Err(error) = self.shared.producer_memory().admit(producer) {
+                state.late_beginnings.expect(producer.producer_id, producer.first_sequence);
+                return Err(error.into());
+            }
             state.late_beginnings.check(producer, is_known)?;
         }
         self.refuse_if_full(append.privileged)?;
@@ -277,6 +281,7 @@ impl PartitionLog {
                 timestamp: batch.max_timestamp,
             };
             self.apply_entry(&mut state.producers, producer, appended, batch.appended_ms);
+            self.count_producers(state);
         }
         state.last_lsn = batch.end_lsn;
         self.set_log_end(batch.last_offset + 1);

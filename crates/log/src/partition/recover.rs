@@ -42,6 +42,7 @@ impl PartitionLog {
             let mut state = log.state.lock();
             state.epochs = Arc::new(epochs);
             state.producers = producers;
+            log.count_producers(&mut state);
             state.aborted_files_checksum = super::aborted::checksum_of(&state.aborted_files());
             state.row_lsn = row.lsn;
             state.last_lsn = row.lsn;
@@ -180,6 +181,7 @@ impl PartitionLog {
     fn take_row(&self, state: &mut State, may_update: bool) -> Row {
         let changes = if may_update { state.producers.changes() } else { None };
         state.producers.mark_stored();
+        self.count_producers(state);
         Row {
             log: self.id,
             // Nothing of this log can get a place in the write-ahead log while its state is locked.

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering}
 use std::sync::{Arc, OnceLock};
 
 use chronik_state::ids::LogId;
+use chronik_state::partition::producers::ProducerMemory;
 use parking_lot::{Condvar, Mutex};
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -62,6 +63,8 @@ pub(crate) struct Shared {
     pub(crate) room_waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
     /// A row may hold only the producers that have changed.
     pub(crate) allows_producer_changes: AtomicBool,
+    /// The producers of all logs, counted once for each log.
+    pub(crate) producers: AtomicUsize,
     pub(crate) removed: Removed,
     /// What the start found in the write-ahead log.
     pub(crate) replayed: u64,
@@ -87,6 +90,10 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn is_scarce(&self) -> bool {
         self.scarce.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn producer_memory(&self) -> ProducerMemory {
+        ProducerMemory { producers: self.producers.load(Ordering::Relaxed), bytes_max: self.options.producer_bytes_max }
     }
 
     pub(crate) fn is_full(&self) -> bool {

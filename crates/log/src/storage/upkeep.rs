@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use chronik_state::ids::{LogId, TimestampMs};
+use chronik_state::partition::producers::ProducerMemory;
 
 use super::Storage;
 use crate::disk::{IoClass, as_class, as_class_unless_commit};
@@ -112,11 +113,34 @@ impl Storage {
         if short_of_space { done.and(Err(UpkeepError::Full)) } else { done }
     }
 
-    /// Forgets producers that have been idle for `expiration_ms`.
-    pub fn expire_producers(&self, now_ms: TimestampMs, expiration_ms: i64) {
-        for log in self.log_list(self.log_ids()) {
-            log.expire_producers(now_ms, expiration_ms);
+    /// Forgets producers that have been idle for `expiration_ms`, and younger ones while their memory is short. Returns the
+    /// shortest expiration that it has applied.
+    pub fn expire_producers(&self, now_ms: TimestampMs, mut expiration_ms: i64) -> i64 {
+        loop {
+            for log in self.log_list(self.log_ids()) {
+                log.expire_producers(now_ms, expiration_ms);
+            }
+            let Some(shorter_ms) = self.producer_memory().next_expiration_ms(expiration_ms) else {
+                return expiration_ms;
+            };
+            expiration_ms = shorter_ms;
         }
+    }
+
+    /// Returns the count and the limit of the producers' state. Takes no lock.
+    pub fn producer_memory(&self) -> ProducerMemory {
+        self.shared.producer_memory()
+    }
+
+    /// Returns the estimated bytes of that state.
+    pub fn producer_bytes(&self) -> u64 {
+        self.producer_memory().bytes()
+    }
+
+    /// Returns the bytes of the chunks that hold batches or are kept for reuse.
+    pub fn memory_bytes(&self) -> usize {
+        let pool = &self.shared.pool;
+        pool.live_bytes() + pool.free_chunks() * pool.chunk_bytes()
     }
 
     /// Deletes what the configurations of the logs that `decides` names no longer keep. A follower's log begins where its leader's does.

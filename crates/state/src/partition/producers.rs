@@ -13,6 +13,7 @@
 mod aborted;
 mod changed;
 mod late;
+mod memory;
 mod stored;
 mod transactions;
 mod verification;
@@ -23,6 +24,7 @@ use alloc::collections::BTreeMap;
 pub use aborted::{AbortedFile, AbortedIndex, AbortedTransaction, FILE_TRANSACTIONS};
 use changed::Changed;
 pub use late::LateBeginnings;
+pub use memory::ProducerMemory;
 use transactions::Transactions;
 pub use transactions::{Marker, OpenTransaction};
 pub use verification::Guard;
@@ -92,6 +94,9 @@ pub enum ProducerError {
     /// One that is not known goes on in the middle: to be sent again, behind what may be on its way. See [`LateBeginnings`].
     #[error("producer {producer_id} is unknown here, and starts with sequence number {found}. An earlier batch may still arrive: retry this one")]
     BeginsLate { producer_id: ProducerId, found: i32 },
+    /// The leader cannot remember another producer: to be sent again. See [`ProducerMemory`].
+    #[error("the node has no memory for the new producer {producer_id} until others expire. Retry, reuse producers, or raise `limits.memory`")]
+    NoMemory { producer_id: ProducerId },
     /// A plain write while the producer's transaction is open: INVALID_TXN_STATE.
     #[error("expected a transactional write from producer {producer_id}")]
     TransactionOpen { producer_id: ProducerId },
