@@ -6,7 +6,7 @@ use std::time::Instant;
 use chronik_log::Storage;
 use parking_lot::{Condvar, Mutex};
 
-/// Wakes the maintenance thread, which moves records from the write-ahead log to segments, takes checkpoints and applies retention.
+/// Wakes the maintenance thread, which moves records from the write-ahead log to segments and takes checkpoints.
 #[derive(Default)]
 pub struct MaintenanceWaker {
     is_woken: Mutex<bool>,

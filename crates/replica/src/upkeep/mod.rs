@@ -1,9 +1,10 @@
 //! Background maintenance: moves recent records to segments, takes checkpoints and applies retention.
 //!
-//! One thread that sleeps while nothing is to be done. A commit wakes it when the storage is under
+//! The thread `upkeep` sleeps while nothing is to be done. A commit wakes it when the storage is under
 //! pressure, or when the thread sleeps without a deadline and should know that there is work again.
 
 pub mod compact;
+mod retention;
 mod sync_timer;
 
 use std::sync::Arc;
@@ -28,11 +29,14 @@ use tracing::{info, warn};
 use crate::cleaner::{LogCleaner, Rounds};
 use crate::partition::registry::PartitionRegistry;
 use compact::Compaction;
+use retention::Retention;
 use sync_timer::SyncTimer;
 
 /// After this long without a checkpoint, what is new since the last is checkpointed, however little it is. Many
 /// changed partitions lengthen it.
 const CHECKPOINT_AGE: Duration = Duration::from_secs(10);
+/// The longest sleep of a thread that has nothing to do.
+const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
 /// So many deleted partitions with files to be removed are worth a line in the log.
 const LEAVING_TOLD: usize = 1_000;
 /// How long upkeep rests after the disk refused something.
@@ -81,12 +85,14 @@ impl LogMaintenance {
         LogMaintenance { config, settings, dynamic, storage, commit, shutdown, metrics, maintenance, metadata, partitions, cleaner, wal_compactions: Mutex::default() }
     }
 
-    /// Starts the threads `upkeep` and `sync-timer`, which end when the node stops. A panic stops the node: the write-ahead log would fill up, and
+    /// Starts the threads `upkeep`, `retention` and `sync-timer`, which end when the node stops. A panic stops the node: the write-ahead log would fill up, and
     /// producers would wait for ever.
     pub fn spawn(self: &Arc<Self>) -> std::io::Result<std::thread::JoinHandle<()>> {
         let (upkeep, timer) = (Arc::clone(self), SyncTimer::spawn(self)?);
+        let retention = Retention::spawn(self)?;
         let work = move || {
-            as_class(IoClass::SegmentWrite, || run(&upkeep));
+            as_class(IoClass::SegmentWrite, || run(&upkeep, &retention));
+            retention.join();
             // Only now: the last checkpoint may have been a long one.
             drop(timer);
         };
@@ -108,9 +114,9 @@ impl LogMaintenance {
     }
 }
 
-fn run(upkeep: &LogMaintenance) {
+fn run(upkeep: &LogMaintenance, retention: &Retention) {
     let mut cleaner = Rounds::default();
-    let mut schedule = Schedule::new(upkeep);
+    let mut schedule = Schedule::new();
     while !upkeep.shutdown.is_stopping() {
         let pressure = upkeep.storage.pressure();
         upkeep.maintenance.sync_timer.wake_if_needed(&upkeep.storage);
@@ -126,13 +132,14 @@ fn run(upkeep: &LogMaintenance) {
             }
         }
         schedule.work(upkeep);
+        if upkeep.storage.producer_memory().is_short() {
+            retention.wake();
+        }
     }
 }
 
 /// When what is due next.
 struct Schedule {
-    retention: Instant,
-    producers: Instant,
     /// The age of the next checkpoint counts from here.
     checkpointed: Instant,
     /// The next step of work that has time.
@@ -145,11 +152,9 @@ struct Schedule {
 }
 
 impl Schedule {
-    fn new(upkeep: &LogMaintenance) -> Self {
+    fn new() -> Self {
         let now = Instant::now();
         Schedule {
-            retention: now + upkeep.settings.retention_check_interval,
-            producers: now + upkeep.settings.producer_id_expiration_check_interval,
             checkpointed: now,
             step: None,
             retry: None,
@@ -159,7 +164,7 @@ impl Schedule {
     }
 
     fn next(&mut self, dirty: bool, checkpoint_age: Duration) -> Instant {
-        let mut next = self.retention.min(self.producers);
+        let mut next = Instant::now() + IDLE_SLEEP;
         if self.step.is_some() || self.retry.is_some() {
             // On the way to one, maybe, or it has to wait for space.
         } else if dirty {
@@ -177,20 +182,6 @@ impl Schedule {
         let waiting = std::mem::take(&mut *upkeep.wal_compactions.lock());
         if !waiting.is_empty() {
             self.compact(upkeep, now, waiting);
-        }
-        if now >= self.retention {
-            self.retention = now + upkeep.settings.retention_check_interval;
-            // Compaction waits for a rebuild too, also where no consumer starts one.
-            let partitions = upkeep.partitions.ids().into_iter().filter_map(|id| upkeep.partitions.partition(id));
-            partitions.for_each(|partition| _ = partition.rebuilds_transactions());
-            let deleted = upkeep.apply_retention(now_ms());
-            if let Err(error) = deleted {
-                warn!("retention: {error}");
-            }
-        }
-        if now >= self.producers {
-            self.producers = now + upkeep.settings.producer_id_expiration_check_interval;
-            upkeep.storage.expire_producers(now_ms(), upkeep.dynamic.load().producer_id_expiration_ms);
         }
         upkeep.metadata.snapshot_if_due(&upkeep.metrics.snapshots);
         upkeep.commit.announce_room();
@@ -322,11 +313,9 @@ mod tests {
     #[test]
     fn a_full_disk_is_left_alone_until_it_is_looked_at_again() {
         let now = Instant::now();
-        let (later, retry) = (now + Duration::from_secs(60), now + RETRY_PAUSE);
+        let retry = now + RETRY_PAUSE;
         // The checkpoint that failed is still due.
         let mut schedule = Schedule {
-            retention: later,
-            producers: later,
             checkpointed: now,
             step: None,
             retry: Some(retry),
