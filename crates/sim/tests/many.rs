@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use chronik_log::disk::{Disk, OpenMode};
 use chronik_log::records::BatchBuilder;
-use chronik_log::{Append, LogConfig, ReadError, ReadRequest, Storage, StorageOptions, SyncClass, UpkeepError};
+use chronik_log::{
+    Append, AppendError, Appended, LogConfig, ReadError, ReadRequest, Storage, StorageOptions, SyncClass, UpkeepError,
+};
 use chronik_sim::disk::{Faults, SimDisk, Stop};
 use chronik_sim::random::Random;
 use chronik_state::ids::{LogId, TopicId};
+use chronik_state::partition::producers::{DEFAULT_EXPIRATION_MS, ProducerError, ProducerMemory};
 
 fn id(topic: u8, partition: i32) -> LogId {
     LogId { topic: TopicId([topic; 16]), partition }
@@ -122,4 +125,121 @@ fn few_file_descriptors_suffice_for_many_logs_and_a_lack_of_them_passes() {
     taken.clear();
     storage.upkeep(40, true).unwrap();
     assert!(all().all(|id| read(&storage, id).is_ok()));
+}
+
+/// A storage whose checkpoints grow from four logs on.
+fn open_small(disk: &SimDisk) -> Arc<Storage> {
+    let options = StorageOptions {
+        wal_file_bytes: 128 << 10,
+        wal_reserve_bytes: 0,
+        checkpoint_distance_bytes: 128 << 10,
+        checkpoint_logs: 4,
+        disk_reserve_bytes: 0,
+        chunk_bytes: 128 << 10,
+        ..StorageOptions::new("/data")
+    };
+    let producer_bytes = ProducerMemory { producers: 1_000, bytes_max: 0 }.bytes() as usize;
+    Storage::open(Arc::new(disk.clone()), options.with_memory(1 << 20, producer_bytes), 1).unwrap().0
+}
+
+/// Appends about 1 KiB.
+fn produce(storage: &Storage, id: LogId, producer: Option<(i64, i32)>, now_ms: i64) -> Result<Appended, AppendError> {
+    let mut batch = BatchBuilder::new();
+    if let Some((producer_id, sequence)) = producer {
+        batch = batch.producer(producer_id, 0, sequence);
+    }
+    batch.record(1, None, Some(&[7; 900]), &[]);
+    let append = Append { leader_epoch: 1, now_ms, sync: SyncClass::Commit, privileged: false };
+    storage.create(id, LogConfig::default()).unwrap().append(batch.build().as_valid(), append)
+}
+
+#[test]
+fn ten_times_the_logs_take_a_tenth_of_the_checkpoints_if_the_disk_has_room() {
+    let checkpoints = |logs: i32, capacity| {
+        let disk = SimDisk::new(Random::new(1));
+        disk.set_faults(Faults { capacity, ..Faults::default() });
+        let (storage, mut count) = (open_small(&disk), 0);
+        for _ in 0..100 {
+            (0..40).for_each(|number| _ = produce(&storage, id(1, number % logs), None, 1).unwrap());
+            storage.commit().unwrap();
+            storage.upkeep(1, false).unwrap();
+            count += u32::from(storage.replay_bytes() == 0);
+        }
+        (2..4).for_each(|now_ms| storage.upkeep(now_ms, true).unwrap());
+        assert!(disk.list(Path::new("/data/wal")).unwrap().len() <= 4, "an idle node keeps few files");
+        count
+    };
+    assert!(checkpoints(4, None) >= 25);
+    assert_eq!(checkpoints(40, None), 3);
+    assert!(checkpoints(40, Some(7 << 20)) >= 6);
+}
+
+#[test]
+fn a_long_replay_keeps_to_its_memory_and_can_be_repeated() {
+    let mut disk = SimDisk::new(Random::new(1));
+    let storage = open_small(&disk);
+    for sequence in 0..300 {
+        (0..10).for_each(|partition| _ = produce(&storage, id(1, partition), Some((7, sequence)), 1).unwrap());
+        storage.commit().unwrap();
+    }
+    let bytes = read(&storage, id(1, 0)).unwrap();
+    drop(storage);
+    for stop in [Stop::PowerCut, Stop::Kill, Stop::PowerCut] {
+        disk = disk.restart(stop);
+        let storage = open_small(&disk);
+        assert!(storage.replay_bytes() > 2 << 20 && storage.memory_bytes() <= 1 << 20, "{}", storage.memory_bytes());
+        assert!((0..10).all(|partition| read(&storage, id(1, partition)).unwrap() == bytes));
+        assert!(produce(&storage, id(1, 3), Some((7, 299)), 1).unwrap().duplicate);
+    }
+}
+
+#[test]
+fn a_row_holds_only_the_changed_producers_once_that_is_allowed() {
+    for is_allowed in [false, true] {
+        let disk = SimDisk::new(Random::new(1));
+        let storage = open_small(&disk);
+        storage.allow_producer_changes(is_allowed);
+        let checkpoint = || {
+            storage.upkeep(1, true).unwrap();
+            disk.open(Path::new("/data/checkpoint"), OpenMode::Read).unwrap().length().unwrap()
+        };
+        (0..500).for_each(|producer_id| _ = produce(&storage, id(1, 0), Some((producer_id, 0)), 1).unwrap());
+        let before = checkpoint();
+        produce(&storage, id(1, 0), Some((7, 1)), 1).unwrap();
+        assert_eq!(checkpoint() - before <= 512, is_allowed);
+        // The changes of a checkpoint that fails belong to the next one.
+        produce(&storage, id(1, 0), Some((8, 1)), 1).unwrap();
+        produce(&storage, id(1, 1), None, 1).unwrap();
+        storage.commit().unwrap();
+        disk.set_faults(Faults { descriptors: Some(0), ..Faults::default() });
+        assert_eq!(storage.compact(1), Err(UpkeepError::NoDescriptor));
+        disk.set_faults(Faults::default());
+        checkpoint();
+        drop(storage);
+        let storage = open_small(&disk.restart(Stop::PowerCut));
+        assert_eq!((storage.replay_bytes(), storage.producer_memory().producers), (0, 500));
+        for producer in [(7, 1), (8, 1), (499, 0)] {
+            assert!(produce(&storage, id(1, 0), Some(producer), 1).unwrap().duplicate);
+        }
+    }
+}
+
+#[test]
+fn new_producers_wait_for_memory_and_only_long_idle_ones_expire_early() {
+    const MINUTE_MS: i64 = 60_000;
+    let storage = open_small(&SimDisk::new(Random::new(1)));
+    let send =
+        |producer_id, sequence, minute| produce(&storage, id(1, 0), Some((producer_id, sequence)), minute * MINUTE_MS);
+    (0..1_000).for_each(|producer_id| _ = send(producer_id, 0, producer_id / 100).unwrap());
+    storage.expire_producers(14 * MINUTE_MS, DEFAULT_EXPIRATION_MS);
+    assert!(matches!(send(1_000, 0, 14), Err(AppendError::Producer(ProducerError::NoMemory { .. }))));
+    assert!(send(0, 0, 14).unwrap().duplicate && send(999, 1, 14).is_ok());
+    assert!(produce(&storage, id(1, 0), None, 1).is_ok());
+    assert_eq!(storage.expire_producers(49 * MINUTE_MS, DEFAULT_EXPIRATION_MS), 45 * MINUTE_MS);
+    assert_eq!(storage.producer_memory().producers, 500);
+    assert!(send(1_000, 1, 49).is_err(), "it must not overtake the batch that was refused");
+    assert!(send(1_000, 0, 49).is_ok() && send(500, 0, 49).unwrap().duplicate);
+    storage.delete(id(1, 0)).unwrap();
+    storage.upkeep(1, true).unwrap();
+    assert_eq!(storage.producer_bytes(), 0);
 }
