@@ -239,6 +239,7 @@ impl Partition {
         following.follower.on_log_start(self.log.log_start_offset());
         if let Some(checked) = self.check_copy_source(following, answer) {
             self.show(&role);
+            self.wake_readers();
             return checked;
         }
         if self.keeps_committed(following, answer) {
@@ -393,7 +394,9 @@ impl Partition {
 
     /// Records that the leader no longer has go here too, in the leader's time: whether that is on the disk is of no weight.
     fn advance_log_start(&self, log_start_offset: Offset) -> Result<(), Fatal> {
-        match self.log.advance_log_start(log_start_offset) {
+        let advanced = self.log.advance_log_start(log_start_offset);
+        self.wake_readers();
+        match advanced {
             Err(AppendError::Fatal(fatal)) => Err(fatal),
             _ => Ok(()),
         }

@@ -247,6 +247,7 @@ impl Partition {
 
     /// Sends the followers the log start offset at once, after it has moved.
     pub fn on_log_start(self: &Arc<Self>) {
+        self.wake_readers();
         let Some(link) = self.link.get() else { return };
         if let Role::Leader(leader) = &mut *self.role.lock() {
             leader.on_log_start(self.log.log_start_offset());

@@ -238,7 +238,7 @@ impl Partition {
         Aftermath { wake: advanced, ready: advanced || !effects.ended.is_empty(), propose: effects.propose }
     }
 
-    /// What readers see is what the machine says.
+    /// What readers see is what the machine says. The caller must wake them: a fetch session does not look by itself.
     fn show(&self, role: &Role) {
         let high_watermark = match role {
             Role::Leader(leader) => leader.high_watermark(),

@@ -71,6 +71,7 @@ impl Partition {
         let Ok(lsn) = self.log.advance_log_start(log_start_offset) else { return Readiness::Later };
         following.follower.on_log_start(log_start_offset);
         self.show(&role);
+        self.wake_readers();
         Readiness::At(Position { store: self.store, lsn, durable: true, needs_segments: true })
     }
 }

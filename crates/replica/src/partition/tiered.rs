@@ -212,6 +212,7 @@ impl Partition {
         let result = work(following);
         following.follower.on_copied(self.log.log_start_offset(), self.log.log_end_offset());
         self.show(&role);
+        self.wake_readers();
         Some(result)
     }
 

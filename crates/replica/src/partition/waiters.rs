@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// One request that waits, on however many partitions; or one connection, for however many of its requests.
+/// One request or fetch session, on however many partitions; or one connection, for however many of its requests.
 #[derive(Default)]
 pub struct Waiter {
     wake: Notify,
@@ -68,7 +68,8 @@ impl Waiters {
     /// Takes out what was added once.
     pub fn remove(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
-        if let Some(index) = waiting.iter().position(|(other, its)| *its == number && Arc::ptr_eq(other, waiter)) {
+        // From the end, because fetch sessions stay for long and requests come and go.
+        if let Some(index) = waiting.iter().rposition(|(other, its)| *its == number && Arc::ptr_eq(other, waiter)) {
             waiting.swap_remove(index);
         }
         self.count.store(waiting.len(), Ordering::SeqCst);
