@@ -13,9 +13,11 @@
 
 mod partitions;
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::any::Any;
 use core::fmt;
 
 use crate::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
@@ -125,6 +127,9 @@ pub struct FetchOutcome {
 pub struct FetchContext {
     kind: Kind,
     partitions: SessionPartitions,
+    named: Vec<Slot>,
+    /// The caller's own state. An incremental request leaves it with the session for the next one, and it ends with the session.
+    pub attachment: Option<Box<dyn Any + Send>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,6 +143,36 @@ enum Kind {
 }
 
 impl FetchContext {
+    fn new(kind: Kind, partitions: SessionPartitions) -> Self {
+        FetchContext { kind, partitions, named: Vec::new(), attachment: None }
+    }
+
+    /// Returns the slots of the partitions that an incremental request has added, changed or forgotten.
+    pub fn named(&self) -> &[Slot] {
+        &self.named
+    }
+
+    /// Returns the number of slots, including free ones.
+    pub fn slot_count(&self) -> usize {
+        self.partitions.slot_count()
+    }
+
+    /// Returns all slots, including free ones.
+    pub fn slots(&self) -> impl Iterator<Item = Slot> + use<> {
+        (0..self.slot_count()).map(Slot::of_number)
+    }
+
+    /// Returns the partition in a slot, or none if the slot is free.
+    pub fn at(&self, slot: Slot) -> Option<(&FetchPartition, &FetchPosition)> {
+        self.partitions.at(slot)
+    }
+
+    /// Puts `slots` into the order of [`FetchContext::partitions`], each once.
+    pub fn sort(&self, slots: &mut Vec<Slot>) {
+        slots.sort_unstable_by_key(|slot| (self.partitions.rank(*slot), *slot));
+        slots.dedup();
+    }
+
     /// Every partition to be read, in order; those that gave records last stand at the end.
     pub fn partitions(&self) -> impl Iterator<Item = (Slot, &FetchPartition, &FetchPosition)> {
         self.partitions.iter()
@@ -195,6 +230,7 @@ struct Session {
     size: usize,
     /// None while a request works with it.
     partitions: Option<SessionPartitions>,
+    attachment: Option<Box<dyn Any + Send>>,
 }
 
 impl FetchSessions {
@@ -232,7 +268,7 @@ impl FetchSessions {
             FINAL_EPOCH => Kind::Sessionless,
             _ => Kind::Full { owner: request.owner, uses_topic_ids: request.uses_topic_ids },
         };
-        Ok(FetchContext { kind, partitions: request.partitions })
+        Ok(FetchContext::new(kind, request.partitions))
     }
 
     /// Brings the session back, or opens one, and answers with the session id for the response. `seed` is any random
@@ -247,6 +283,7 @@ impl FetchSessions {
                 if let Some(session) = session.filter(|session| session.epoch == epoch && session.partitions.is_none())
                 {
                     session.partitions = Some(context.partitions);
+                    session.attachment = context.attachment;
                 }
                 session_id
             }
@@ -298,21 +335,22 @@ impl FetchSessions {
         // What it asks for, should it forget all the rest.
         let asked =
             if request.forgotten.is_empty() { SessionPartitions::default() } else { request.partitions.clone() };
-        partitions.update(&request.partitions, &request.forgotten);
+        let named = partitions.update(&request.partitions, &request.forgotten);
         let others = self.partition_count - session.size;
         if partitions.len() == 0 {
             // As Kafka has it: the session ends, and what the request names is answered, also where it is forgotten.
             self.remove(session_id);
-            return Ok(FetchContext { kind: Kind::Sessionless, partitions: asked });
+            return Ok(FetchContext::new(Kind::Sessionless, asked));
         }
         if others + partitions.len() > PARTITIONS_MAX {
             self.remove(session_id);
-            return Ok(FetchContext { kind: Kind::Sessionless, partitions });
+            return Ok(FetchContext::new(Kind::Sessionless, partitions));
         }
         session.epoch = next_epoch(epoch);
         let kind = Kind::Incremental { session_id, epoch: session.epoch };
+        let attachment = session.attachment.take();
         self.touch(session_id, partitions.len(), now_ms);
-        Ok(FetchContext { kind, partitions })
+        Ok(FetchContext { kind, partitions, named, attachment })
     }
 
     fn open(
@@ -339,6 +377,7 @@ impl FetchSessions {
             epoch: next_epoch(INITIAL_EPOCH),
             size: 0,
             partitions: Some(partitions),
+            attachment: None,
         };
         self.sessions.insert(session_id, session);
         self.touch(session_id, size, now_ms);

@@ -11,6 +11,18 @@ use crate::ids::Offset;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Slot(u32);
 
+impl Slot {
+    /// Returns the slot with this [`Slot::number`].
+    pub fn of_number(number: usize) -> Self {
+        Slot(number as u32)
+    }
+
+    /// Returns its number. The slots of a session count from 0, and a free one is used again.
+    pub fn number(self) -> usize {
+        self.0 as usize
+    }
+}
+
 const NOWHERE: u32 = u32::MAX;
 
 /// Nothing has been told yet, or an error has: whatever comes is news.
@@ -23,6 +35,7 @@ pub struct SessionPartitions {
     free: Vec<u32>,
     by_key: BTreeMap<FetchPartition, u32>,
     ends: Ends,
+    last_rank: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +50,8 @@ struct Entry {
     position: FetchPosition,
     told_high_watermark: Offset,
     told_log_start_offset: Offset,
+    /// Grows along the list. None in a free slot.
+    rank: Option<u64>,
     before: u32,
     after: u32,
 }
@@ -50,11 +65,28 @@ impl SessionPartitions {
         }
     }
 
-    pub(super) fn update(&mut self, requested: &SessionPartitions, forgotten: &[FetchPartition]) {
+    /// Returns the slots of the requested and of the forgotten partitions.
+    pub(super) fn update(&mut self, requested: &SessionPartitions, forgotten: &[FetchPartition]) -> Vec<Slot> {
         requested.iter().for_each(|(_, key, position)| self.put(key.clone(), *position));
+        let keys = requested.by_key.keys().chain(forgotten);
+        let named = keys.filter_map(|key| self.by_key.get(key).copied().map(Slot)).collect();
         for key in forgotten {
             self.remove(key);
         }
+        named
+    }
+
+    pub(super) fn slot_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) fn at(&self, slot: Slot) -> Option<(&FetchPartition, &FetchPosition)> {
+        let entry = self.entries.get(slot.number())?;
+        entry.rank.map(|_| (&entry.key, &entry.position))
+    }
+
+    pub(super) fn rank(&self, slot: Slot) -> Option<u64> {
+        self.entries.get(slot.number())?.rank
     }
 
     pub(super) fn len(&self) -> usize {
@@ -94,6 +126,7 @@ impl SessionPartitions {
             position,
             told_high_watermark: UNTOLD,
             told_log_start_offset: UNTOLD,
+            rank: None,
             before: NOWHERE,
             after: NOWHERE,
         };
@@ -114,6 +147,7 @@ impl SessionPartitions {
     fn remove(&mut self, key: &FetchPartition) {
         if let Some(index) = self.by_key.remove(key) {
             self.unlink(index);
+            self.entries[index as usize].rank = None;
             self.free.push(index);
         }
     }
@@ -122,6 +156,8 @@ impl SessionPartitions {
         let last = core::mem::replace(&mut self.ends.last, index);
         let entry = &mut self.entries[index as usize];
         (entry.before, entry.after) = (last, NOWHERE);
+        self.last_rank += 1;
+        entry.rank = Some(self.last_rank);
         self.set_after(last, index);
     }
 
