@@ -157,7 +157,7 @@ impl ReadableTopic {
 
 impl Search {
     /// Creates the part. It starts no thread and opens no file.
-    pub fn new(handles: SearchHandles) -> Self {
+    pub fn new(handles: SearchHandles, memory_bytes_max: usize) -> Self {
         let SearchHandles { node_id, storage, shutdown, metadata, cluster_client, partitions, following, policy } =
             handles;
         let index = Arc::new(Index::default());
@@ -169,7 +169,7 @@ impl Search {
             partitions: Arc::clone(&partitions),
             policy,
             index: Arc::clone(&index),
-            pool: Pool::new(),
+            pool: Pool::new(memory_bytes_max),
         };
         let indexer = Indexer { node_id, storage, shutdown, metadata, partitions, index, thread: Default::default() };
         Search { node_id, cluster_client, local, indexer: Arc::new(indexer), metrics: SearchMetrics::default() }
@@ -194,6 +194,11 @@ impl Search {
     pub fn join(&self) {
         self.indexer.join();
         self.local.pool.stop();
+    }
+
+    /// Returns the memory that is set aside for the running searches.
+    pub fn memory_bytes(&self) -> usize {
+        self.local.pool.memory_bytes()
     }
 
     /// Returns the counters for the metrics.

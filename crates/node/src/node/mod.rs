@@ -92,7 +92,7 @@ impl Node {
         let replica = ReplicaLayer::new(&runtime, &controller, prepared.replication);
         let coordinator = CoordinatorLayer::new(&runtime, &controller, &replica);
         let kafka = KafkaLayer::new(&runtime, &controller, prepared.client_listeners, prepared.credentials);
-        let search = Arc::new(Search::new(SearchHandles {
+        let handles = SearchHandles {
             node_id: runtime.config.node_id,
             storage: Arc::clone(&runtime.storage),
             shutdown: Arc::clone(&runtime.shutdown),
@@ -101,7 +101,8 @@ impl Node {
             partitions: Arc::clone(&replica.partitions),
             following: runtime.config.follows().then(|| Arc::clone(&replica.replication)),
             policy: SearchPolicy { authorizer: Arc::clone(&kafka.authorizer), quotas: Arc::clone(&kafka.quotas) },
-        }));
+        };
+        let search = Arc::new(Search::new(handles, runtime.config.memory.shares().search_bytes));
         let schemas = SchemaStore::new(SchemaStoreHandles {
             config: Arc::clone(&runtime.config),
             shutdown: Arc::clone(&runtime.shutdown),
