@@ -195,7 +195,7 @@ fn someone_else_is_served(server: &Server) {
 
 #[test]
 fn answers_that_nobody_takes_hold_no_more_memory_than_they_may() {
-    let workplace = Workplace::with_file("[limits]\nrequest_memory = \"16MiB\"\nmax_connections = 31\n");
+    let workplace = Workplace::with_file("[limits]\nmemory = \"128MiB\"\nmax_connections = 31\n");
     let server = Server::start(&workplace, &["-c", "chronik.toml"], &[]);
     make_topic(&server);
     let mut producer = connect(&server);
@@ -207,7 +207,7 @@ fn answers_that_nobody_takes_hold_no_more_memory_than_they_may() {
     }
     let mut readers: Vec<TcpStream> = (0..30).map(|_| connect(&server)).collect();
     for reader in &mut readers {
-        reader.write_all(&fetch(1, 0, 0)).expect("it takes requests");
+        reader.write_all(&fetch(1, 0, 0).repeat(20)).expect("it takes requests");
     }
     // One of them was closed.
     someone_else_is_served(&server);
@@ -308,11 +308,12 @@ fn halves_of_requests_take_no_more_memory_than_they_may() {
     let workplace = Workplace::with_file("[limits]\nrequest_memory = \"16MiB\"\n");
     let server = Server::start(&workplace, &["-c", "chronik.toml"], &[]);
     const CONNECTIONS: usize = 50;
-    const ROOM: usize = 32;
-    let half = [&produce(1, -1, &vec![0; 600_000])[..400_000]].concat();
+    // Half of the memory is for whole requests.
+    const ROOM: usize = (8 << 20) / 600_000;
+    let half = [&produce(1, -1, &vec![0; 600_000])[..550_000]].concat();
     let mut streams: Vec<TcpStream> = (0..CONNECTIONS).map(|_| connect(&server)).collect();
     streams.iter_mut().for_each(|stream| stream.write_all(&half).expect("it takes bytes"));
-    // Each holds half a mebibyte; those for which there is no room are closed, and only those.
+    // Each reserves its whole length. Stalled holders are closed until no connection waits, and no longer.
     let deadline = Instant::now() + LONG;
     streams.iter_mut().for_each(|stream| stream.set_read_timeout(Some(Duration::from_millis(10))).expect("a timeout"));
     while streams.len() > ROOM {
@@ -341,12 +342,11 @@ fn requests_that_swell_take_their_turns() {
     let senders: Vec<_> = (0..40)
         .map(|_| {
             let (mut stream, request) = (connect(&server), request.clone());
-            // One for which there is no memory in time is closed: that is an answer too.
             std::thread::spawn(move || stream.write_all(&request).and_then(|()| stream.read(&mut [0; 1])))
         })
         .collect();
     let served = senders.into_iter().filter_map(|sender| sender.join().expect("it does not panic").ok());
-    assert!(served.filter(|count| *count > 0).count() > 0, "some are served");
+    assert_eq!(served.filter(|count| *count > 0).count(), 40, "all are served");
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.process.id())).expect("it runs");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("the peak of its memory");
     let peak_kib: u64 = peak.trim().trim_end_matches(" kB").trim().parse().expect("a number");

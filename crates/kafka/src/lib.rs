@@ -5,6 +5,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
+//! - `memory`
 //! - `audit`, `context`, `errors`, `fetch_sessions`, `links`, `log_limiter`, `loggers`, `reply`, `sockets`
 //! - `authorizer`, `listeners`, `protections`
 //! - `authentication`, `quota`
@@ -25,6 +26,7 @@ pub mod links;
 pub mod listeners;
 pub mod log_limiter;
 pub mod loggers;
+pub mod memory;
 pub mod net;
 pub mod protections;
 pub mod quota;

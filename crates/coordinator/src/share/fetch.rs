@@ -56,11 +56,14 @@ impl<'a> Fetch<'a> {
 
     /// Returns when records are locked, a leader has changed, or `deadline` has passed. Before the deadline, records are
     /// locked only if `bytes_min` are available. A share partition that cannot be loaded yet counts as empty.
+    ///
+    /// `reserve` waits until the response may have so many bytes of records. Each call replaces the one before.
     pub async fn run(
         mut self,
         bytes_min: usize,
         deadline: Instant,
         disconnected: impl Future<Output = ()>,
+        reserve: impl AsyncFn(usize),
     ) -> Deliveries {
         let mut stopping = self.session.manager.shutdown.stopping();
         let mut abandoned = pin!(async {
@@ -78,13 +81,17 @@ impl<'a> Fetch<'a> {
             };
             let is_due = Instant::now() >= deadline || self.has_urgent_error() || !self.session.is_open();
             if bytes_min <= 1 {
+                reserve(self.expected_bytes(&changed)).await;
                 self.acquire(changed).await;
             } else if is_due || self.available_bytes(&changed, bytes_min).await >= bytes_min {
-                self.acquire(self.watched.keys().copied().collect()).await;
+                let all: Vec<usize> = self.watched.keys().copied().collect();
+                reserve(self.expected_bytes(&all)).await;
+                self.acquire(all).await;
             }
             if is_due || !self.budget.is_unused {
                 break;
             }
+            reserve(0).await;
             let wake = if unloaded.is_empty() { deadline } else { deadline.min(Instant::now() + RETRY_PAUSE) };
             tokio::select! {
                 () = &mut abandoned => break,
@@ -158,6 +165,12 @@ impl<'a> Fetch<'a> {
             self.turns.step().await;
         }
         self.watched.values().map(|(_, bytes)| bytes).sum()
+    }
+
+    fn expected_bytes(&self, numbers: &[usize]) -> usize {
+        let shares = numbers.iter().filter_map(|number| self.watched.get(number));
+        let backlogs = shares.map(|(led, _)| Reader { session: self.session, led }.estimated_bytes());
+        backlogs.fold(0, usize::saturating_add).min(self.budget.bytes)
     }
 
     async fn acquire(&mut self, numbers: Vec<usize>) {

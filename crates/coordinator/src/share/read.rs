@@ -62,6 +62,12 @@ impl Reader<'_> {
         }
     }
 
+    /// Estimates the same without a read.
+    pub(super) fn estimated_bytes(&self) -> usize {
+        let wanted = self.wanted(&Acquisition::new(self.session.id.holder, 1, true));
+        wanted.map_or(0, |wanted| self.led.partition.log.estimated_bytes_from(wanted.start))
+    }
+
     /// Locks the available records that fit into `budget`.
     pub(super) async fn acquire(&self, budget: &mut Budget, turns: &mut Turns) -> Result<Delivery, CoordinatorError> {
         let mut acquisition = Acquisition::new(self.session.id.holder, budget.records, budget.is_strict);

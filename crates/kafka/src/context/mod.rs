@@ -15,6 +15,7 @@ use chronik_state::access::Principal;
 use chronik_state::access::acl::AclSettings;
 use tokio::sync::Notify;
 
+use crate::memory::ConnectionMemory;
 use grant::LastGrant;
 use sasl::Sasl;
 use throttle::Throttle;
@@ -40,6 +41,8 @@ pub struct ConnectionContext {
     pub(crate) software: Box<str>,
     gone: Rc<DisconnectSignal>,
     pub(crate) throttle: Rc<Throttle>,
+    /// None without a socket.
+    pub(crate) memory: Option<Rc<ConnectionMemory>>,
     /// Of the request that was served last: a part of it was refused.
     failed: Cell<bool>,
     /// The share sessions that end with this connection.
@@ -77,6 +80,7 @@ impl ConnectionContext {
             software: Box::default(),
             gone: Rc::default(),
             throttle: Rc::default(),
+            memory: None,
             failed: Cell::new(false),
             share_sessions: Vec::new(),
         }

@@ -1,8 +1,8 @@
 //! The receive buffer of one connection, and the framing of its bytes.
 //!
 //! An idle connection holds no buffer: one is taken from its reactor's [`BufferPool`] when bytes are
-//! there and goes back when all of them were used. A buffer grows with bytes that really came, never
-//! with a length that a peer announced.
+//! there and goes back when all of them were used. A request that does not fit gets a buffer of its own
+//! length, which the connection reserves first.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -91,12 +91,6 @@ impl ReadBuffer {
         self.end - self.start
     }
 
-    /// A buffer with the same bytes and room for no more.
-    fn shrunk(&self) -> Self {
-        let bytes = self.bytes[self.start..self.end].to_vec();
-        ReadBuffer { start: 0, end: bytes.len(), bytes, lent: None }
-    }
-
     /// Looks at the front: `length_max` is the largest body that is taken (socket.request.max.bytes).
     pub(crate) fn front(&self, length_max: usize) -> Front {
         let waiting = &self.bytes[self.start..self.end];
@@ -160,22 +154,6 @@ impl ReadBuffer {
         &mut self.bytes[self.end..]
     }
 
-    /// True if the next read needs [`ReadBuffer::grow_to`] first.
-    pub(crate) fn is_full(&self) -> bool {
-        self.start == 0 && self.end == self.bytes.len()
-    }
-
-    /// What it should grow to next: twice as much, but no more than the frame at the front needs.
-    pub(crate) fn grown_capacity(&self, frame_bytes: Option<usize>) -> usize {
-        let doubled = self.bytes.len() * 2;
-        frame_bytes.map_or(doubled, |frame| doubled.min(frame.max(self.bytes.len() + 1)))
-    }
-
-    /// Grows it to `capacity` bytes.
-    pub(crate) fn grow_to(&mut self, capacity: usize) {
-        self.bytes.resize(capacity, 0);
-    }
-
     /// Says that a read put `count` bytes into [`ReadBuffer::spare`].
     pub(crate) fn filled(&mut self, count: usize) {
         self.end += count;
@@ -202,25 +180,24 @@ impl BufferPool {
     pub(crate) fn shrink(&self, buffer: &mut ReadBuffer) {
         let many = self.lent.get() > LENT_FREELY;
         if many && buffer.capacity() >= BUFFER_BYTES && buffer.waiting_bytes() <= SHRUNK_BYTES {
-            let small = buffer.shrunk();
-            let mut large = std::mem::replace(buffer, small);
-            large.clear();
-            self.give_back(large);
+            self.resize(buffer, buffer.waiting_bytes());
         }
     }
 
-    /// Makes `buffer` ready for large reads, should it have been shrunk.
-    pub(crate) fn unshrink(&self, buffer: &mut ReadBuffer) {
-        if buffer.capacity() < BUFFER_BYTES {
-            let mut large = self.take();
-            let waiting = buffer.waiting_bytes();
-            large.spare()[..waiting].copy_from_slice(&buffer.bytes[buffer.start..buffer.end]);
-            large.filled(waiting);
-            *buffer = large;
+    /// Moves the bytes of `buffer` into one of `capacity`, which must hold them.
+    pub(crate) fn resize(&self, buffer: &mut ReadBuffer, capacity: usize) {
+        if buffer.capacity() == capacity {
+            return;
         }
+        let resized = if capacity == BUFFER_BYTES { self.take() } else { ReadBuffer::with_capacity(capacity) };
+        let mut former = std::mem::replace(buffer, resized);
+        buffer.end = former.waiting_bytes();
+        buffer.bytes[..buffer.end].copy_from_slice(&former.bytes[former.start..former.end]);
+        former.clear();
+        self.give_back(former);
     }
 
-    /// Takes back an empty buffer. One that had grown goes to the allocator.
+    /// Takes back an empty buffer. One of another size goes to the allocator.
     pub(crate) fn give_back(&self, mut buffer: ReadBuffer) {
         debug_assert!(buffer.is_empty());
         buffer.lent = None;
@@ -282,7 +259,7 @@ mod tests {
         buffer.consume(1);
         pool.shrink(&mut buffer);
         assert_eq!((buffer.capacity(), pool.free.borrow().len()), (4, 1));
-        pool.unshrink(&mut buffer);
+        pool.resize(&mut buffer, BUFFER_BYTES);
         assert_eq!((buffer.capacity(), pool.free.borrow().len()), (BUFFER_BYTES, 0));
         buffer.spare()[..2].copy_from_slice(&[7, 8]);
         buffer.filled(2);
@@ -324,18 +301,12 @@ mod tests {
     }
 
     #[test]
-    fn grows_by_what_came_and_never_past_the_frame() {
-        let mut buffer = ReadBuffer::with_capacity(BUFFER_BYTES);
-        let frame_bytes = 5 * BUFFER_BYTES;
-        buffer.spare()[..4].copy_from_slice(&(frame_bytes as i32 - 4).to_be_bytes());
-        buffer.filled(BUFFER_BYTES);
-        assert!(buffer.is_full());
-        for expected in [2, 4, 5] {
-            buffer.grow_to(buffer.grown_capacity(Some(frame_bytes)));
-            assert_eq!(buffer.capacity(), expected * BUFFER_BYTES);
-            let spare = buffer.spare().len();
-            buffer.filled(spare);
-        }
-        assert_eq!(buffer.front(frame_bytes), Front::Frame(frame_bytes - 4));
+    fn a_buffer_of_the_length_of_a_frame_takes_nothing_behind_it() {
+        let mut buffer = buffer_of(&[0, 0, 0, 1, 9, 0, 0, 0, 20, 7]);
+        buffer.consume(1);
+        BufferPool::default().resize(&mut buffer, 24);
+        assert_eq!(buffer.spare().len(), 19);
+        buffer.filled(19);
+        assert_eq!((buffer.front(100), buffer.frame(20)[0]), (Front::Frame(20), 7));
     }
 }

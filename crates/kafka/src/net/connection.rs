@@ -32,7 +32,6 @@ use super::buffer::{BUFFER_BYTES, BufferPool, Front, ReadBuffer};
 use super::end_of_stream::end_of_stream;
 use super::examiner;
 use super::login::Login;
-use super::memory::Share;
 use super::output::{Output, WriteEnd};
 use super::processor::{AcceptedConnection, Processor};
 use super::server::SocketServer;
@@ -44,6 +43,7 @@ use crate::context::ConnectionContext;
 use crate::dispatch::{self, Dispatcher};
 use crate::errors::BadRequest;
 use crate::log_limiter::Event;
+use crate::memory::{ConnectionMemory, SMALL_REQUEST_BYTES};
 use crate::net::advertised_check::ConnectionUse;
 use crate::quota::connections::AddressPermit;
 use crate::reply::{Reply, Run};
@@ -60,18 +60,14 @@ const TURN: Duration = Duration::from_millis(1);
 const STREAMING_BYTES: usize = 32 << 10;
 /// What one connection reads at most before it looks for answers that may leave. It may go on after that: see `give_way`.
 const TURN_BYTES: usize = 512 << 10;
-/// How long a large request may wait for memory before its connection is closed.
-const MEMORY_WAIT: Duration = Duration::from_secs(5);
-/// What a byte of a request may become in memory: strings of no length cost one or two. Measured, with room to spare.
-const DECODED_BYTES_PER_BYTE: usize = 32;
-/// Smaller requests are not counted while they are served.
-const COUNTED_BYTES_MIN: usize = 1024;
-/// How long a peer may stand still in the middle of a request or an answer while others find no memory.
-const STANDSTILL_MAX: Duration = Duration::from_secs(2);
-/// How often it looks, while it waits.
-const MEMORY_POLL: Duration = Duration::from_millis(50);
-/// How long answers may wait for their peer in memory that belongs to the log, and uncounted.
-const OUTPUT_PATIENCE: Duration = Duration::from_secs(5);
+/// How long a client may pause within a request while other connections wait for its memory.
+const REQUEST_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The same within a response. A consumer may not read its socket between two polls.
+const RESPONSE_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The same for a whole request or response: the default of `request.timeout.ms`, after which its client gives up.
+const TRANSFER_MAX: Duration = Duration::from_secs(30);
+/// How long a response may wait for its client in the log's memory, where a few bytes keep a whole chunk.
+const OUTPUT_PATIENCE: Duration = Duration::from_millis(250);
 /// Ranges of files were in the page cache when their response was built. After this time they are checked again.
 const CACHED_FOR: Duration = Duration::from_millis(100);
 /// How long a peer may take over its answers once the node stops, and over its end once it is sent away.
@@ -104,12 +100,10 @@ pub(crate) enum Closed {
     /// The exchange has reported the cause.
     #[error("the SASL login failed")]
     LoginRefused,
-    #[error("the memory for requests is exhausted, and none became free within {MEMORY_WAIT:?}")]
-    NoMemory,
-    #[error("the client stalled for {STANDSTILL_MAX:?} within a request or response, and other requests need the memory")]
-    Standstill,
-    #[error("the client did not read its responses for {OUTPUT_PATIENCE:?}, and there is no memory to buffer more")]
-    NoMemoryForAnswers,
+    #[error("the client stalled within a request, and other requests wait for its memory")]
+    StalledRequest,
+    #[error("the client does not read its response, and other connections wait for its memory")]
+    StalledResponse,
     #[error("{0}")]
     BadRequest(#[from] BadRequest),
     #[error("{0}")]
@@ -119,7 +113,7 @@ pub(crate) enum Closed {
 impl Closed {
     /// True if it is a request that ends the connection, and its peer may still listen.
     fn leaves_answers(&self) -> bool {
-        matches!(self, Closed::FrameLength { .. } | Closed::NoMemory | Closed::BadRequest(_) | Closed::Session(_))
+        matches!(self, Closed::FrameLength { .. } | Closed::BadRequest(_) | Closed::Session(_))
     }
 }
 
@@ -161,12 +155,10 @@ struct Connection<'a> {
     is_local: bool,
     usage: ConnectionUse<'a>,
     buffer: Option<ReadBuffer>,
-    share: Share<'a>,
+    memory: Rc<ConnectionMemory>,
+    /// When the request at the front got its memory.
+    frame_reserved_at: Instant,
     output: Output,
-    /// What the request that is being served may hold.
-    serving_share: Share<'a>,
-    /// What the output holds, once it has waited for long.
-    output_share: Share<'a>,
     /// Encoded answers of parked produce requests.
     parked_bytes: BytesMut,
     parked: VecDeque<Parked>,
@@ -232,6 +224,8 @@ impl<'a> Connection<'a> {
         if is_local {
             server.local.restore_mute(&context);
         }
+        let memory = Rc::new(ConnectionMemory::new(&server.memory));
+        context.memory = Some(Rc::clone(&memory));
         Ok(Connection {
             context,
             is_local,
@@ -241,10 +235,9 @@ impl<'a> Connection<'a> {
             stream,
             tls: None,
             buffer: None,
-            share: Share::none(&server.request_memory),
+            memory,
+            frame_reserved_at: Instant::now(),
             output: Output::default(),
-            serving_share: Share::none(&server.request_memory),
-            output_share: Share::none(&server.request_memory),
             parked_bytes: BytesMut::new(),
             parked: VecDeque::new(),
             partial: None,
@@ -314,7 +307,7 @@ impl<'a> Connection<'a> {
             return;
         }
         // So little need not be counted, though all connections may end at once.
-        let mut unheard = vec![0; COUNTED_BYTES_MIN];
+        let mut unheard = vec![0; 1024];
         let until_ended = async { while self.stream.read(&mut unheard).await.is_ok_and(|count| count > 0) {} };
         // He may take no notice.
         let _ = tokio::time::timeout(STOP_PATIENCE, until_ended).await;
@@ -354,7 +347,7 @@ impl<'a> Connection<'a> {
             if self.is_streaming() && self.read_again(frame_bytes).await? {
                 continue;
             }
-            self.settle().await?;
+            self.settle();
             self.give_way().await;
             if self.wait().await? == Woken::Readable {
                 self.read(frame_bytes).await?;
@@ -381,7 +374,7 @@ impl<'a> Connection<'a> {
         if self.buffer.as_ref().is_some_and(ReadBuffer::is_empty) {
             let buffer = self.buffer.take().expect("just seen");
             self.buffers.give_back(buffer);
-            self.share.try_resize(0);
+            self.memory.read_ahead.release();
         }
     }
 
@@ -409,6 +402,7 @@ impl<'a> Connection<'a> {
             }
             let body = Bytes::copy_from_slice(frame);
             buffer.consume(length);
+            self.give_back_if_empty();
             let (api_key, taken) = (api_key(&body), self.now);
             api_key.into_iter().for_each(|api_key| self.usage.on_request(api_key));
             let charged = self.server.quotas.header_to_charge(&body);
@@ -419,8 +413,7 @@ impl<'a> Connection<'a> {
             self.now = Instant::now();
             self.count(api_key, outcome(&self.context, &reply), taken);
             self.push_reply(reply?);
-            // It may take long over its answer.
-            self.give_back_if_empty();
+            self.memory.on_served(self.output.memory_bytes());
             // A client that pipelines must take its answers: nothing piles up here.
             self.flush().await?;
             if self.context.sasl.as_ref().is_some_and(|sasl| sasl.session.has_failed()) {
@@ -468,6 +461,8 @@ impl<'a> Connection<'a> {
             }
         }
         buffer.consume(length);
+        self.give_back_if_empty();
+        self.memory.frame.release();
         Ok(Step::Served)
     }
 
@@ -502,34 +497,34 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Serves a request; one that waits is told when the peer has gone.
+    /// Serves a request once there is memory for it. One that waits is told when the peer has gone.
     async fn serve(&mut self, body: Bytes) -> Result<Reply, Closed> {
-        let reply = self.serve_counted(body).await;
-        self.serving_share.try_resize(0);
-        reply
-    }
-
-    async fn serve_counted(&mut self, body: Bytes) -> Result<Reply, Closed> {
-        if let Some(capacity) = self.buffer.as_ref().filter(|buffer| !buffer.is_empty()).map(ReadBuffer::capacity) {
-            // What was sent behind the request waits as long as it does.
-            self.take_memory(capacity).await?;
-        }
-        self.take_memory_to_serve(&body).await?;
         let gone = self.context.disconnect_signal();
-        let mut serving = pin!(dispatch::serve(self.dispatcher, &mut self.context, body));
+        let (memory, dispatcher, context) = (&*self.memory, self.dispatcher, &mut self.context);
+        let mut serving = pin!(async move {
+            if let Some(api) = api_key(&body) {
+                memory.admit(api, body.len()).await;
+            }
+            dispatch::serve(dispatcher, context, body).await
+        });
         if let Poll::Ready(reply) = std::future::poll_fn(|context| Poll::Ready(serving.as_mut().poll(context))).await {
             return Ok(reply?);
         }
-        if let Some(buffer) = &mut self.buffer {
-            self.buffers.shrink(buffer);
-            self.share.try_resize(buffer.capacity());
+        shrink(&mut self.buffer, self.buffers, memory);
+        let stopping = &mut self.stopping;
+        let mut stops_without_memory = pin!(async {
+            let _ = stopping.wait_for(|stopping| *stopping).await;
+            // It needs no waker: only `serving` begins a wait, and this is polled right after it.
+            std::future::poll_fn(|_| if memory.is_waiting() { Poll::Ready(()) } else { Poll::Pending }).await;
+        });
+        loop {
+            tokio::select! {
+                biased;
+                reply = &mut serving => return Ok(reply?),
+                () = &mut stops_without_memory => return Err(Closed::NodeStops),
+                () = end_of_stream(&self.stream), if !gone.is_set() => gone.set(),
+            }
         }
-        tokio::select! {
-            biased;
-            reply = &mut serving => return Ok(reply?),
-            () = end_of_stream(&self.stream) => gone.set(),
-        }
-        Ok(serving.await?)
     }
 
     fn push_reply(&mut self, reply: Reply) {
@@ -608,7 +603,7 @@ impl<'a> Connection<'a> {
 
     async fn wait_for_room(&mut self, bytes: usize, store: StoreIndex) -> Result<(), Closed> {
         self.wait_for_release().await?;
-        self.settle().await?;
+        self.settle();
         let store = Arc::clone(self.dispatcher.thread().store(store));
         tokio::select! {
             () = store.wait_for_room(bytes) => Ok(()),
@@ -619,7 +614,7 @@ impl<'a> Connection<'a> {
     /// Sends the responses to earlier requests, then reads nothing until the throttle time has passed.
     async fn wait_while_muted(&mut self) -> Result<(), Closed> {
         self.wait_for_release().await?;
-        self.settle().await?;
+        self.settle();
         let (stream, gone) = (&self.stream, self.context.disconnect_signal());
         // The requests of a client that has gone are still served afterwards: they may carry records.
         let watching = async {
@@ -632,7 +627,7 @@ impl<'a> Connection<'a> {
             () = self.server.quotas.unmuted(&self.context.throttle) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
             () = tokio::time::sleep(self.idle_max) => Err(Closed::Idle),
-            () = wanted_back(&self.share, self.now) => Err(Closed::Standstill),
+            () = self.memory.frame.until_needed(self.now + REQUEST_PAUSE_MAX) => Err(Closed::StalledRequest),
         }
     }
 
@@ -641,6 +636,7 @@ impl<'a> Connection<'a> {
         let began = Instant::now();
         let deadline = began + self.idle_max;
         let commit_deadline = self.commit_deadline();
+        let stalls_at = (began + REQUEST_PAUSE_MAX).min(self.frame_reserved_at + TRANSFER_MAX);
         let woken = tokio::select! {
             biased;
             // Before all else: a peer that never pauses must not keep the node from stopping.
@@ -649,7 +645,7 @@ impl<'a> Connection<'a> {
             () = committed(self.committed.as_deref(), commit_deadline) => Woken::Released,
             ready = tls::readable(&self.stream, self.tls.as_deref()) => ready.map(|()| Woken::Readable)?,
             () = tokio::time::sleep_until(deadline) => return Err(Closed::Idle),
-            () = wanted_back(&self.share, began) => return Err(Closed::Standstill),
+            () = self.memory.frame.until_needed(stalls_at) => return Err(Closed::StalledRequest),
         };
         self.turn_began = Instant::now();
         self.turn_bytes = 0;
@@ -683,17 +679,20 @@ impl<'a> Connection<'a> {
         let (bytes, tls) = (sharing::portion_bytes(self.now), self.tls.as_deref_mut());
         let mut end = self.output.write_up_to(bytes, &self.stream, tls)?;
         if end == WriteEnd::Done {
+            self.memory.response.release();
             return Ok(());
         }
+        // The responses to produce requests count from here on.
+        self.memory.on_unsent(self.output.memory_bytes());
         let began = Instant::now();
         let patience_ends = began + OUTPUT_PATIENCE;
         let mut detached = false;
         loop {
             if !detached && Instant::now() >= patience_ends {
                 detached = true;
-                self.detach_output()?;
+                self.output.detach();
             }
-            self.wait_for_reader((!detached).then_some(patience_ends)).await?;
+            self.wait_for_reader(began, (!detached).then_some(patience_ends)).await?;
             match end {
                 // The other connections have run during the wait.
                 WriteEnd::SocketFull => self.begin_turn(),
@@ -705,14 +704,14 @@ impl<'a> Connection<'a> {
                 false => Box::pin(self.output.reload_and_write(bytes, &self.stream, tls)).await?,
             };
             if end == WriteEnd::Done {
-                self.output_share.try_resize(0);
+                self.memory.response.release();
                 return Ok(());
             }
         }
     }
 
-    /// Until the peer takes more, or until `deadline`.
-    async fn wait_for_reader(&mut self, deadline: Option<Instant>) -> Result<(), Closed> {
+    /// Until the peer takes more, or until `deadline`. The output has waited `since` then.
+    async fn wait_for_reader(&mut self, since: Instant, deadline: Option<Instant>) -> Result<(), Closed> {
         let (stopping, stop_deadline) = (&mut self.stopping, &mut self.stop_deadline);
         let stop_patience_ends = async move {
             let _ = stopping.wait_for(|stopping| *stopping).await;
@@ -721,6 +720,7 @@ impl<'a> Connection<'a> {
         };
         let began = Instant::now();
         let idle_deadline = began + self.idle_max;
+        let stalls_at = (began + RESPONSE_PAUSE_MAX).min(since + TRANSFER_MAX);
         tokio::select! {
             biased;
             () = stop_patience_ends => Err(Closed::NodeStops),
@@ -728,18 +728,9 @@ impl<'a> Connection<'a> {
             () = tokio::time::sleep_until(deadline.map_or(idle_deadline, |deadline| deadline.min(idle_deadline))) => {
                 if Instant::now() >= idle_deadline { Err(Closed::NotReading) } else { Ok(()) }
             }
-            () = wanted_back(&self.output_share, began) => Err(Closed::Standstill),
-            () = wanted_back(&self.share, began) => Err(Closed::Standstill),
+            () = self.memory.response.until_needed(stalls_at) => Err(Closed::StalledResponse),
+            () = self.memory.frame.until_needed(stalls_at) => Err(Closed::StalledResponse),
         }
-    }
-
-    /// The peer is slow: what waits for it becomes its own, and is counted.
-    fn detach_output(&mut self) -> Result<(), Closed> {
-        if !self.output_share.try_resize(self.output.memory_bytes()) {
-            return Err(Closed::NoMemoryForAnswers);
-        }
-        self.output.detach();
-        Ok(())
     }
 
     /// Answers what was taken, then ends.
@@ -764,12 +755,10 @@ impl<'a> Connection<'a> {
         self.flush().await.err().unwrap_or(Closed::NodeStops)
     }
 
-    /// Before it waits for its peer, or for the disk: gives back what memory it does not need, and counts the rest.
-    async fn settle(&mut self) -> Result<(), Closed> {
-        let Some(buffer) = &mut self.buffer else { return Ok(()) };
-        self.buffers.shrink(buffer);
-        let capacity = buffer.capacity();
-        self.take_memory(capacity).await
+    /// Gives back the memory that the connection does not need while it waits for its peer, or for the disk.
+    fn settle(&mut self) {
+        self.give_back_if_empty();
+        shrink(&mut self.buffer, self.buffers, &self.memory);
     }
 
     /// Reads once.
@@ -827,13 +816,34 @@ impl<'a> Connection<'a> {
         self.take_in(count).await.map(|()| true)
     }
 
-    /// A buffer with room for a read.
+    /// Provides a buffer with room for a read. A large request that gets no memory waits here, and its rest in the socket.
     async fn prepare_buffer(&mut self, frame_bytes: Option<usize>) -> Result<(), Closed> {
-        if self.buffer.as_ref().is_some_and(|buffer| buffer.is_full() && buffer.capacity() >= BUFFER_BYTES) {
-            self.make_room(frame_bytes).await?;
+        if self.memory.frame.bytes() > 0 {
+            return Ok(());
         }
-        let buffer = self.buffer.get_or_insert_with(|| self.buffers.take());
-        self.buffers.unshrink(buffer);
+        let has_room = self.buffer.as_ref().is_none_or(|buffer| buffer.waiting_bytes() < BUFFER_BYTES);
+        if has_room && self.memory.read_ahead.try_resize(BUFFER_BYTES) {
+            self.buffers.resize(self.buffer.get_or_insert_default(), BUFFER_BYTES);
+            return Ok(());
+        }
+        let capacity = frame_bytes.unwrap_or(0).max(SMALL_REQUEST_BYTES);
+        if capacity > SMALL_REQUEST_BYTES && !self.memory.frame.try_resize(capacity) {
+            Box::pin(self.wait_for_frame_memory(capacity)).await?;
+        }
+        self.frame_reserved_at = Instant::now();
+        self.buffers.resize(self.buffer.get_or_insert_default(), capacity);
+        self.memory.read_ahead.release();
+        Ok(())
+    }
+
+    async fn wait_for_frame_memory(&mut self, bytes: usize) -> Result<(), Closed> {
+        // The client may need the responses to its earlier requests before it sends more.
+        self.wait_for_release().await?;
+        tokio::select! {
+            () = self.memory.frame.resize(bytes) => {}
+            _ = self.stopping.wait_for(|stopping| *stopping) => return Err(Closed::NodeStops),
+        }
+        self.begin_turn();
         Ok(())
     }
 
@@ -847,55 +857,6 @@ impl<'a> Connection<'a> {
         self.buffer.as_mut().expect("it was read into").filled(count);
         self.last_read_bytes = count;
         self.turn_bytes += count;
-        Ok(())
-    }
-
-    /// Lets the buffer grow, if the node's budget for requests has room.
-    async fn make_room(&mut self, frame_bytes: Option<usize>) -> Result<(), Closed> {
-        let buffer = self.buffer.as_ref().expect("a full buffer is there");
-        let wanted = buffer.grown_capacity(frame_bytes);
-        self.take_memory(wanted).await?;
-        self.buffer.as_mut().expect("a full buffer is there").grow_to(wanted);
-        Ok(())
-    }
-
-    /// Counts what `body` may grow to once it is decoded, where that is much more than its bytes.
-    async fn take_memory_to_serve(&mut self, body: &Bytes) -> Result<(), Closed> {
-        let bytes = match api_key(body) {
-            // These wait long; what they hold meanwhile is bounded by the partitions that are, or stays in the group.
-            Some(ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup) => 0,
-            _ if body.len() <= COUNTED_BYTES_MIN => 0,
-            _ => body.len() * DECODED_BYTES_PER_BYTE,
-        };
-        let bytes = bytes.min(self.server.request_memory.limit() / 2);
-        self.take(|connection| &mut connection.serving_share, bytes).await
-    }
-
-    /// Makes this connection's share of the budget `bytes` large, once there is room.
-    async fn take_memory(&mut self, bytes: usize) -> Result<(), Closed> {
-        self.take(|connection| &mut connection.share, bytes).await
-    }
-
-    async fn take(&mut self, share: fn(&mut Self) -> &mut Share<'a>, bytes: usize) -> Result<(), Closed> {
-        if share(self).try_resize(bytes) {
-            return Ok(());
-        }
-        let deadline = Instant::now() + MEMORY_WAIT;
-        let server = self.server;
-        let _need = server.request_memory.needs(bytes - share(self).bytes());
-        while !share(self).try_resize(bytes) {
-            if Instant::now() > deadline {
-                return Err(Closed::NoMemory);
-            }
-            server.request_memory.ask_for_room();
-            let stops = tokio::select! {
-                () = tokio::time::sleep(MEMORY_POLL) => false,
-                _ = self.stopping.wait_for(|stopping| *stopping) => true,
-            };
-            if stops {
-                return Err(self.stop().await);
-            }
-        }
         Ok(())
     }
 }
@@ -919,16 +880,11 @@ async fn committed(waiter: Option<&Waiter>, deadline: Option<Instant>) {
     }
 }
 
-/// Returns when somebody needs what `share` holds, and its connection has stood still since `began` for too long.
-async fn wanted_back(share: &Share<'_>, began: Instant) {
-    if share.bytes() == 0 {
-        return std::future::pending().await;
-    }
-    loop {
-        share.memory().is_wanted().await;
-        if began.elapsed() >= STANDSTILL_MAX && share.gives_up() {
-            return;
-        }
+/// Makes a buffer that reads ahead no larger than its bytes need, and its reservation too.
+fn shrink(buffer: &mut Option<ReadBuffer>, buffers: &BufferPool, memory: &ConnectionMemory) {
+    if let Some(buffer) = buffer.as_mut().filter(|_| memory.read_ahead.bytes() > 0) {
+        buffers.shrink(buffer);
+        memory.read_ahead.set(buffer.capacity());
     }
 }
 

@@ -8,7 +8,6 @@ mod connection;
 mod listener;
 pub mod local;
 mod login;
-mod memory;
 mod output;
 pub mod processor;
 pub mod server;

@@ -15,10 +15,10 @@ use chronik_runtime::shutdown::Shutdown;
 
 use super::advertised_check::ClientTracker;
 use super::local::LocalConnections;
-use super::memory::RequestMemory;
 use crate::authentication::Authenticator;
 use crate::listeners::ClientListeners;
 use crate::log_limiter::LogLimiter;
+use crate::memory::ClientMemory;
 use crate::quota::QuotaManager;
 use crate::sockets::OpenSockets;
 
@@ -38,7 +38,7 @@ pub struct SocketServer {
     pub(super) log_limiter: Arc<LogLimiter>,
     pub(super) sockets: Arc<OpenSockets>,
     pub(super) connections: AtomicUsize,
-    pub(super) request_memory: RequestMemory,
+    pub(super) memory: Arc<ClientMemory>,
     pub(super) clients: ClientTracker,
     pub(super) local: LocalConnections,
 }
@@ -93,10 +93,15 @@ impl SocketServer {
             log_limiter: Arc::clone(handles.log_limiter),
             sockets: Arc::clone(handles.sockets),
             connections: AtomicUsize::new(0),
-            request_memory: RequestMemory::new(handles.config.memory.shares().request_bytes),
+            memory: ClientMemory::new(&handles.config.memory.shares()),
             clients: ClientTracker::new(handles.config),
             local: LocalConnections::default(),
         }
+    }
+
+    /// Returns the memory of requests and responses.
+    pub fn memory(&self) -> &ClientMemory {
+        &self.memory
     }
 
     /// Returns the number of clients that read the metadata and never connected to the advertised address.

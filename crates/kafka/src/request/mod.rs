@@ -1,6 +1,7 @@
 //! One request as its handler sees it, and the declaration of a handler.
 
 mod audited;
+mod memory;
 
 use std::cell::Cell;
 use std::pin::Pin;

@@ -42,8 +42,12 @@ serves!(DescribeConfigs, ConfigApis, InHandler);
 /// unfinished restore only by a config that is set on the topic. They copy and compare values, and get them as stored.
 const OWN_CLIENTS: [&str; 3] = ["chronik-link", "chronik-server", "chronik-http"];
 
+/// The memory for the configs of one topic in a response, without their documentation.
+const RESOURCE_BYTES: usize = 16 << 10;
+
 async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: DescribeConfigsRequest = request.decode()?;
+    request.reserve_response(body.resources.len() * RESOURCE_BYTES * (1 + usize::from(body.include_documentation))).await;
     let image = request.apis.metadata.image();
     if let Err(failure) = check_kinds(&body.resources) {
         let results = body.resources.iter().map(|resource| refused(resource, failure.clone())).collect();
@@ -69,6 +73,7 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
                     }
                     configs.extend(disk_reserve(&request.apis.config, resource));
                     configs.extend(wal_disk_free(&request.apis.storage, resource));
+                    configs.extend(memory(&request.apis.config, resource));
                     configs.extend(super::describe_open_ports::configs(request.apis, resource));
                     configs.extend(super::describe_tier_failure::config(&request.apis.tier, resource));
                     configs.extend(super::describe_schema_failure::config(&*request.apis.schema_failure, resource));
@@ -89,7 +94,7 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
 fn asks_only_for_health(asked: &DescribeConfigsResource) -> bool {
     let health = [DISK_RESERVE, WAL_DISK_FREE, chronik_state::tier::FAILURE_CONFIG, super::describe_schema_failure::NAME];
     let names = asked.configuration_keys.as_deref().unwrap_or_default();
-    asked.resource_type == resource::BROKER && !names.is_empty() && names.iter().all(|name| health.contains(&name.as_str()))
+    asked.resource_type == resource::BROKER && !names.is_empty() && names.iter().all(|name| health.contains(&name.as_str()) || MEMORY.contains(&name.as_str()))
 }
 
 /// With a kind that does not exist nothing of the request can be believed.
@@ -181,6 +186,15 @@ fn disk_reserve(config: &Config, asked: &DescribeConfigsResource) -> Option<Conf
 fn wal_disk_free(storage: &Storage, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
     let documentation = "Free space on the disk of the write-ahead log, if the node has a wal_dir.";
     bytes_by_name(asked, WAL_DISK_FREE, documentation, || Some(storage.wal_disk_space()?.usable_bytes))
+}
+
+const MEMORY: [&str; 2] = ["chronik.memory.budget.bytes", "chronik.memory.resident.bytes"];
+
+/// The memory budget and its use, for `cluster status`.
+fn memory(config: &Config, asked: &DescribeConfigsResource) -> impl Iterator<Item = ConfigDescription> {
+    let budget = bytes_by_name(asked, MEMORY[0], "The memory budget of the node.", || Some(config.memory.total_bytes as u64));
+    let resident = bytes_by_name(asked, MEMORY[1], "The memory that the node uses.", chronik_platform::resident_memory_bytes);
+    budget.into_iter().chain(resident)
 }
 
 fn bytes_by_name(

@@ -44,6 +44,13 @@ const GROUPS_AT_A_TIME: usize = 64;
 
 async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: OffsetFetchRequest = request.decode_large().await?;
+    let asks_for_all_topics = match request.version() < GROUPS_VERSION {
+        true => body.topics.is_none(),
+        false => body.groups.iter().any(|group| group.topics.is_none()),
+    };
+    if asks_for_all_topics {
+        request.admit_listing().await;
+    }
     let mut turns = Turns::default();
     let response = if request.version() < GROUPS_VERSION {
         one_group(&request, &body, &mut turns).await

@@ -35,6 +35,8 @@ const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
 /// The longest delay of SHARE_SESSION_LIMIT_REACHED, after which clients retry at once.
 const REFUSAL_DELAY_MAX: Duration = Duration::from_secs(1);
+/// Limits the records of a response to this part of the memory for responses, so that several are built at a time.
+const RESPONSES_PER_SHARE: usize = 32;
 
 async fn handle(mut request: Request<'_, ShareApis>) -> Result<Reply, BadRequest> {
     let body: ShareFetchRequest = request.decode_large().await?;
@@ -79,9 +81,10 @@ async fn serve(
     };
     let mut view = session.update(&named, &forgotten(&body))?;
     let closes = body.share_session_epoch == CLOSING_EPOCH;
+    let room_bytes = (request.response_share_bytes() / RESPONSES_PER_SHARE).max(1 << 20);
     let budget = Budget {
         records: body.max_records.max(0) as usize,
-        bytes: (body.max_bytes.max(0) as usize).min(request.fetch_bytes_max(&request.apis.settings)),
+        bytes: (body.max_bytes.max(0) as usize).min(request.fetch_bytes_max(&request.apis.settings)).min(room_bytes),
         is_strict: body.share_acquire_mode == RECORD_LIMIT,
         is_unused: true,
     };
@@ -98,8 +101,11 @@ async fn serve(
         view.partitions
             .retain(|id| check_read(request, *id).map_err(|failure| deliveries.insert(*id, Err(failure))).is_ok());
         let deadline = if deliveries.is_empty() { deadline } else { Instant::now() };
+        let request = &*request;
+        // The records are copied from the log, and again into the frame.
+        let reserve = async |bytes: usize| request.reserve_response(2 * bytes).await;
         let fetched = Fetch::new(&session, &view.partitions, budget)
-            .run(bytes_min, deadline, request.connection.disconnect_signal().wait())
+            .run(bytes_min, deadline, request.until_interrupted(), reserve)
             .await;
         // The right may have been revoked during the wait.
         deliveries.extend(with_failures(fetched).map(|(id, delivery)| (id, check_read(request, id).and(delivery))));

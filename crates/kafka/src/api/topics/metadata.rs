@@ -9,6 +9,7 @@
 //! KIP-4 (creation), KIP-430 (operations, v8; those of the cluster until v10), KIP-516 (ids), KIP-700 (DescribeCluster instead).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_coordinator::internal_topic::InternalTopic;
@@ -36,6 +37,10 @@ serves!(Metadata, TopicApis, InHandler);
 const NO_CONTROLLER: BrokerId = -1;
 /// The longest wait for the first active broker. Unfencing takes a heartbeat and a commit of the metadata.
 const UNFENCING_WAIT: Duration = Duration::from_secs(2);
+/// The memory of a partition in a response: its item, two lists of replicas, and its bytes in a buffer that doubles.
+const PARTITION_BYTES: usize = size_of::<MetadataResponsePartition>() + 2 * 32 + 2 * 48;
+/// The same for a topic, with its name.
+const TOPIC_BYTES: usize = size_of::<MetadataResponseTopic>() + 3 * 128;
 
 async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     let body: MetadataRequest = request.decode()?;
@@ -46,6 +51,8 @@ async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
         Box::pin(wait_for_active_broker(request.apis)).await;
     }
     let refused = create_missing(&request, &wanted, body.allow_auto_topic_creation).await;
+    let bytes = wanted.response_bytes(&request.apis.metadata.image());
+    request.reserve_response(bytes).await;
     let image = request.apis.metadata.image();
     let topics = wanted.topics(request.access(), &image, &refused).await;
     let (brokers, controller_id) = listed_brokers(&request, &image, &topics);
@@ -150,6 +157,16 @@ impl Wanted {
             false => Some(Self::WithId(ids)),
             true if unnamed => None,
             true => Some(Self::Named(topics.iter().filter_map(|topic| topic.name.clone()).collect())),
+        }
+    }
+
+    /// Estimates the memory for the topics that exist. The others count with the request.
+    fn response_bytes(&self, image: &Image) -> usize {
+        let bytes = |topic: &Arc<Topic>| TOPIC_BYTES + topic.partitions.len() * PARTITION_BYTES;
+        match self {
+            Self::All => image.topic_count() * TOPIC_BYTES + image.partition_count() * PARTITION_BYTES,
+            Self::Named(names) => names.iter().filter_map(|name| image.topic(name)).map(bytes).sum(),
+            Self::WithId(ids) => ids.iter().filter_map(|id| image.topic_by_id(*id)).map(bytes).sum(),
         }
     }
 

@@ -1,0 +1,46 @@
+//! The memory that a handler reserves for its response. A request of another node has no reservations, and never waits.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Request;
+
+/// A request waits for records at least this long before it makes room for others. Its client repeats it at once.
+const LONG_POLL_MIN: Duration = Duration::from_millis(250);
+
+impl<A> Request<'_, A> {
+    /// Waits until the response may take `bytes`. Call it before the response is built, and after any long wait.
+    pub(crate) async fn reserve_response(&self, bytes: usize) {
+        if let Some(memory) = &self.connection.memory {
+            memory.reserve_response(bytes).await;
+        }
+    }
+
+    /// As [`Request::reserve_response`], but returns false instead of waiting.
+    pub(crate) fn try_reserve_response(&self, bytes: usize) -> bool {
+        self.connection.memory.as_ref().is_none_or(|memory| memory.try_reserve_response(bytes))
+    }
+
+    /// Waits until a response of unknown size may be built.
+    pub(crate) async fn admit_listing(&self) {
+        if let Some(memory) = &self.connection.memory {
+            memory.admit_listing(self.header().api_key).await;
+        }
+    }
+
+    /// Returns the memory for the responses of all clients.
+    pub(crate) fn response_share_bytes(&self) -> usize {
+        self.connection.memory.as_ref().map_or(usize::MAX, |memory| memory.response_share_bytes())
+    }
+
+    /// Returns when a wait for records has to end early: the client has gone, or other requests need the memory of this one.
+    pub(crate) async fn until_interrupted(&self) {
+        let gone = self.connection.disconnect_signal();
+        let Some(memory) = &self.connection.memory else { return gone.wait().await };
+        tokio::select! {
+            () = gone.wait() => {}
+            () = memory.decoded.until_needed(Instant::now() + LONG_POLL_MIN) => {}
+        }
+    }
+}
