@@ -5,13 +5,13 @@
 mod denials;
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use chronik_controller::messages::Origin;
 use chronik_controller::metadata::Metadata;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::LiveConfig;
+use chronik_runtime::live::{LiveConfig, LiveSettings};
 use chronik_state::access::Principal;
 use chronik_state::access::acl::{AclSettings, Client, Explanation, ResourceType, Verdict};
 use chronik_state::ids::TopicId;
@@ -46,6 +46,37 @@ pub struct Access<'a> {
     /// None if nothing is checked: ACLs are disabled, or the caller is a node.
     client: Option<Client<'a>>,
     connection: Option<&'a ConnectionContext>,
+}
+
+/// The inputs of a principal's checks. While they are equal, so are the verdicts and the metadata.
+pub(crate) struct AccessVersion {
+    /// Both are immutable, and no successor can get the address of a value to which a `Weak` still points.
+    image: Weak<Image>,
+    settings: Weak<LiveSettings>,
+    /// None if nothing is checked.
+    address: Option<IpAddr>,
+    /// The setting `allow_everyone_if_no_acl_found` of a forwarding node.
+    forwarder_allows: Option<bool>,
+}
+
+impl AccessVersion {
+    pub(crate) fn of(access: Access<'_>) -> Self {
+        let forwarder = access.connection.and_then(|connection| connection.forwarder_acl.as_ref());
+        AccessVersion {
+            image: Arc::downgrade(&access.authorizer.metadata.image()),
+            settings: Arc::downgrade(&access.authorizer.live.load()),
+            address: access.client.map(|client| client.address),
+            forwarder_allows: forwarder.map(|acl| acl.allow_everyone_if_no_acl_found),
+        }
+    }
+}
+
+impl PartialEq for AccessVersion {
+    fn eq(&self, other: &Self) -> bool {
+        self.image.ptr_eq(&other.image)
+            && self.settings.ptr_eq(&other.settings)
+            && (self.address, self.forwarder_allows) == (other.address, other.forwarder_allows)
+    }
 }
 
 impl Authorizer {

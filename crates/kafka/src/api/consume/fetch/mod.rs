@@ -12,6 +12,7 @@ mod cold;
 mod room;
 pub(crate) mod sessions;
 mod waiting;
+mod watch;
 #[cfg(test)]
 mod tests;
 
@@ -43,17 +44,19 @@ use sessions::{Exchange, Target};
 
 serves!(Fetch, ConsumeApis, InHandler);
 
+/// The most records in a response that had to wait for memory. A socket takes about so much at once, which frees the memory.
+const SCARCE_BYTES_MAX: usize = 1 << 20;
+
 async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> {
     let body: FetchRequest = request.decode_large().await?;
     let mut turns = Turns::default();
-    let exchange = match Exchange::begin(&request, &body, &mut turns).await {
+    let mut exchange = match Exchange::begin(&request, &body, &mut turns).await {
         Ok(exchange) => exchange,
         Err(error) => {
             request.connection.note_failure();
             return encode(&request, FetchResponse { error, ..FetchResponse::default() }, Vec::new());
         }
     };
-    let targets = exchange.targets();
     let allowed_bytes = request.fetch_bytes_max(&request.apis.settings);
     let mut reading = Reading {
         apis: request.apis,
@@ -61,28 +64,31 @@ async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> 
         bytes_max: (body.max_bytes.max(0) as usize).min(allowed_bytes),
         bytes_min: body.min_bytes.max(0) as usize,
         committed_only: body.isolation_level == 1,
-        targets: &targets,
+        targets: exchange.targets(),
         elsewhere: Elsewhere::of(request.apis, request.version(), &body.rack_id),
     };
     let mut wait_ms = u64::try_from(body.max_wait_ms).unwrap_or(0);
     // Not to be kept while waiting: it may be much larger than the request.
     drop(body);
-    let mut round = reading.read(&mut turns).await;
+    let mut round = reading.read(&mut exchange, &mut turns).await;
     if round.bytes == 0 && round.partitions.iter().flatten().any(|given| given.is_loading) {
         let tiered_wait_ms = request.apis.dynamic.load().tiered_fetch_wait_ms;
         (wait_ms, reading.bytes_min) = (wait_ms.max(tiered_wait_ms), reading.bytes_min.max(1));
     }
-    if !round.is_enough(&reading) && wait_ms > 0 && !reading.is_throttled {
-        // Who has not been sent elsewhere by now is to stay.
-        reading.elsewhere = None;
+    // Who has not been sent elsewhere by now is to stay.
+    reading.elsewhere = None;
+    if !round.is_enough(&reading) && exchange.partition_count() > 0 && wait_ms > 0 && !reading.is_throttled {
         let deadline = Instant::now() + Duration::from_millis(wait_ms);
-        reading.wait(&request, deadline, round, &mut turns).await;
-        round = Round { has_waited: true, ..reading.read(&mut turns).await };
+        reading.wait(&request, &mut exchange, deadline, round, &mut turns).await;
+        round = reading.read_again(&mut exchange, &mut turns).await;
+    }
+    if !request.try_reserve_response(round.memory_bytes()) {
+        round = Box::pin(reading.wait_for_memory(&request, &mut exchange, round, &mut turns)).await;
     }
     if round.has_waited {
         exchange.withhold_revoked(&mut round);
     }
-    count(&request, &targets, &round);
+    count(&request, &reading.targets, &round);
     let committed_only = reading.committed_only;
     let (mut response, records) = exchange.finish(round.partitions, committed_only, &mut turns).await;
     if request.version() >= LEADERS_VERSION {
@@ -186,7 +192,7 @@ struct Reading<'a> {
     bytes_max: usize,
     bytes_min: usize,
     committed_only: bool,
-    targets: &'a [Target],
+    targets: Arc<[Target]>,
     elsewhere: Option<Elsewhere>,
 }
 
@@ -207,15 +213,68 @@ struct Round {
 
 impl Round {
     fn is_enough(&self, reading: &Reading<'_>) -> bool {
-        self.urgent || self.bytes >= reading.bytes_min || reading.targets.is_empty()
+        self.urgent || self.bytes >= reading.bytes_min
+    }
+
+    fn redirects(&self) -> bool {
+        self.partitions.iter().flatten().any(|given| given.preferred.is_some())
+    }
+
+    /// Returns the bytes of the records that are not sent from files.
+    fn memory_bytes(&self) -> usize {
+        let pieces = self.partitions.iter().flatten().flat_map(|given| &given.pieces);
+        pieces.filter(|piece| !matches!(piece, LogPiece::File(_))).map(LogPiece::length).sum()
     }
 }
 
 impl Reading<'_> {
-    /// Reads all partitions. Those that need the disk are left out if they would hold back other records for long.
-    async fn read(&self, turns: &mut Turns) -> Round {
-        let round = self.pass(None, turns).await;
+    /// Reads the targets. Those that need the disk are left out if they would hold back other records for long.
+    async fn read(&mut self, exchange: &mut Exchange<'_>, turns: &mut Turns) -> Round {
+        let mut round = self.pass(None, turns).await;
+        if !round.claims.is_empty() && self.targets.len() < exchange.partition_count() && !round.redirects() {
+            // New records of any partition in the session must be able to end the wait for the disk.
+            exchange.widen();
+            exchange.refresh(turns).await;
+            self.targets = exchange.targets();
+            round = self.pass(None, turns).await;
+        }
         if round.claims.is_empty() { round } else { Box::pin(self.read_cold(round, turns)).await }
+    }
+
+    /// Reads after a wait, including the partitions that have changed meanwhile.
+    async fn read_again(&mut self, exchange: &mut Exchange<'_>, turns: &mut Turns) -> Round {
+        exchange.refresh(turns).await;
+        self.targets = exchange.targets();
+        Round { has_waited: true, ..self.read(exchange, turns).await }
+    }
+
+    /// Gives up the records of `round`, which keep chunks of the log, and reads fewer when there is memory for them.
+    async fn wait_for_memory(
+        &mut self,
+        request: &Request<'_, ConsumeApis>,
+        exchange: &mut Exchange<'_>,
+        mut round: Round,
+        turns: &mut Turns,
+    ) -> Round {
+        if round.redirects() {
+            // A second read would not redirect again. The next request gets the records.
+            for given in round.partitions.iter_mut().flatten() {
+                (given.pieces, given.aborted, given.bytes) = (Vec::new(), Vec::new(), 0);
+            }
+            return Round { bytes: 0, ..round };
+        }
+        self.bytes_max = self.bytes_max.min(round.bytes).min(SCARCE_BYTES_MAX);
+        let mut bytes = self.bytes_max;
+        loop {
+            drop(round);
+            request.reserve_response(bytes).await;
+            round = self.read_again(exchange, turns).await;
+            // The first batch may be larger than the limit.
+            bytes = round.memory_bytes();
+            if request.try_reserve_response(bytes) {
+                return round;
+            }
+        }
     }
 
     async fn read_cold(&self, mut round: Round, turns: &mut Turns) -> Round {

@@ -1,13 +1,14 @@
 //! From a fetch request to the partitions it means, and from what they gave to the response (KIP-227).
 //!
 //! The rules of sessions are a machine, [`chronik_state::fetch_session`]; here names become partitions, anew for each
-//! request: a topic may have come or gone while the session lasted.
+//! read: a topic may have come or gone while the session lasted.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_controller::metadata::Metadata;
 use chronik_log::Piece;
-use chronik_replica::partition::Partition;
+use chronik_replica::partition::{Partition, Waiter};
 use chronik_replica::partition::read::{FetchParams, FetchedData};
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::repair::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
@@ -23,9 +24,10 @@ use chronik_wire::ErrorCode;
 use chronik_wire::fetch::{FetchResponse, TopicKey};
 use chronik_wire::messages::FetchRequest;
 
+use super::watch::{Terms, Watch};
 use super::{Round, partition_response};
 use crate::api::consume::ConsumeApis;
-use crate::authorizer::{Access, Operation, Resource};
+use crate::authorizer::{Access, AccessVersion, Operation, Resource};
 use crate::errors;
 use crate::request::Request;
 
@@ -39,10 +41,11 @@ pub(super) const FOLLOWERS_VERSION: i16 = 11;
 const WITHOUT_SESSION: i32 = -1;
 
 /// One partition that is to be read.
+#[derive(Clone)]
 pub(crate) struct Target {
     pub partition: Result<Arc<Partition>, ErrorCode>,
     pub wanted: FetchParams,
-    slot: Slot,
+    pub slot: Slot,
     topic: FetchTopic,
     index: i32,
 }
@@ -54,14 +57,28 @@ impl Target {
     }
 }
 
+/// The fields of a request that apply to all its partitions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Reader {
+    /// The request has a replica id. It needs ClusterAction instead of Read, and is served like that of a consumer.
+    is_of_replica: bool,
+    is_repair: bool,
+    of_any_replica: bool,
+    read_committed: bool,
+    as_stored: bool,
+}
+
 /// A request on its way to its response.
 pub(crate) struct Exchange<'a> {
     apis: &'a ConsumeApis,
     access: Access<'a>,
-    /// The request has a replica id. It needs ClusterAction instead of Read, and is served like that of a consumer.
-    is_of_replica: bool,
+    reader: Reader,
     /// None once the session was brought back.
     context: Option<FetchContext>,
+    /// Present in an incremental request. Any other reads all its partitions.
+    watch: Option<Box<Watch>>,
+    /// The slots that are to be read. Those that have changed during the request are targets after [`Exchange::refresh`].
+    due: BTreeSet<Slot>,
     targets: Arc<[Target]>,
 }
 
@@ -71,32 +88,89 @@ impl<'a> Exchange<'a> {
         body: &FetchRequest,
         turns: &mut Turns,
     ) -> Result<Exchange<'a>, ErrorCode> {
-        let (apis, access) = (request.apis, request.access());
-        let is_of_replica = body.replica_id >= 0 || body.replica_state.replica_id >= 0;
-        let is_repair = body.replica_id == REPAIRING_REPLICA;
+        let (apis, access, reader) = (request.apis, request.access(), Reader::of(request, body));
         let owner = access.principal().map_or(0, |principal| apis.fetch_sessions.owner(principal));
         let asked = session_request(request.version(), owner, body, turns).await;
         let begun = apis.fetch_sessions.lock().begin(asked, now_ms());
-        let context = begun.map_err(|error: FetchSessionError| errors::fetch_session(&error))?;
-        let image = apis.metadata.image();
+        let mut context = begun.map_err(|error: FetchSessionError| errors::fetch_session(&error))?;
+        let terms = || Terms { access: AccessVersion::of(access), reader, rack: body.rack_id.to_string() };
+        let (watch, due) = context.is_incremental().then(|| Watch::resume(&mut context, terms())).unzip();
+        let due = due.into_iter().flatten().collect();
         // From here on a request that is given up takes its session with it.
-        let mut exchange = Exchange { apis, access, is_of_replica, context: None, targets: Arc::default() };
-        let context = exchange.context.insert(context);
-        let as_stored = body.replica_id == DEBUGGING_CONSUMER_ID || request.client_id() == REPAIR_CLIENT_ID;
-        let mut targets = Vec::with_capacity(context.len());
-        let mut topics = ReadableTopics { access, is_of_replica, image: &image, last: None };
-        for (slot, key, position) in context.partitions() {
-            targets.push(Target {
+        let mut exchange = Exchange { apis, access, reader, context: Some(context), watch, due, targets: Arc::default() };
+        exchange.targets = exchange.find_targets(turns).await.into();
+        Ok(exchange)
+    }
+
+    /// Returns the number of partitions in the session or the request, including those that need no read.
+    pub(super) fn partition_count(&self) -> usize {
+        self.context.as_ref().map_or(0, FetchContext::len)
+    }
+
+    /// Returns the waiter of an incremental request, which knows all partitions of the session by their slots.
+    pub(super) fn waiter(&self) -> Option<Arc<Waiter>> {
+        self.watch.as_ref().map(|watch| Arc::clone(&watch.waiter))
+    }
+
+    /// Returns the slots that have changed since the last call. They stay due for the rest of the request.
+    pub(super) fn take_changed(&mut self) -> Vec<Slot> {
+        let numbers = self.watch.iter().flat_map(|watch| watch.waiter.take_changed());
+        let changed: Vec<Slot> = numbers.map(Slot::of_number).collect();
+        self.due.extend(&changed);
+        changed
+    }
+
+    /// Makes all partitions of the session due.
+    pub(super) fn widen(&mut self) {
+        self.due = self.context.iter().flat_map(FetchContext::slots).collect();
+    }
+
+    /// Adds the partitions that have become due during the request to the targets.
+    pub(super) async fn refresh(&mut self, turns: &mut Turns) {
+        if self.watch.is_none() {
+            return;
+        }
+        let mut targets = self.find_targets(turns).await;
+        let is_unknown = |target: &Target| matches!(target.partition, Err(ErrorCode::UnknownTopicId));
+        let unknown: BTreeSet<Slot> = self.targets.iter().filter(|target| is_unknown(target)).map(|target| target.slot).collect();
+        for deleted in targets.iter_mut().filter(|target| is_unknown(target) && !unknown.contains(&target.slot)) {
+            // As Kafka for a topic that is deleted during the request.
+            deleted.partition = Err(ErrorCode::UnknownTopicOrPartition);
+        }
+        self.targets = targets.into();
+    }
+
+    async fn find_targets(&mut self, turns: &mut Turns) -> Vec<Target> {
+        self.take_changed();
+        let slots = match self.watch {
+            Some(_) => self.due.iter().copied().collect(),
+            None => self.context.iter().flat_map(FetchContext::slots).collect(),
+        };
+        self.targets_in(slots, turns).await
+    }
+
+    /// Looks up the partitions in `slots`, and watches them. Returns them in the order of the session.
+    pub(super) async fn targets_in(&mut self, mut slots: Vec<Slot>, turns: &mut Turns) -> Vec<Target> {
+        let (apis, reader, image) = (self.apis, self.reader, self.apis.metadata.image());
+        let context = self.context.as_ref().expect("the request is not finished");
+        context.sort(&mut slots);
+        let mut topics = ReadableTopics { access: self.access, is_of_replica: reader.is_of_replica, image: &image, last: None };
+        let mut targets = Vec::with_capacity(slots.len());
+        for slot in slots {
+            let target = context.at(slot).map(|(key, position)| Target {
                 partition: topics.find(&key.topic).and_then(|topic| find(&apis.partitions, topic, key.partition)),
-                wanted: FetchParams { is_repair, ..wanted(position, request.version(), apis.config.follows(), body.isolation_level == 1, as_stored) },
+                wanted: reader.wanted(position),
                 slot,
                 topic: key.topic.clone(),
                 index: key.partition,
             });
+            if let Some(watch) = &mut self.watch {
+                watch.set(slot, target.as_ref().and_then(|target| target.partition.as_ref().ok()));
+            }
+            targets.extend(target);
             turns.step().await;
         }
-        exchange.targets = targets.into();
-        Ok(exchange)
+        targets
     }
 
     /// All that is to be read, in order.
@@ -109,8 +183,8 @@ impl<'a> Exchange<'a> {
         if self.access.principal().is_none() {
             return;
         }
-        let (Exchange { access, is_of_replica, .. }, image) = (self, self.apis.metadata.borrow_image());
-        let mut topics = ReadableTopics { access: *access, is_of_replica: *is_of_replica, image: &image, last: None };
+        let (Exchange { access, reader, .. }, image) = (self, self.apis.metadata.borrow_image());
+        let mut topics = ReadableTopics { access: *access, is_of_replica: reader.is_of_replica, image: &image, last: None };
         for (target, result) in self.targets.iter().zip(&mut round.partitions) {
             let bytes = result.as_ref().map_or(0, |given| given.bytes);
             if bytes > 0
@@ -134,6 +208,9 @@ impl<'a> Exchange<'a> {
         let mut last_topic = None;
         for (target, result) in self.targets.iter().zip(results) {
             turns.step().await;
+            if let Some(watch) = &self.watch {
+                watch.on_read(target, &result);
+            }
             if !self.context.as_mut().expect("taken below").include(target.slot, &outcome(&result)) {
                 continue;
             }
@@ -147,7 +224,8 @@ impl<'a> Exchange<'a> {
             response.partitions.push(partition_response(target.index, &result, committed_only));
             records.push(result.map_or_else(|_| Vec::new(), |given| given.pieces));
         }
-        let context = self.context.take().expect("a request is finished once");
+        let mut context = self.context.take().expect("a request is finished once");
+        context.attachment = self.watch.take().map(|watch| watch as _);
         let seed = self.apis.fetch_sessions.next_seed();
         response.session_id = self.apis.fetch_sessions.lock().complete(context, now_ms(), seed);
         (response, records)
@@ -243,17 +321,29 @@ fn find(partitions: &PartitionRegistry, topic: &Topic, index: i32) -> Result<Arc
 /// Kafka's replica id of a tool that inspects a log. `backup create` recognizes its last batch by the checksum.
 const DEBUGGING_CONSUMER_ID: i32 = -2;
 
-/// `reads_copies`: of a node that its clients take for the leader.
-fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_committed: bool, as_stored: bool) -> FetchParams {
-    FetchParams {
-        offset: position.fetch_offset,
-        bytes_max: position.max_bytes.max(0) as usize,
-        current_leader_epoch: position.current_leader_epoch,
-        last_fetched_epoch: position.last_fetched_epoch,
-        of_any_replica: version >= FOLLOWERS_VERSION || reads_copies,
-        as_stored,
-        read_committed,
-        is_repair: false,
+impl Reader {
+    fn of(request: &Request<'_, ConsumeApis>, body: &FetchRequest) -> Self {
+        Reader {
+            is_of_replica: body.replica_id >= 0 || body.replica_state.replica_id >= 0,
+            is_repair: body.replica_id == REPAIRING_REPLICA,
+            // The clients of a read-only follower take it for the leader.
+            of_any_replica: request.version() >= FOLLOWERS_VERSION || request.apis.config.follows(),
+            read_committed: body.isolation_level == 1,
+            as_stored: body.replica_id == DEBUGGING_CONSUMER_ID || request.client_id() == REPAIR_CLIENT_ID,
+        }
+    }
+
+    fn wanted(self, position: &FetchPosition) -> FetchParams {
+        FetchParams {
+            offset: position.fetch_offset,
+            bytes_max: position.max_bytes.max(0) as usize,
+            current_leader_epoch: position.current_leader_epoch,
+            last_fetched_epoch: position.last_fetched_epoch,
+            of_any_replica: self.of_any_replica,
+            as_stored: self.as_stored,
+            read_committed: self.read_committed,
+            is_repair: self.is_repair,
+        }
     }
 }
 

@@ -183,3 +183,92 @@ fn a_fetch_that_waits_is_answered_when_its_topic_is_deleted() {
         }
     });
 }
+
+/// A client with a session over all partitions of a topic.
+struct Session {
+    request: FetchRequest,
+    topic: fetch_request::FetchTopic,
+}
+
+impl Session {
+    async fn open(fixture: &KafkaFixture<'_>, topic: TopicId, partitions: i32) -> Session {
+        let mut request = fetch(BY_ID, topic, partitions, 1);
+        (request.session_epoch, request.max_wait_ms) = (0, 0);
+        request.session_id = answer(fixture, &request, BY_ID).await.session_id;
+        let mut session = Session { topic: request.topics.remove(0), request };
+        assert_eq!(session.next(fixture, &[]).await, []);
+        session
+    }
+
+    /// Sends these partitions and offsets. Returns the partition, the error code and the number of batches of each result.
+    async fn next(&mut self, fixture: &KafkaFixture<'_>, moved: &[(i32, i64)]) -> Vec<(i32, i16, usize)> {
+        let position = |&(partition, fetch_offset): &(i32, i64)| {
+            message!(fetch_request::FetchPartition { partition, fetch_offset, partition_max_bytes: 1 << 20 })
+        };
+        self.topic.partitions = moved.iter().map(position).collect();
+        self.request.topics = vec![self.topic.clone()];
+        self.request.session_epoch += 1;
+        let response = tokio::time::timeout(FOR_EVER, answer(fixture, &self.request, BY_ID)).await.unwrap();
+        assert_eq!(response.error_code, 0);
+        let results = response.responses.iter().flat_map(|topic| &topic.partitions).map(|result| {
+            let bytes = result.records.as_ref().map_or(0, |records| records.len());
+            (result.partition_index, result.error_code, bytes / BATCH_BYTES_MIN)
+        });
+        results.collect()
+    }
+}
+
+#[test]
+fn a_session_reads_only_the_partitions_that_have_changed() {
+    on_fixture(&tempfile::tempdir().unwrap(), async |fixture| {
+        let topic = create_topic(fixture, TOPIC, 200).await;
+        let mut session = Session::open(fixture, topic, 200).await;
+        READS.set(0);
+        assert_eq!((session.next(fixture, &[]).await, READS.get()), (vec![], 0));
+        append(fixture, topic, 70, 2).await;
+        assert_eq!((session.next(fixture, &[]).await, READS.get()), (vec![(70, 0, 2)], 1));
+        append(fixture, topic, 150, 1).await;
+        assert_eq!(
+            session.next(fixture, &[]).await,
+            [(150, 0, 1), (70, 0, 2)],
+            "70 has had its turn, and has not moved"
+        );
+        assert_eq!(session.next(fixture, &[(70, 2), (150, 1)]).await, []);
+        assert_eq!(session.next(fixture, &[(70, 1)]).await, [(70, 0, 1)], "a seek");
+        session.request.max_wait_ms = 3_600_000;
+        let (woken, ()) = tokio::join!(session.next(fixture, &[(70, 2)]), append(fixture, topic, 9, 1));
+        assert_eq!(woken, [(9, 0, 1)]);
+        assert!(READS.get() <= 10, "{} reads", READS.get());
+    });
+}
+
+#[test]
+fn a_session_follows_its_slots_and_the_metadata() {
+    on_fixture(&tempfile::tempdir().unwrap(), async |fixture| {
+        let topic = create_topic(fixture, TOPIC, 4).await;
+        let mut session = Session::open(fixture, topic, 2).await;
+        let topic_id = Uuid::from_bytes(topic.0);
+        let forgotten = message!(fetch_request::ForgottenTopic { topic_id, partitions: vec![0] });
+        session.request.forgotten_topics_data.push(forgotten);
+        append(fixture, topic, 0, 1).await;
+        assert_eq!(session.next(fixture, &[]).await, []);
+        // The first takes the free slot, and the second needs a larger watch.
+        for added in [2, 3] {
+            assert_eq!(session.next(fixture, &[(added, 0)]).await, [(added, 0, 0)]);
+            append(fixture, topic, added, 1).await;
+            assert_eq!(session.next(fixture, &[]).await, [(added, 0, 1)]);
+            assert_eq!(session.next(fixture, &[(added, 1)]).await, []);
+        }
+        create_topic(fixture, "other", 1).await;
+        READS.set(0);
+        assert_eq!((session.next(fixture, &[]).await, READS.get()), (vec![], 3), "new metadata may have other ACLs");
+        let keys = [TopicKey::Name(TOPIC.to_owned())];
+        fixture.metadata.submit(&fixture.thread, |controller| controller.delete_topics(&keys)).await.unwrap();
+        for _ in 0..2 {
+            assert_eq!(
+                session.next(fixture, &[]).await,
+                [1, 2, 3].map(|index| (index, ErrorCode::UnknownTopicId.code(), 0))
+            );
+        }
+    });
+}

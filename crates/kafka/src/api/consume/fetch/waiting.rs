@@ -13,38 +13,41 @@ use chronik_state::ids::Offset;
 use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
-use super::sessions::Target;
+use super::sessions::{Exchange, Target};
 use super::{Reading, Round};
 use crate::api::consume::ConsumeApis;
 use crate::request::Request;
 
 impl Reading<'_> {
-    /// Returns when there is enough to answer, at `deadline`, when the client has gone, or when the node stops. `round` is what
+    /// Returns when there is enough to answer, at `deadline`, when the request is interrupted, or when the node stops. `round` is what
     /// could be read before.
     pub(super) async fn wait(
         &self,
         request: &Request<'_, ConsumeApis>,
+        exchange: &mut Exchange<'_>,
         deadline: Instant,
         round: Round,
         turns: &mut Turns,
     ) {
-        let mut readable = Readable::of(&round);
-        let waiting = Waiting::begin(self.targets, &round, turns).await;
+        let mut readable = Readable::of(&self.targets, &round);
+        let waiting = match exchange.waiter() {
+            Some(waiter) => Waiting::in_session(waiter, &self.targets, &round),
+            None => Waiting::begin(&self.targets, &round, turns).await,
+        };
         // It holds memory of the log.
         drop(round);
         let mut stopping = request.apis.shutdown.stopping();
-        let gone = request.connection.disconnect_signal();
         let mut ends = pin!(async {
             tokio::select! {
                 () = tokio::time::sleep_until(deadline) => {}
                 // A client that only ended its own side is still answered, with what there is.
-                () = gone.wait() => {}
+                () = request.until_interrupted() => {}
                 _ = stopping.wait_for(|stopping| *stopping) => {}
             }
         });
         'waiting: loop {
-            for number in waiting.waiter.take_changed() {
-                if self.is_enough_with(number, &mut readable) || Instant::now() >= deadline {
+            for target in waiting.take_changed(exchange, turns).await {
+                if self.is_enough_with(&target, &mut readable) || Instant::now() >= deadline {
                     break 'waiting;
                 }
                 turns.step().await;
@@ -59,13 +62,13 @@ impl Reading<'_> {
     }
 
     /// Counts what has become readable in one partition. True if the request is to be answered now.
-    fn is_enough_with(&self, number: usize, readable: &mut Readable) -> bool {
-        let target = &self.targets[number];
+    fn is_enough_with(&self, target: &Target, readable: &mut Readable) -> bool {
         let Ok(partition) = &target.partition else { return true };
         if self.exceeds_tiered_rate(partition, target.wanted.offset) {
             return false;
         }
-        let part = readable.parts.entry(number).or_insert(Part { next_offset: target.wanted.offset, bytes: 0 });
+        let part =
+            readable.parts.entry(target.slot.number()).or_insert(Part { next_offset: target.wanted.offset, bytes: 0 });
         let bytes_max =
             target.wanted.bytes_max.saturating_sub(part.bytes).min(self.bytes_max.saturating_sub(readable.bytes));
         let wanted = FetchParams { bytes_max, ..target.wanted };
@@ -82,7 +85,7 @@ impl Reading<'_> {
 /// Bytes that a waiting request could be given.
 struct Readable {
     bytes: usize,
-    /// By the number of the target; those where nothing was read are missing.
+    /// By the number of the target's slot; those where nothing was read are missing.
     parts: FxHashMap<usize, Part>,
 }
 
@@ -93,9 +96,9 @@ struct Part {
 }
 
 impl Readable {
-    fn of(round: &Round) -> Self {
-        let given =
-            round.partitions.iter().enumerate().filter_map(|(number, result)| Some((number, result.as_ref().ok()?)));
+    fn of(targets: &[Target], round: &Round) -> Self {
+        let results = targets.iter().zip(&round.partitions);
+        let given = results.filter_map(|(target, result)| Some((target.slot.number(), result.as_ref().ok()?)));
         let some = given.filter(|(_, given)| given.bytes > 0);
         let parts = some.map(|(number, given)| (number, Part { next_offset: given.next_offset, bytes: given.bytes }));
         Readable { bytes: round.bytes, parts: parts.collect() }
@@ -128,6 +131,25 @@ impl<'a> Waiting<'a> {
             turns.step().await;
         }
         waiting
+    }
+
+    /// Uses the waiter of a session, which its partitions know already.
+    fn in_session(waiter: Arc<Waiter>, targets: &[Target], round: &Round) -> Self {
+        for (target, result) in targets.iter().zip(&round.partitions) {
+            if result.as_ref().is_ok_and(|given| given.is_loading || given.is_cold) {
+                waiter.note(target.slot.number());
+            }
+        }
+        Waiting { waiter, targets: &[], known: 0 }
+    }
+
+    /// Returns the partitions that have changed since the last call.
+    async fn take_changed(&self, exchange: &mut Exchange<'_>, turns: &mut Turns) -> Vec<Target> {
+        if exchange.waiter().is_none() {
+            return self.waiter.take_changed().into_iter().map(|number| self.targets[number].clone()).collect();
+        }
+        let slots = exchange.take_changed();
+        exchange.targets_in(slots, turns).await
     }
 
     async fn end(mut self, turns: &mut Turns) {
