@@ -4,7 +4,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `broker_configs`, `discovery`, `error`, `report`, `wiring`
+//! - `broker_configs`, `discovery`, `error`, `memory`, `report`, `wiring`
 //! - `control_socket`, `directory`, `metrics`
 //! - `observe`, `offline`, `prepare`
 //! - `gateway`, `node`
@@ -22,6 +22,7 @@ pub mod harness;
 #[cfg(test)]
 mod instructions;
 mod leave;
+mod memory;
 mod metrics;
 mod node;
 mod observe;

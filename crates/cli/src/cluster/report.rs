@@ -92,6 +92,7 @@ fn nodes(found: &Found, health: &Health, wide: bool) -> String {
             Column::right("PREFERRED"),
             Column::right("METADATA LAG"),
             Column::left("RACK"),
+            Column::right("MEMORY"),
             Column::left("KAFKA"),
             Column::left("VERSION"),
         ]);
@@ -132,6 +133,7 @@ fn nodes(found: &Found, health: &Health, wide: bool) -> String {
                 grouped(node.preferred as u64),
                 member.map_or_else(unknown, |member| grouped(u64::try_from(member.lag_entries).unwrap_or(0))),
                 rack.to_owned(),
+                own.and_then(memory).unwrap_or_else(unknown),
                 kafka(found, node.id).unwrap_or_else(unknown),
                 own.and_then(|own| own.version.as_ref()).map_or_else(unknown, |version| version.program.clone()),
             ]);
@@ -177,6 +179,10 @@ fn partitions(health: &Health, wide: bool) -> String {
 fn disk(own: &Own) -> Option<String> {
     let (total, free) = (own.disk_total_bytes.filter(|total| *total > 0)?, own.disk_free_bytes?);
     Some(format!("{} % of {}", total.saturating_sub(free).saturating_mul(100) / total, bytes(total)))
+}
+
+fn memory(own: &Own) -> Option<String> {
+    Some(format!("{} of {}", bytes(own.memory_used_bytes?), bytes(own.memory_budget_bytes?)))
 }
 
 fn listed(ids: &[i32]) -> String {

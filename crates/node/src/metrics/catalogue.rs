@@ -691,6 +691,34 @@ pub(crate) const DAMAGED_SEGMENTS: Metric = Metric {
 
 pub(crate) const PROCESS_CPU: Metric =
     Metric { unit: SECONDS, help: "Total user and system CPU time spent in seconds.", ..counter("process_cpu_seconds_total") };
+pub(crate) const MEMORY_BUDGET: Metric = Metric {
+    labels: &["source"],
+    unit: BYTES,
+    help: "The memory budget. `source` is `configured`, `cgroup`, `machine` or `default`.",
+    ..gauge("chronik_memory_budget_bytes")
+};
+pub(crate) const MEMORY_LIMIT: Metric = Metric {
+    labels: &["part"],
+    unit: BYTES,
+    help: "The share of the memory budget for a part of the node.",
+    ..gauge("chronik_memory_limit_bytes")
+};
+pub(crate) const MEMORY_USED: Metric = Metric {
+    labels: &["part"],
+    unit: BYTES,
+    help: "Memory that a part uses or has reserved.",
+    ..gauge("chronik_memory_used_bytes")
+};
+pub(crate) const MEMORY_WAITING: Metric = Metric {
+    labels: &["part"],
+    help: "Connections that wait for memory for `requests` or `responses`.",
+    ..gauge("chronik_memory_waiting_connections")
+};
+pub(crate) const MEMORY_WAITS: Metric = Metric {
+    labels: &["part"],
+    help: "Requests and responses that have queued for memory.",
+    ..counter("chronik_memory_waits_total")
+};
 pub(crate) const PROCESS_RESIDENT: Metric =
     Metric { unit: BYTES, help: "Resident memory size in bytes.", ..gauge("process_resident_memory_bytes") };
 pub(crate) const PROCESS_VIRTUAL: Metric =
@@ -898,6 +926,11 @@ pub static METRICS: &[&Metric] = &[
     &WAL_DISK_TOTAL,
     &DAMAGED_SEGMENTS,
     &BUILD_INFO,
+    &MEMORY_BUDGET,
+    &MEMORY_LIMIT,
+    &MEMORY_USED,
+    &MEMORY_WAITING,
+    &MEMORY_WAITS,
     &PROCESS_CPU,
     &PROCESS_RESIDENT,
     &PROCESS_VIRTUAL,

@@ -8,6 +8,7 @@ mod exporters;
 mod lags;
 mod links;
 mod members;
+mod memory;
 mod nodes;
 mod process;
 mod quotas;

@@ -48,6 +48,7 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
     raft(&mut text, exporter, &image);
     rpcs(&mut text, &exporter.metrics);
     own(&mut text, exporter);
+    super::memory::write(&mut text, exporter);
     if let Some(usage) = usage {
         process(&mut text, usage);
     }

@@ -133,6 +133,7 @@ impl Node {
         };
         main.spawn_local(boxed(socket.serve()));
         main.spawn_local(boxed(self.search.supervise_indexer()));
+        main.spawn_local(boxed(crate::memory::keep_returning_memory(self.runtime.config.memory)));
         let audit = Arc::clone(&self.kafka.audit);
         main.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));
         if let Some(cluster) = self.controller.cluster.clone() {

@@ -35,6 +35,7 @@ const LATEST: i64 = -1;
 /// Nodes to which there are connections at one time.
 const ASKED_TOGETHER: usize = 64;
 /// The name of the free space of `wal_dir` there.
+const MEMORY: [&str; 2] = ["chronik.memory.budget.bytes", "chronik.memory.resident.bytes"];
 const WAL_DISK_FREE: &str = "chronik.wal.disk.free.bytes";
 /// The name of `disk_reserve` there.
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
@@ -107,6 +108,9 @@ pub struct Own {
     /// Free space that its configuration reserves on that disk, if it reports it.
     pub disk_reserve_bytes: Option<u64>,
     pub wal_disk_free_bytes: Option<u64>,
+    /// None for a node before 0.13.
+    pub memory_budget_bytes: Option<u64>,
+    pub memory_used_bytes: Option<u64>,
     /// All partitions together.
     pub log_bytes: u64,
     /// None if it did not answer that question.
@@ -531,6 +535,9 @@ async fn ask_own(
         None => own.unexamined.extend(["disk space", "object store", "schema registry"]),
     }
     own.take_ends(&mut speaker, led).await;
+    // A request of its own: an older node wants a further right for names that it does not know.
+    let memory = super::broker_config::ask(&mut speaker, id, MEMORY).await.unwrap_or_default();
+    [own.memory_budget_bytes, own.memory_used_bytes] = memory.map(|bytes| bytes?.parse().ok());
     own.version = versions::ask(&mut speaker, id).await;
     own.open_ports = open_ports::ask(&mut speaker, id).await;
     match super::links::ask(&mut speaker).await {
