@@ -13,6 +13,7 @@ mod members;
 mod quorum;
 mod quota;
 mod site;
+mod table;
 mod users;
 mod tier;
 
@@ -23,6 +24,7 @@ use chronik_state::metadata::record::Record;
 use prost::Message;
 use thiserror::Error;
 
+pub use table::TableHead;
 pub use tier::TierChange;
 
 /// The first byte of every record that the first programs can follow.
@@ -89,7 +91,7 @@ fn moves(record: &Record) -> bool {
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 26, 30, 40, 41, 50")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 26, 30, 40, 41, 50, 80")]
     kind: Option<Kind>,
 }
 
@@ -133,6 +135,8 @@ enum Kind {
     Tier(tier::Tier),
     #[prost(message, boxed, tag = "50")]
     Link(Box<link::Link>),
+    #[prost(message, boxed, tag = "80")]
+    Table(Box<table::Table>),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -403,6 +407,7 @@ impl From<&Record> for Kind {
             Record::User(record) => Kind::User(record.into()),
             Record::Rebalance(record) => Kind::Rebalance(record.into()),
             Record::Link(record) => Kind::Link(Box::new(record.into())),
+            Record::Table(record) => Kind::Table(Box::new(record.into())),
             Record::Quota(record) => Kind::Quota(record.into()),
             Record::MoveOrigin(record) => Kind::MoveOrigin(record.into()),
             Record::Succession(record) => Kind::Succession(Succession {
@@ -526,6 +531,7 @@ impl TryFrom<Kind> for Record {
             Kind::User(message) => Record::User(message.try_into()?),
             Kind::Rebalance(message) => Record::Rebalance(message.try_into()?),
             Kind::Link(message) => Record::Link((*message).try_into()?),
+            Kind::Table(message) => Record::Table((*message).try_into()?),
             Kind::Quota(message) => Record::Quota(message.try_into()?),
             Kind::MoveOrigin(message) => Record::MoveOrigin(message.try_into()?),
             Kind::Succession(Succession { leaders, brokers, starts }) => {

@@ -450,6 +450,28 @@ pub enum Rule {
     EveryReplicaCutsItsTail,
     /// That truncation spares the records that were copied after the reversal.
     CutSparesNewRecords,
+    /// A table's writer continues at the offsets in the table. Any other copy may lack a commit, whose rows would repeat (Iceberg 13763).
+    TablesKeepTheirOffsets,
+    /// After a failed commit, its files are committed again only at the same offsets. It or another one may have succeeded (Iceberg 16282).
+    RetriesNeedTheSameOffsets,
+    /// Also only in the same term. A sweep may have deleted them.
+    RetriesNeedTheSameTerm,
+    /// The metadata accept no older version of a table. Readers would lose rows.
+    TableVersionsOnlyGrow,
+    /// A sweep deletes files only if the metadata have accepted its commit. An old version does not refer to the newer files.
+    OnlyAcceptedCommitsDelete,
+    /// A sweep spares the files of its own and later terms, which may still be committed (Iceberg 15050).
+    SweepsSpareTheirTerm,
+    /// A sweep spares the files of every snapshot.
+    ReferencedFilesStay,
+    /// A rollback by another program stops a table. The writer would leave a hole.
+    RollbacksStopTables,
+    /// Another topic of the same name stops a table. The writer would skip its first records.
+    TablesKeepTheirTopic,
+    /// A truncated log stops a table, which has rows of the lost records (KIP-320).
+    TruncationStopsTables,
+    /// Retention and compaction keep the records that a table lacks.
+    RetentionWaitsForTables,
     /// A planned handover waits until the next leader has the records that were acknowledged with acks=1. Else the old leader truncates them.
     HandoversWaitForAcknowledged,
     /// Meanwhile acks=1 waits for the followers. Else the records between the check and the election are lost.
@@ -531,6 +553,21 @@ impl Rule {
         Rule::CollectorSparesNewTopics,
         Rule::OneStorePerCluster,
         Rule::SupersededClustersStop,
+    ];
+
+    /// The rules of tables, which are not in [`Rule::ALL`].
+    pub const TABLES: [Rule; 11] = [
+        Rule::TablesKeepTheirOffsets,
+        Rule::RetriesNeedTheSameOffsets,
+        Rule::RetriesNeedTheSameTerm,
+        Rule::TableVersionsOnlyGrow,
+        Rule::OnlyAcceptedCommitsDelete,
+        Rule::SweepsSpareTheirTerm,
+        Rule::ReferencedFilesStay,
+        Rule::RollbacksStopTables,
+        Rule::TablesKeepTheirTopic,
+        Rule::TruncationStopsTables,
+        Rule::RetentionWaitsForTables,
     ];
 
     /// The rules of compaction, which are not in [`Rule::ALL`].

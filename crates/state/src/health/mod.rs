@@ -10,6 +10,7 @@ mod network;
 mod problems;
 mod schemas;
 mod sites;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod tier;
@@ -31,6 +32,7 @@ pub use members::{RaftRole, Stage};
 pub(crate) use problems::bytes_text;
 pub use problems::{CODES, Problem, Severity};
 pub use sites::SiteHealth;
+pub use tables::TABLE_TROUBLES_CONFIG;
 pub use tier::TierStatus;
 
 /// The answer in a word. Ordered: the worst is the greatest.
@@ -254,6 +256,8 @@ pub struct Examination {
     hidden: HiddenTopics,
     unexamined: Vec<String>,
     schema_failures: BTreeMap<BrokerId, String>,
+    /// By the name of the table.
+    table_troubles: BTreeMap<String, String>,
     sites: sites::Sites,
 }
 
@@ -393,6 +397,7 @@ impl Examination {
             hidden: HiddenTopics::default(),
             unexamined: Vec::new(),
             schema_failures: BTreeMap::new(),
+            table_troubles: BTreeMap::new(),
             sites: sites::Sites::default(),
         };
         copies::FewCopies::count_members(&mut examination);

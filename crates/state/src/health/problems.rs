@@ -73,6 +73,7 @@ pub const CODES: &[&str] = &[
     "HIDDEN_TOPICS",
     "NOT_EXAMINED",
     "INVALID_SCHEMA_RECORD",
+    "INCOMPLETE_TABLES",
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
@@ -119,6 +120,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(members::peers_note(examination));
     problems.extend(super::tier::problem(examination));
     problems.extend(super::schemas::problem(examination));
+    problems.extend(super::tables::problem(examination));
     problems.extend(transactions::note(examination));
     problems.sort_by_key(|problem| core::cmp::Reverse(problem.severity));
     problems

@@ -245,6 +245,7 @@ impl Controller {
                 self.check_tiering(name, configs)?;
                 self.check_schema_configs(name, 1, configs)?;
                 crate::link::check_link_configs(&self.image, name, configs)?;
+                crate::table::check_table_configs(&self.image, name, configs)?;
                 match self.image.topic(name) {
                     Some(_) => crate::backup::check_restore_config(&self.image, name, configs),
                     None => Err(MetadataError::UnknownTopicOrPartition(format!("The topic '{name}' does not exist."))),

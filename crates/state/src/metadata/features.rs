@@ -202,6 +202,11 @@ impl Controller {
         }
         let has_site = self.image.brokers().any(|broker| broker.site.is_some());
         let is_set = |name| self.image.topics().any(|topic| topic.configs.contains_key(name));
+        let has_table_config =
+            self.image.topics().flat_map(|topic| topic.configs.keys()).any(|name| name.starts_with(crate::table::TABLE_CONFIG));
+        if level < crate::table::LEVEL && (has_table_config || !self.image.tables().names().is_empty()) {
+            return Some("Tables need level 11. Delete the configs that begin with chronik.table from the topics, and run chronik-server table delete for each table first.".into());
+        }
         if level < crate::link::LEVEL
             && let Some(steps) = crate::link::needs_level_9(&self.image)
         {

@@ -23,6 +23,7 @@ use crate::metadata::shared_map::SharedMap;
 use crate::metadata::topic_name::{may_collide, unified};
 use crate::partition::effective_min_in_sync;
 use crate::rule::{Rule, upheld};
+use crate::table::Tables;
 use crate::tier::Catalog;
 
 /// Everything the cluster has agreed on.
@@ -46,6 +47,7 @@ pub struct Image {
     leaderless: SharedMap<LogId, ()>,
     tier: Catalog,
     links: Links,
+    tables: Tables,
     topic_set_hash: u64,
     next_producer_id: ProducerId,
     succession: Arc<[[u8; 16]]>,
@@ -190,6 +192,11 @@ impl Image {
         &self.links
     }
 
+    /// Returns the Iceberg tables.
+    pub fn tables(&self) -> &Tables {
+        &self.tables
+    }
+
     /// How many topics there are.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
@@ -287,8 +294,9 @@ impl Image {
     pub fn apply(&mut self, record: &Record) {
         self.tier.apply(record);
         self.links.apply(record);
+        self.tables.apply(record);
         match record {
-            Record::Tier(_) | Record::Link(_) => {}
+            Record::Tier(_) | Record::Link(_) | Record::Table(_) => {}
             Record::Cluster(record) => self.cluster_id = Some(record.cluster_id.as_str().into()),
             Record::FeatureLevel(record) => self.apply_feature(record),
             Record::Acl(acl) => self.acls.insert(acl),
@@ -342,6 +350,7 @@ impl Image {
         records.extend(self.move_origins().map(origin).map(Record::MoveOrigin));
         Catalog::default().records_towards(&self.tier, &mut records);
         Links::default().records_towards(&self.links, &mut records);
+        Tables::default().records_towards(&self.tables, &mut records);
         if self.next_producer_id > 0 {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next: self.next_producer_id }));
         }
@@ -379,6 +388,7 @@ impl Image {
         }
         self.tier.records_towards(&after.tier, &mut records);
         self.links.records_towards(&after.links, &mut records);
+        self.tables.records_towards(&after.tables, &mut records);
         if after.next_producer_id > self.next_producer_id {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next: after.next_producer_id }));
         }
@@ -529,6 +539,7 @@ impl Image {
         let Some(topic) = self.topics.remove(&record.topic_id) else { return };
         self.topic_set_hash ^= id_hash(record.topic_id);
         self.topic_ids.remove(&topic.name);
+        self.tables.disable(&topic.name);
         self.partition_count -= topic.partitions.len();
         self.topic_sizes.resize(topic.partitions.len(), 0);
         for (index, _) in topic.partitions.iter().filter(|(_, partition)| partition.leader == NO_LEADER) {

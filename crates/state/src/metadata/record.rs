@@ -58,6 +58,8 @@ pub enum Record {
     MoveOrigin(MoveOriginRecord),
     /// A mirror, or something else that a link keeps, has changed.
     Link(crate::link::LinkRecord),
+    /// The Iceberg table of a topic has changed.
+    Table(crate::table::TableRecord),
 }
 
 impl Record {

@@ -331,6 +331,7 @@ impl CreationPart<'_, '_> {
         let replicas = self.replicas(topic, configs.get(LEADER_SITE_CONFIG).map(String::as_str))?;
         self.controller.check_schema_configs(&topic.name, replicas.len(), &configs)?;
         crate::link::check_link_configs(&self.controller.image, &topic.name, &configs)?;
+        crate::table::check_table_configs(&self.controller.image, &topic.name, &configs)?;
         crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;
         check_request_size(self.request.placed + replicas.len(), "")?;
         let created = CreatedTopic {

@@ -131,7 +131,8 @@ fn every_effective_config_reaches_the_settings() {
         crate::metadata::SEARCH_CONFIG,
         crate::link::ORIGIN_CONFIG,
     ];
-    for key in TOPIC_CONFIGS.iter().filter(|key| key.effective && !of_the_controller.contains(&key.name)) {
+    let without_tables = TOPIC_CONFIGS.iter().filter(|key| !key.name.starts_with(crate::table::TABLE_CONFIG));
+    for key in without_tables.filter(|key| key.effective && !of_the_controller.contains(&key.name)) {
         let needs_tiering = key.name.starts_with("local.") || key.name.starts_with("remote.log.");
         let mut topic = configs(if needs_tiering { &[("remote.storage.enable", "true")] } else { &[] });
         let base = resolve(&topic);

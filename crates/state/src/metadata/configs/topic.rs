@@ -132,6 +132,14 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
     key("chronik.sync", String, "commit", OneOf(SYNC_POLICIES))
         .from(&[same("chronik.sync")])
         .doc("When a write is acknowledged. With commit, after the records are synced to disk. With interval, after they are written to the page cache, which is synced at regular intervals; a power failure can then lose acknowledged records."),
+    key(crate::table::TABLE_CONFIG, String, "none", OneOf(&["none", "append", "upsert"])).internal()
+        .doc("Whether the topic is copied into an Apache Iceberg table: with append, one row for each record; with upsert, one row for each key. With none, an existing table keeps its rows."),
+    key(crate::table::INTERVAL_CONFIG, Long, "60000", Between(10, 3_600_000)).internal()
+        .doc("Time between two commits of new records to the table. The default is a minute."),
+    key(crate::table::RETENTION_CONFIG, Long, "-1", AtLeast(-1)).internal()
+        .doc("Time for which the table keeps a row, from the timestamp of its record. Whole files are deleted. -1, the default, means no limit."),
+    key(crate::table::UNWRAP_CONFIG, String, "none", OneOf(&["none", "debezium"])).internal()
+        .doc("With debezium, an upsert table has the columns of the field after of each change event, and a delete event removes the row."),
     key("cleanup.policy", List, "delete", ListOf(CLEANUP_POLICIES))
         .from(&[same("log.cleanup.policy")])
         .doc("How old data is removed. With delete, whole segments are deleted by time and size. With compact, each record needs a key, and the newest record of each key is kept. Both can be set together."),

@@ -1,0 +1,32 @@
+//! The problem of tables that lack records.
+
+use alloc::format;
+use alloc::string::ToString;
+
+use super::problems::EXAMPLES_MAX;
+use super::{Examination, Problem, Severity};
+
+/// A broker config that is returned only by name, with a line for each table in trouble.
+pub const TABLE_TROUBLES_CONFIG: &str = "chronik.table.troubles";
+
+impl Examination {
+    /// A node reports a line of [`Tables::troubles`](crate::table::Tables::troubles).
+    pub fn table_trouble(&mut self, line: &str) {
+        self.table_troubles.insert(line.split(' ').next().unwrap_or(line).to_string(), line.to_string());
+    }
+}
+
+pub(super) fn problem(examination: &Examination) -> Option<Problem> {
+    let count = examination.table_troubles.len();
+    (count > 0).then(|| Problem {
+        severity: Severity::Degraded,
+        code: "INCOMPLETE_TABLES",
+        title: match count {
+            1 => "1 table does not get all records of its topic".to_string(),
+            _ => format!("{count} tables do not get all records of their topics"),
+        },
+        fix: "`chronik-server table describe TOPIC` shows the reason and the next step".to_string(),
+        count,
+        examples: examination.table_troubles.values().take(EXAMPLES_MAX).cloned().collect(),
+    })
+}

@@ -1,0 +1,139 @@
+//! The rules that give each record exactly one row, with several writers, lost responses and other programs.
+//!
+//! Files and offsets change in one commit, which succeeds only on the version that the writer has loaded. Each file name has the
+//! *term* of that version. A sweep commits a higher term: from then on no file of an earlier term can join the table, and those
+//! without a reference can be deleted.
+
+use alloc::vec::Vec;
+
+use super::{Mode, Phase, Position, Table};
+use crate::ids::{Offset, TimestampMs, TopicId};
+use crate::rule::{Rule, upheld};
+
+/// The writer's state, which each commit stores in its snapshot and in a table property.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Progress {
+    pub term: u64,
+    /// The sequence number of the snapshot; 0 before the first.
+    pub sequence: i64,
+    pub topic_id: TopicId,
+    pub mode: Mode,
+    /// By partition.
+    pub positions: Vec<Position>,
+    pub rows: u64,
+    pub bad_rows: u64,
+    pub missed_offsets: u64,
+    /// The table has all records that were committed before this time. Until it first has, the time of its creation.
+    pub complete_ms: TimestampMs,
+    /// The time of the last commit that was no sweep.
+    pub changed_ms: TimestampMs,
+    pub swept_ms: TimestampMs,
+}
+
+/// The progress in a loaded table.
+#[derive(Debug, Clone)]
+pub struct Found {
+    /// A rollback does not change the property.
+    pub property: Progress,
+    /// That of the newest snapshot of the main branch that has one.
+    pub snapshot: Option<Progress>,
+    /// The sequence number of the oldest snapshot of that branch that has not expired; 0 without snapshots.
+    pub oldest_sequence: i64,
+}
+
+/// The reason why a table needs an operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Stop {
+    #[error(
+        "the table belongs to an earlier topic of this name. `table rebuild` replaces its rows; `table resume` keeps them, \
+         and adds all records of the new topic"
+    )]
+    OtherTopic,
+    #[error(
+        "another program has rolled the table back. `table resume` adds the records after its present snapshot again; \
+         `table rebuild` replaces all rows"
+    )]
+    RolledBack,
+    #[error(
+        "another program has rolled the table back to a snapshot without offsets. `table rebuild` replaces all rows"
+    )]
+    OffsetsLost,
+    #[error(
+        "partition {partition} has lost its records from offset {offset} on, and the table has rows of them. \
+         `table resume` keeps these rows; `table rebuild` replaces all rows"
+    )]
+    Truncated { partition: usize, offset: Offset },
+    #[error(
+        "partition {partition} no longer has all records from offset {offset} on, so the table may keep rows of deleted \
+         keys. `table rebuild` replaces all rows; `table resume` keeps them"
+    )]
+    MissedTombstone { partition: usize, offset: Offset },
+}
+
+/// The permission to delete unused files.
+#[derive(Debug, Clone, Copy)]
+pub struct Sweep {
+    term: u64,
+}
+
+impl Found {
+    /// Returns the progress from which the writer continues. `record` was read before the table.
+    pub fn continuation(self, record: &Table, topic_id: TopicId) -> Result<Progress, Stop> {
+        let Found { property, snapshot, oldest_sequence } = self;
+        let is_resuming = record.phase == Phase::Resuming;
+        let mut progress = match snapshot {
+            _ if !upheld(Rule::RollbacksStopTables) => property.clone(),
+            Some(snapshot) => Progress { term: property.term, ..snapshot },
+            // Other programs have committed since, and expired the writer's snapshots.
+            None if property.sequence == 0 || oldest_sequence > property.sequence => property.clone(),
+            None => return Err(Stop::OffsetsLost),
+        };
+        if progress.sequence < property.sequence.max(record.head.sequence) && !is_resuming {
+            return Err(Stop::RolledBack);
+        }
+        if !upheld(Rule::TablesKeepTheirOffsets) {
+            progress.positions.iter_mut().zip(&record.head.offsets).for_each(|(own, offset)| own.offset = *offset);
+        }
+        match progress.topic_id == topic_id || !upheld(Rule::TablesKeepTheirTopic) {
+            true => Ok(progress),
+            false if is_resuming => Ok(Progress { topic_id, positions: Vec::new(), ..progress }),
+            false => Err(Stop::OtherTopic),
+        }
+    }
+}
+
+impl Progress {
+    /// Returns whether files that continue this progress may be committed to the table as it was loaded after a failed commit.
+    /// Position deletes may not: another program may have rewritten their rows.
+    pub fn may_commit_again(&self, reloaded: &Progress) -> bool {
+        !self.mode.is_upsert()
+            && (self.positions == reloaded.positions || !upheld(Rule::RetriesNeedTheSameOffsets))
+            && (self.term == reloaded.term || !upheld(Rule::RetriesNeedTheSameTerm))
+    }
+
+    /// Returns the progress that a sweep commits.
+    #[must_use]
+    pub fn next_term(&self, now_ms: TimestampMs) -> Progress {
+        Progress { term: self.term.saturating_add(1), swept_ms: now_ms, ..self.clone() }
+    }
+
+    /// Returns the time of the next sweep; `None` once an idle table has only the files of its last snapshot.
+    pub fn sweep_due_ms(&self, snapshot_retention_ms: i64) -> Option<TimestampMs> {
+        let is_clean = self.swept_ms > self.changed_ms.saturating_add(snapshot_retention_ms);
+        (!is_clean).then(|| self.swept_ms.saturating_add(snapshot_retention_ms / 6))
+    }
+}
+
+impl Sweep {
+    /// Returns the permission after a successful commit, if the metadata leader has accepted that too. The store alone does not
+    /// suffice: a paused writer succeeds in writing a version that was deleted long ago.
+    pub fn after(committed: &Progress, is_accepted: bool) -> Option<Sweep> {
+        (is_accepted || !upheld(Rule::OnlyAcceptedCommitsDelete)).then_some(Sweep { term: committed.term })
+    }
+
+    /// `term` is `None` for the file of another program. References are those of all snapshots of the committed version.
+    pub fn deletes(self, term: Option<u64>, is_referenced: bool) -> bool {
+        term.is_some_and(|term| term < self.term || !upheld(Rule::SweepsSpareTheirTerm))
+            && (!is_referenced || !upheld(Rule::ReferencedFilesStay))
+    }
+}

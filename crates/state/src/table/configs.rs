@@ -1,0 +1,100 @@
+//! The topic configs of tables.
+
+use alloc::format;
+
+use super::LEVEL;
+use crate::metadata::configs::ConfigMap;
+use crate::metadata::schemas::REGISTRY_CONFIG;
+use crate::metadata::{Image, MetadataError, topic_name};
+
+/// Switches the table of a topic on. The names of the other configs begin with it.
+pub const TABLE_CONFIG: &str = "chronik.table";
+/// The time between two commits.
+pub const INTERVAL_CONFIG: &str = "chronik.table.interval.ms";
+/// The age at which rows are deleted.
+pub const RETENTION_CONFIG: &str = "chronik.table.retention.ms";
+/// The envelope around the rows of an upsert table.
+pub const UNWRAP_CONFIG: &str = "chronik.table.unwrap";
+
+/// The way in which records become rows. It is fixed for the life of a table.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// One row for each record.
+    #[default]
+    Append,
+    /// One row for each key of a partition.
+    Upsert,
+    /// The same, with the columns of Debezium's field `after`.
+    Debezium,
+}
+
+/// The settings of a table that is switched on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TableSettings {
+    pub mode: Mode,
+    pub interval_ms: i64,
+    /// `None` keeps rows for ever.
+    pub retention_ms: Option<i64>,
+}
+
+impl Mode {
+    /// Returns the mode that a value of [`TABLE_CONFIG`] switches on.
+    pub fn of_config(value: &str) -> Option<Mode> {
+        Mode::parse(value.trim()).filter(|mode| *mode != Mode::Debezium)
+    }
+
+    /// Returns the stored name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Mode::Append => "append",
+            Mode::Upsert => "upsert",
+            Mode::Debezium => "upsert-debezium",
+        }
+    }
+
+    /// The inverse of [`Mode::name`].
+    pub fn parse(name: &str) -> Option<Mode> {
+        [Mode::Append, Mode::Upsert, Mode::Debezium].into_iter().find(|mode| mode.name() == name)
+    }
+
+    /// Returns whether a record replaces the row of its key.
+    pub fn is_upsert(self) -> bool {
+        self != Mode::Append
+    }
+}
+
+impl TableSettings {
+    /// Returns `None` if the table is switched off.
+    pub fn of(configs: &ConfigMap) -> Option<TableSettings> {
+        let number = |name| configs.get(name)?.trim().parse::<i64>().ok();
+        let mode = Mode::of_config(configs.get(TABLE_CONFIG)?)?;
+        Some(TableSettings {
+            mode: if mode.is_upsert() && unwraps(configs) { Mode::Debezium } else { mode },
+            interval_ms: number(INTERVAL_CONFIG).unwrap_or(60_000),
+            retention_ms: number(RETENTION_CONFIG).filter(|ms| *ms >= 0),
+        })
+    }
+}
+
+/// Checks the new `configs` that a client gives to a topic.
+pub(crate) fn check_table_configs(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), MetadataError> {
+    let Some(name) = configs.keys().find(|name| name.starts_with(TABLE_CONFIG)) else { return Ok(()) };
+    let objection = if !image.is_level_11() {
+        format!(
+            "{name} needs chronik.version {LEVEL}, and the cluster is at {}. Upgrade all nodes, then run: chronik-server \
+             cluster upgrade",
+            image.chronik_version()
+        )
+    } else if topic_name::is_internal(topic) || configs.contains_key(REGISTRY_CONFIG) {
+        format!("The internal topic {topic} cannot have {name}.")
+    } else if unwraps(configs) && TableSettings::of(configs).is_some_and(|settings| settings.mode == Mode::Append) {
+        format!("{UNWRAP_CONFIG} needs {TABLE_CONFIG}=upsert. An append table keeps each change with its envelope.")
+    } else {
+        return Ok(());
+    };
+    Err(MetadataError::InvalidConfig(objection))
+}
+
+fn unwraps(configs: &ConfigMap) -> bool {
+    configs.get(UNWRAP_CONFIG).is_some_and(|value| value.trim() == "debezium")
+}

@@ -1,0 +1,83 @@
+//! The place of a table in one partition, and the offsets that it can no longer read.
+
+use super::{HOLD_MS, Progress, Stop};
+use crate::ids::{LeaderEpoch, Offset, TimestampMs};
+use crate::rule::{Rule, upheld};
+
+/// The table has the records of a partition before `offset`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Position {
+    pub offset: Offset,
+    /// The leader epoch of the offset before it, or −1. It reveals a truncation (KIP-320).
+    pub epoch: LeaderEpoch,
+    /// The end of the partition when the table began, until the table gets there; then 0. Compaction may have left gaps
+    /// before it.
+    pub initial_end: Offset,
+}
+
+/// Offsets after a position that the log no longer has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Gap {
+    /// Retention or DeleteRecords has removed so many.
+    Deleted(u64),
+    /// Compaction has removed `count` of them.
+    Compacted { count: u64, delete_retention_ms: i64 },
+}
+
+/// The circumstances in which a writer reads.
+#[derive(Debug, Clone, Copy)]
+pub struct Reading {
+    /// An operator has accepted that the table differs from the topic.
+    pub is_resuming: bool,
+    pub now_ms: TimestampMs,
+}
+
+impl Position {
+    /// The table has not looked at the partition yet.
+    pub const UNKNOWN: Position = Position { offset: 0, epoch: -1, initial_end: -1 };
+
+    /// Returns the position of a table that begins with a log of these offsets.
+    pub fn first(start_offset: Offset, end_offset: Offset) -> Position {
+        Position { initial_end: end_offset, ..Position::UNKNOWN }.moved_to(start_offset, -1)
+    }
+
+    /// Returns the position at another offset.
+    #[must_use]
+    pub fn moved_to(self, offset: Offset, epoch: LeaderEpoch) -> Position {
+        Position { offset, epoch, initial_end: if offset < self.initial_end { self.initial_end } else { 0 } }
+    }
+}
+
+impl Progress {
+    /// Counts the offsets of a gap as missed. An upsert table that may lack a tombstone would keep its row for ever, and stops.
+    pub fn pass_gap(&mut self, partition: usize, gap: Gap, reading: Reading) -> Result<(), Stop> {
+        let Position { offset, initial_end, .. } = self.positions[partition];
+        let behind_ms = reading.now_ms.saturating_sub(self.complete_ms);
+        let (missed, may_lack_tombstone) = match gap {
+            Gap::Deleted(count) => (count, true),
+            // These tombstones have been held since the table began.
+            Gap::Compacted { delete_retention_ms, .. } if offset < initial_end => {
+                (0, behind_ms >= delete_retention_ms.max(HOLD_MS))
+            }
+            // A later record has replaced each of them, so an upsert table lacks nothing else.
+            Gap::Compacted { delete_retention_ms, .. } if self.mode.is_upsert() => {
+                (0, behind_ms >= delete_retention_ms)
+            }
+            Gap::Compacted { count, .. } => (count, false),
+        };
+        if self.mode.is_upsert() && may_lack_tombstone && !reading.is_resuming {
+            return Err(Stop::MissedTombstone { partition, offset });
+        }
+        self.missed_offsets = self.missed_offsets.saturating_add(missed);
+        Ok(())
+    }
+
+    /// The log of a partition has other records than the table from `offset` on.
+    pub fn pass_truncation(&mut self, partition: usize, offset: Offset, reading: Reading) -> Result<(), Stop> {
+        if !reading.is_resuming && upheld(Rule::TruncationStopsTables) {
+            return Err(Stop::Truncated { partition, offset });
+        }
+        self.positions[partition] = self.positions[partition].moved_to(offset, -1);
+        Ok(())
+    }
+}

@@ -1,0 +1,268 @@
+//! The metadata of tables, and the decisions that change them. A table has the name of its topic, and outlives it.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{Mode, TABLE_CONFIG};
+use crate::ids::{BrokerId, LogId, Offset, TimestampMs, TopicId};
+use crate::metadata::record::{ConfigResourceKind, Record};
+use crate::metadata::{Image, SharedMap};
+use crate::rule::{Rule, upheld};
+
+/// All tables of the cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tables {
+    recorded: SharedMap<Arc<str>, Arc<Table>>,
+    /// Follows the topic configs, so that no node has to search all topics.
+    enabled: SharedMap<Arc<str>, ()>,
+}
+
+/// Replaces or removes a table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TableRecord {
+    pub name: String,
+    pub table: Option<Arc<Table>>,
+}
+
+/// One creation of a table.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Table {
+    /// Random. A rebuilt table has another.
+    pub id: u64,
+    pub phase: Phase,
+    /// The reason why the writer waits or has stopped.
+    pub trouble: Option<String>,
+    /// The number of missed offsets that an operator has acknowledged.
+    pub acknowledged_offsets: u64,
+    pub head: Head,
+}
+
+/// The part of a table's state that operators change.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Phase {
+    #[default]
+    Running,
+    Stopped,
+    /// The writer passes the reasons for a stop, until the table has caught up.
+    Resuming,
+    /// The writer deletes the files and then the record. A table that is switched on begins again.
+    Deleting,
+}
+
+/// The newest accepted commit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Head {
+    /// Below `tables.url`.
+    pub directory: String,
+    /// The URL of the metadata file; empty before the first commit.
+    pub metadata_location: String,
+    /// The number of that file; 0 with an external catalog.
+    pub version: u64,
+    /// The sequence number of the writer's last snapshot.
+    pub sequence: i64,
+    pub topic_id: TopicId,
+    pub mode: Mode,
+    /// The next offset of each partition.
+    pub offsets: Vec<Offset>,
+    pub totals: Totals,
+    pub committed_ms: TimestampMs,
+    /// See [`Progress::complete_ms`](super::Progress::complete_ms).
+    pub complete_ms: TimestampMs,
+}
+
+/// The figures of a table.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Totals {
+    pub rows: u64,
+    pub bad_rows: u64,
+    pub files: u64,
+    pub bytes: u64,
+    pub missed_offsets: u64,
+}
+
+/// A change that the writer asks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Report {
+    /// Records the directory before it gets a file.
+    Create(Head),
+    Commit(Head),
+    /// The writer has no trouble. `is_complete`: it has read all partitions to their ends.
+    Run {
+        is_complete: bool,
+    },
+    Wait(String),
+    Stop(String),
+    Deleted,
+}
+
+/// A change that an operator asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Command {
+    /// Deletes the table, and writes it again from the oldest record.
+    Rebuild,
+    /// Continues a stopped table with the rows that it has, and acknowledges missed offsets.
+    Resume,
+    /// Deletes a table that is switched off.
+    Delete,
+}
+
+impl Tables {
+    /// Returns the record of a table.
+    pub fn table(&self, name: &str) -> Option<&Arc<Table>> {
+        self.recorded.get(name)
+    }
+
+    /// Returns whether a topic of this name has its table switched on.
+    pub fn is_enabled(&self, name: &str) -> bool {
+        self.enabled.contains_key(name)
+    }
+
+    /// Returns the names of the tables that are recorded or switched on.
+    pub fn names(&self) -> BTreeSet<&Arc<str>> {
+        self.recorded.iter().map(|(name, _)| name).chain(self.enabled.iter().map(|(name, ())| name)).collect()
+    }
+
+    /// Returns a line for each table that needs an operator.
+    pub fn troubles(&self) -> impl Iterator<Item = String> {
+        let active =
+            self.recorded.iter().filter(|(name, table)| self.is_enabled(name) || table.phase == Phase::Deleting);
+        active.filter_map(|(name, table)| match (table.phase, &table.trouble, table.missed_offsets()) {
+            (Phase::Stopped, ..) => Some(format!("{name} has stopped")),
+            (_, Some(_), _) => Some(format!("{name} waits")),
+            (Phase::Running, None, missed @ 1..) => Some(format!("{name} has missed {missed} offsets")),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn apply(&mut self, record: &Record) {
+        match record {
+            Record::Table(TableRecord { name, table: Some(table) }) => {
+                self.recorded.insert(name.as_str().into(), Arc::clone(table));
+            }
+            Record::Table(TableRecord { name, table: None }) => _ = self.recorded.remove(name.as_str()),
+            Record::Config(config)
+                if config.name == TABLE_CONFIG && config.resource.kind == ConfigResourceKind::Topic =>
+            {
+                match config.value.as_deref().and_then(Mode::of_config) {
+                    Some(_) => _ = self.enabled.insert(config.resource.name.as_str().into(), ()),
+                    None => self.disable(&config.resource.name),
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn disable(&mut self, name: &str) {
+        self.enabled.remove(name);
+    }
+
+    pub(crate) fn records_towards(&self, after: &Tables, records: &mut Vec<Record>) {
+        for name in self.names().union(&after.names()).filter(|name| self.table(name) != after.table(name)) {
+            records.push(Record::Table(TableRecord { name: name[..].into(), table: after.table(name).cloned() }));
+        }
+    }
+}
+
+impl Table {
+    /// Returns the number of missed offsets that no operator has acknowledged.
+    pub fn missed_offsets(&self) -> u64 {
+        self.head.totals.missed_offsets.saturating_sub(self.acknowledged_offsets)
+    }
+
+    /// Returns whether `head` may replace the recorded one. The store of a resuming table may have been restored.
+    pub fn accepts(&self, head: &Head) -> bool {
+        let is_newest = (head.version, head.sequence) >= (self.head.version, self.head.sequence);
+        match self.phase {
+            Phase::Running => is_newest || !upheld(Rule::TableVersionsOnlyGrow),
+            Phase::Resuming => true,
+            Phase::Stopped | Phase::Deleting => false,
+        }
+    }
+}
+
+impl Image {
+    /// Returns the node that writes a table: the leader of partition 0, or without a topic any one node.
+    pub fn table_writer(&self, name: &str) -> Option<BrokerId> {
+        let Some(topic) = self.topic(name) else {
+            let configured = self.brokers().find(|broker| self.succession().last() == Some(&broker.directory_id));
+            return configured.or_else(|| self.active_brokers().next()).map(|broker| broker.id);
+        };
+        topic.partitions.get(&0).map(|partition| partition.leader).filter(|leader| *leader >= 0)
+    }
+
+    /// Returns the first offset of a partition that its table lacks; `None` without a table.
+    pub fn table_offset(&self, log: LogId) -> Option<Offset> {
+        let tables = Some(self.tables()).filter(|tables| !tables.enabled.is_empty())?;
+        let topic = self.topic_by_id(log.topic).filter(|topic| tables.is_enabled(&topic.name))?;
+        let table = tables
+            .table(&topic.name)
+            .filter(|table| table.head.topic_id == log.topic && table.phase != Phase::Deleting);
+        Some(table.and_then(|table| table.head.offsets.get(log.partition as usize).copied()).unwrap_or(0))
+    }
+
+    /// Decides the report of `writer` on the table with this `id`.
+    pub fn report_table(&self, name: &str, id: u64, writer: BrokerId, report: Report) -> Result<Vec<Record>, String> {
+        if self.table_writer(name) != Some(writer) {
+            return Err(format!("node {writer} no longer writes the table"));
+        }
+        let (mut table, report) = match (self.tables().table(name), report) {
+            (None, Report::Create(head)) if self.tables().is_enabled(name) => {
+                return Ok(self.replace_table(name, Some(Table { id, head, ..Table::default() })));
+            }
+            (Some(table), report) if table.id == id => (Table::clone(table), report),
+            _ => return Err("the table was deleted or rebuilt".into()),
+        };
+        match (table.phase, report) {
+            (Phase::Deleting, Report::Deleted) => return Ok(self.replace_table(name, None)),
+            (_, Report::Commit(head)) if table.accepts(&head) => table.head = head,
+            (Phase::Running | Phase::Resuming, Report::Run { is_complete }) => {
+                table.trouble = None;
+                if is_complete && table.phase == Phase::Resuming {
+                    (table.phase, table.acknowledged_offsets) = (Phase::Running, table.head.totals.missed_offsets);
+                }
+            }
+            (Phase::Running | Phase::Resuming | Phase::Deleting, Report::Wait(reason)) => table.trouble = Some(reason),
+            (Phase::Running | Phase::Resuming, Report::Stop(reason)) => {
+                (table.phase, table.trouble) = (Phase::Stopped, Some(reason))
+            }
+            _ => return Err("the table has changed meanwhile".into()),
+        }
+        Ok(self.replace_table(name, Some(table)))
+    }
+
+    /// Decides the command of an operator.
+    pub fn command_table(&self, name: &str, command: Command) -> Result<Vec<Record>, String> {
+        match (command, self.tables().is_enabled(name)) {
+            (Command::Delete, true) => {
+                return Err(format!(
+                    "the table is switched on, and would be written again. First set {TABLE_CONFIG}=none on its topic"
+                ));
+            }
+            (Command::Rebuild | Command::Resume, false) => {
+                return Err(format!(
+                    "the table is switched off. First set {TABLE_CONFIG} to append or upsert on its topic"
+                ));
+            }
+            _ => {}
+        }
+        let Some(mut table) = self.tables().table(name).map(|table| Table::clone(table)) else { return Ok(Vec::new()) };
+        match (command, table.phase) {
+            (Command::Rebuild | Command::Delete, _) => (table.phase, table.trouble) = (Phase::Deleting, None),
+            (Command::Resume, Phase::Stopped) => (table.phase, table.trouble) = (Phase::Resuming, None),
+            (Command::Resume, Phase::Deleting) => {
+                return Err("the table is being deleted, which cannot be undone".into());
+            }
+            (Command::Resume, _) => table.acknowledged_offsets = table.head.totals.missed_offsets,
+        }
+        Ok(self.replace_table(name, Some(table)))
+    }
+
+    fn replace_table(&self, name: &str, table: Option<Table>) -> Vec<Record> {
+        let table = table.map(Arc::new);
+        let has_changed = self.tables().table(name) != table.as_ref();
+        Vec::from_iter(has_changed.then(|| Record::Table(TableRecord { name: name.into(), table })))
+    }
+}

@@ -1,0 +1,124 @@
+use super::*;
+use crate::ids::{LogId, Offset, TopicId};
+use crate::metadata::Image;
+use crate::metadata::record::{
+    ConfigRecord, ConfigResource, ConfigResourceKind, Record, RemoveTopicRecord, TopicRecord,
+};
+
+const LOG: LogId = LogId { topic: TopicId([1; 16]), partition: 0 };
+
+fn image_with_table() -> Image {
+    let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: "t".into() };
+    let head = Head { topic_id: LOG.topic, offsets: vec![7], ..Head::default() };
+    applied(
+        Image::default(),
+        &[
+            Record::Topic(TopicRecord { topic_id: LOG.topic, name: "t".into() }),
+            Record::Config(ConfigRecord { resource, name: TABLE_CONFIG.into(), value: Some(" append".into()) }),
+            Record::Table(TableRecord { name: "t".into(), table: Some(Table { head, ..Table::default() }.into()) }),
+        ],
+    )
+}
+
+fn applied(mut image: Image, records: &[Record]) -> Image {
+    records.iter().for_each(|record| image.apply(record));
+    image
+}
+
+#[test]
+fn a_table_outlives_its_topic_in_snapshots_and_copies() {
+    let with_topic = image_with_table();
+    let without = applied(with_topic.clone(), &[Record::RemoveTopic(RemoveTopicRecord { topic_id: LOG.topic })]);
+    assert!(without.tables().table("t").is_some() && !without.tables().is_enabled("t"));
+    assert!(
+        with_topic.command_table("t", Command::Delete).is_err()
+            && without.command_table("t", Command::Rebuild).is_err()
+    );
+    let images = [Image::default(), with_topic, without];
+    for to in &images {
+        assert_eq!(&applied(Image::default(), &to.to_records()), to);
+        images.iter().for_each(|from| assert_eq!(&applied(from.clone(), &from.records_towards(to)), to));
+    }
+}
+
+#[test]
+fn a_rebuild_holds_all_records_and_only_the_writer_reports() {
+    let image = image_with_table();
+    assert_eq!([LOG, LogId { partition: 1, ..LOG }].map(|log| image.table_offset(log)), [Some(7), Some(0)]);
+    assert!(image.report_table("t", 0, 1, Report::Stop(String::new())).is_err());
+    let records = image.command_table("t", Command::Rebuild).unwrap();
+    assert_eq!(applied(image, &records).table_offset(LOG), Some(0));
+}
+
+#[test]
+fn a_hold_ends_after_a_day_or_on_a_filling_disk() {
+    let mut hold = Hold::default();
+    assert_eq!(hold.limit(5, 5, false, 0), 5);
+    assert_eq!(hold.limit(0, 9, false, 3 * HOLD_MS), 0, "idle days do not count");
+    assert_eq!(hold.limit(5, 20, true, 3 * HOLD_MS), Offset::MAX);
+    assert_eq!(hold.limit(8, 20, false, 4 * HOLD_MS - 1), 8);
+    assert_eq!(hold.limit(8, 20, false, 4 * HOLD_MS), Offset::MAX);
+    assert_eq!(hold.limit(9, 20, false, 4 * HOLD_MS), 9);
+}
+
+#[test]
+fn a_gap_is_counted_or_stops_an_upsert_table() {
+    let compacted = Gap::Compacted { count: 3, delete_retention_ms: 100 };
+    for (mode, initial_end, gap, now_ms, missed) in [
+        (Mode::Append, 0, Gap::Deleted(2), 0, Some(2)),
+        (Mode::Append, 0, compacted, 0, Some(3)),
+        (Mode::Append, 9, compacted, 0, Some(0)),
+        (Mode::Upsert, 0, Gap::Deleted(2), 0, None),
+        (Mode::Upsert, 0, compacted, 99, Some(0)),
+        (Mode::Upsert, 0, compacted, 100, None),
+        (Mode::Upsert, 9, compacted, 100, Some(0)),
+        (Mode::Upsert, 9, compacted, HOLD_MS, None),
+    ] {
+        let mut progress = Progress { mode, positions: vec![Position::first(1, initial_end)], ..Progress::default() };
+        let passed = progress.pass_gap(0, gap, Reading { is_resuming: false, now_ms });
+        assert_eq!(passed.ok().map(|()| progress.missed_offsets), missed, "{mode:?} {gap:?} at {now_ms}");
+        assert_eq!(progress.pass_gap(0, gap, Reading { is_resuming: true, now_ms }), Ok(()));
+    }
+}
+
+#[test]
+fn merges_leave_few_small_files_and_rewrite_each_byte_a_few_times() {
+    let policy = FilePolicy { file_bytes: 64 << 20, retention_ms: None };
+    for bytes in [3_000, 20_000, 500_000, 10_000_000] {
+        let (mut files, mut rewritten) = (Vec::new(), 0);
+        for _ in 0..3_000 {
+            files.push(FileFacts { bytes, rows: 1, ..FileFacts::default() });
+            while let merged @ [_, ..] = &policy.next_merge(&files)[..] {
+                let bytes = merged.iter().rev().map(|index| files.remove(*index).bytes).sum();
+                files.push(FileFacts { bytes, rows: 1, ..FileFacts::default() });
+                rewritten += bytes;
+                assert!(bytes <= policy.file_bytes);
+            }
+            files.retain(|file| policy.size_class(file.bytes).is_some());
+            assert!(files.len() <= 36);
+        }
+        assert!(rewritten <= 4 * 3_000 * bytes);
+    }
+}
+
+#[test]
+fn old_rows_are_not_merged_with_new_ones_and_sparse_files_are_rewritten_alone() {
+    let policy = FilePolicy { file_bytes: 64 << 20, retention_ms: Some(400) };
+    let file = |ms| FileFacts { bytes: 10, rows: 9, dead_rows: 2, newest_ms: Some(ms) };
+    let mut files: Vec<_> = (95..105).map(file).collect();
+    assert!(policy.next_merge(&files).is_empty());
+    files[4].dead_rows = 3;
+    assert_eq!(policy.next_merge(&files), [4]);
+    assert_eq!(
+        [None, Some(-1), Some(99), Some(100)].map(|ms| policy.has_expired(ms, 500)),
+        [false, false, true, false]
+    );
+}
+
+#[test]
+fn a_snapshot_expires_after_its_replacement_unless_it_has_a_tag() {
+    let snapshots = [1, 2, 3, 4, 5].map(|id| SnapshotFacts { id, created_ms: 10 * id, is_referenced: id == 2 });
+    assert_eq!(expired_snapshots(&snapshots, 35, 9), [1]);
+    assert_eq!(expired_snapshots(&snapshots, 999, 9), [1, 3, 4]);
+    assert_eq!(expired_snapshots(&snapshots, 0, 2), [1, 3]);
+}
