@@ -6,16 +6,16 @@ use super::{PartitionLog, State};
 use crate::errors::{AppendError, ReadError, UpkeepError};
 
 impl PartitionLog {
-    /// Raises the log's start over what its configuration no longer keeps, never past the high watermark. Most logs
+    /// Raises the log's start over what its configuration no longer keeps, never past the high watermark or `limit`. Most logs
     /// are found to have nothing due without being opened.
-    pub(crate) fn retain(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
+    pub(crate) fn retain(&self, limit: Offset, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         let offset = {
             let mut state = self.state.lock();
             if state.deleted || !state.config.delete || !state.retention_is_due(now_ms) {
                 return Ok(());
             }
             // A log whose files cannot be read keeps them: retention is no reason to stop a node.
-            let Ok(offset) = self.retention_offset(&mut state, now_ms) else { return Ok(()) };
+            let Ok(offset) = self.retention_offset(&mut state, limit, now_ms) else { return Ok(()) };
             if state.roll_next && offset <= self.log_start_offset() {
                 // The log begins behind its last segment already, which nobody has told to go.
                 self.shared.note_prune(self.id, state.log_start_lsn);
@@ -31,8 +31,13 @@ impl PartitionLog {
         }
     }
 
+    /// Returns whether the disk has less free space than a twentieth of its size, or than twice its reserve.
+    pub fn disk_is_filling(&self) -> bool {
+        self.shared.filling.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Where the log should start.
-    fn retention_offset(&self, state: &mut State, now_ms: TimestampMs) -> Result<Offset, ReadError> {
+    fn retention_offset(&self, state: &mut State, limit: Offset, now_ms: TimestampMs) -> Result<Offset, ReadError> {
         self.ensure_open(state, now_ms)?;
         self.recount_compacted(state, now_ms)?;
         let context = self.context(state, now_ms);
@@ -49,7 +54,7 @@ impl PartitionLog {
             let expired = state.is_expired(newest_ms, now_ms);
             let too_much = state.config.retention_bytes >= 0
                 && size.saturating_sub(view.bounds.length) >= state.config.retention_bytes as u64;
-            if !(expired || too_much) || view.bounds.end > high_watermark {
+            if !(expired || too_much) || view.bounds.end > high_watermark.min(limit) {
                 break;
             }
             if next_base.is_none() {

@@ -85,6 +85,8 @@ pub(crate) struct Shared {
     pub(crate) full: AtomicBool,
     /// Half of what is kept free is taken, too.
     pub(crate) scarce: AtomicBool,
+    /// See `PartitionLog::disk_is_filling`.
+    pub(crate) filling: AtomicBool,
 }
 
 impl Shared {

@@ -106,6 +106,7 @@ impl Storage {
             unsettled: AtomicUsize::new(0),
             full: AtomicBool::new(false),
             scarce: AtomicBool::new(false),
+            filling: AtomicBool::new(false),
             damages: Damages::default(),
             disk,
             options,

@@ -145,9 +145,18 @@ impl Storage {
 
     /// Deletes what the configurations of the logs that `decides` names no longer keep. A follower's log begins where its leader's does.
     pub fn retention(&self, now_ms: TimestampMs, decides: impl Fn(LogId) -> bool) -> Result<(), UpkeepError> {
+        self.retention_before(now_ms, |id| decides(id).then_some(i64::MAX))
+    }
+
+    /// As [`Storage::retention`], for the logs with a `limit`. Their records from that offset on stay.
+    pub fn retention_before(
+        &self,
+        now_ms: TimestampMs,
+        limit: impl Fn(LogId) -> Option<i64>,
+    ) -> Result<(), UpkeepError> {
         for log in self.log_list(self.log_ids()) {
-            if decides(log.id()) {
-                log.retain(now_ms)?;
+            if let Some(limit) = limit(log.id()) {
+                log.retain(limit, now_ms)?;
             }
         }
         self.shared.sync_all()?;
@@ -177,7 +186,11 @@ impl Storage {
     pub(super) fn check_space(&self) {
         let shared = &self.shared;
         let wal_space = || self.wal_disk_space().filter(|_| !shared.options.lacks(Mutation::WalSpaceUnchecked));
-        let spaces = || self.disk_space().ok().into_iter().chain(wal_space());
+        let note_filling = |space: &chronik_disk::DiskSpace| {
+            let wanted = shared.options.disk_reserve_bytes.saturating_mul(2).max(space.total_bytes / 20);
+            shared.filling.store(space.usable_bytes < wanted, Ordering::Relaxed);
+        };
+        let spaces = || self.disk_space().ok().inspect(note_filling).into_iter().chain(wal_space());
         let look = || spaces().map(|space| space.usable_bytes).min().unwrap_or(u64::MAX);
         let reserve = shared.options.disk_reserve_bytes;
         let mut free = look();

@@ -71,10 +71,11 @@ impl Round<'_> {
             Some(topic) if topic_name::is_internal(&topic.name) => Demand::Eager,
             _ => Demand::Normal,
         };
-        let plan = survey.plan(&policy, demand, partition.last_stable_offset(), now_ms).or_else(|| {
+        let held_from = partition.held_from(&image, now_ms);
+        let plan = survey.plan(&policy, demand, partition.last_stable_offset().min(held_from), now_ms).or_else(|| {
             // The other replicas are asked only if their answer matters.
-            survey.plan_expiry(Offset::MAX, now_ms)?;
-            survey.plan_expiry(self.replicas.shared_offset(partition.id), now_ms)
+            survey.plan_expiry(held_from, now_ms)?;
+            survey.plan_expiry(self.replicas.shared_offset(partition.id).min(held_from), now_ms)
         });
         Ok(plan.filter(|plan| plan.end_offset > log.log_start_offset()))
     }
@@ -93,9 +94,10 @@ impl Round<'_> {
         let replicas =
             || cleaner.metadata.image().partition(id.topic, id.partition).map(|known| known.replicas.clone());
         let asked = replicas();
+        let held_from = partition.held_from(&cleaner.metadata.image(), now_ms());
         let compact = Compact {
             end_offset,
-            shared_offset: self.replicas.shared_offset(partition.id),
+            shared_offset: self.replicas.shared_offset(partition.id).min(held_from),
             delete_retention_ms: partition.settings().compaction.delete_retention_ms,
             index_bytes_max: self.cleaner.dynamic.load().cleaner_buffer_bytes as usize,
             now_ms: now_ms(),

@@ -24,6 +24,7 @@ pub mod registry;
 pub mod restore;
 pub(crate) mod role;
 mod shared_id;
+mod table_hold;
 #[cfg(test)]
 mod tests;
 mod tiered;
@@ -80,6 +81,7 @@ struct Used {
     tiered: ArcSwapOption<Tiered>,
     cold: cold::ColdReaders,
     searches: lag::Searches,
+    table_hold: Mutex<chronik_state::table::Hold>,
 }
 
 /// What ties a partition with several replicas to the thread that replicates.

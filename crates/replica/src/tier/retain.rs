@@ -71,8 +71,11 @@ pub(super) async fn run(worker: Rc<Worker>) {
 
 async fn delete_expired(worker: &Worker, partition: &Partition, settings: TierSettings, files: &[Span]) {
     let Some(leader_epoch) = partition.epoch_as_leader() else { return };
-    let expired =
-        partition.with_local(|local| partition.tiered_log().expired_until(settings.total, local, files, now_ms()));
+    let held_from = partition.held_from(&worker.manager.metadata.image(), now_ms());
+    let expired = partition.with_local(|mut local| {
+        local.high_watermark = local.high_watermark.min(held_from);
+        partition.tiered_log().expired_until(settings.total, local, files, now_ms())
+    });
     if let Some(offset) = expired {
         // After a failure the next check asks again.
         worker

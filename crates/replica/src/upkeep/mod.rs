@@ -110,7 +110,8 @@ impl LogMaintenance {
     /// Applies retention to the partitions that this node leads. Their followers adopt the new log start offset.
     pub fn apply_retention(&self, now_ms: i64) -> Result<(), UpkeepError> {
         let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.epoch_as_leader().is_some());
-        self.storage.retention(now_ms, leads)
+        let held_from = |id| Some(self.partitions.partition(id)?.held_from(&self.metadata.borrow_image(), now_ms));
+        self.storage.retention_before(now_ms, |id| if leads(id) { held_from(id) } else { None })
     }
 }
 
