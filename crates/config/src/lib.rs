@@ -11,7 +11,7 @@
 //! - `schema`
 //! - `settings`
 //! - `acl`, `addresses`, `node_security`, `one_address`, `one_host`, `store`, `users`
-//! - `added_node`, `consequences`, `short_peers`
+//! - `added_node`, `consequences`, `short_peers`, `tables`
 //! - `discovery`, `http`, `one_leader`, `peers`, `security`
 //! - `datacenters`, `links`, `listeners`, `raft_peers`
 //! - `layer`, `shared`
@@ -70,6 +70,7 @@ mod settings;
 mod shared;
 mod short_peers;
 mod store;
+mod tables;
 mod users;
 mod value;
 

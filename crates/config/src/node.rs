@@ -53,7 +53,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         memory: MemoryConfig {
             has_journal: false,
             request_bytes: optional_bytes(settings, &schema::REQUEST_MEMORY),
-            has_tables: false,
+            has_tables: crate::tables::is_configured(settings),
             ..memory_budget(settings)
         },
         reactors: number(settings.integer(&schema::THREADS)),
@@ -82,8 +82,10 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
             is_enabled: settings.entry(&schema::REGISTRY_ENABLED).value == Some(Value::Boolean(true)),
             compatibility: settings.text(&schema::REGISTRY_COMPATIBILITY).to_owned(),
         },
+        tables: Default::default(),
         kafka: kafka(settings),
     };
+    config.tables = crate::tables::config(settings, &config, problems);
     listeners::add(&mut config, settings, problems, resolve);
     security::check_listeners(&config, problems);
     config

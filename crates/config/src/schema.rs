@@ -9,6 +9,7 @@ pub(crate) mod discovery;
 pub(crate) mod nodes;
 pub(crate) mod links;
 pub mod security;
+pub(crate) mod tables;
 pub(crate) mod tier;
 
 use chronik_state::metadata::configs::{ConfigType, Rule, known_broker_config};
@@ -542,6 +543,19 @@ pub static KEYS: &[&Key] = &[
     &CHECKPOINT_DISTANCE,
     &DISK_RESERVE,
     &SCRUB_RATE,
+    &tables::URL,
+    &tables::MEMORY,
+    &tables::THREADS,
+    &tables::UPKEEP,
+    &tables::SNAPSHOT_RETENTION,
+    &tables::CATALOG,
+    &tables::WAREHOUSE,
+    &tables::NAMESPACE,
+    &tables::TOKEN_FILE,
+    &tables::CLIENT_ID,
+    &tables::CLIENT_SECRET_FILE,
+    &tables::OAUTH_URL,
+    &tables::SCOPE,
     &tier::URL,
     &tier::ENDPOINT,
     &tier::REGION,

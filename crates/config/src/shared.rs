@@ -9,8 +9,17 @@ use crate::value::{Address, Value};
 use crate::{datacenters, links, listeners};
 
 /// Tables whose keys should be the same on all nodes.
-const TABLES: [&str; 8] =
-    ["audit", "schema_registry", "raft", "replication", "cluster", "cluster.discovery", "tier", schema::KAFKA];
+const TABLES: [&str; 9] = [
+    "audit",
+    "schema_registry",
+    "raft",
+    "replication",
+    "cluster",
+    "cluster.discovery",
+    "tables",
+    "tier",
+    schema::KAFKA,
+];
 /// Their secrets are in files, so only paths are shared.
 const SECURITY_TABLES: [&str; 6] = ["security", "tls", "sasl", "oauth", "acl", "http"];
 /// The placeholder for a new node's own host, in the settings that it takes over from the cluster.

@@ -5,6 +5,7 @@ pub mod http;
 pub mod links;
 pub mod memory;
 pub mod security;
+pub mod tables;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -81,6 +82,8 @@ pub struct Config {
     pub stops_on_hangup: bool,
     /// The object store and its use.
     pub tier: TierConfig,
+    /// The Iceberg tables of topics.
+    pub tables: tables::TablesConfig,
     /// The detail and size of `/metrics`.
     pub metrics: MetricsConfig,
     /// The REST API of the schema registry.
@@ -411,6 +414,7 @@ impl Default for Config {
             cluster: None,
             stops_on_hangup: false,
             tier: TierConfig::default(),
+            tables: tables::TablesConfig::default(),
             metrics: MetricsConfig { detail: Detail::Partition, exporter_names: false, series_max: 50_000 },
             schema_registry: SchemaRegistryConfig { is_enabled: true, compatibility: "BACKWARD".to_owned() },
             one_leader: None,

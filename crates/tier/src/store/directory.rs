@@ -26,6 +26,14 @@ pub(super) async fn open(root: PathBuf, timeout: Duration) -> Result<Arc<dyn Obj
     within(timeout, async { spawn_blocking(open).await? }).await
 }
 
+pub(super) async fn create(root: PathBuf) -> Result<()> {
+    let create = move || match std::fs::create_dir(&root) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        _ => std::fs::File::open(root.join(".."))?.sync_all(),
+    };
+    spawn_blocking(create).await?.map_err(|error| own(ErrorKind::Unavailable, error.to_string()))
+}
+
 pub(super) async fn within<T>(timeout: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| own(ErrorKind::Unavailable, format!("the file system did not respond in {timeout:?}"));
     tokio::time::timeout(timeout, request).await.map_err(timed_out)?

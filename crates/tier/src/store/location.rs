@@ -26,6 +26,21 @@ pub enum Location {
     Directory(PathBuf),
 }
 
+impl Location {
+    /// Returns the location of a directory below this one.
+    #[must_use]
+    pub fn join(&self, name: &str) -> Location {
+        let mut joined = self.clone();
+        match &mut joined {
+            Location::Directory(path) => path.push(name),
+            Location::S3 { prefix, .. } | Location::Google { prefix, .. } | Location::Azure { prefix, .. } => {
+                *prefix = if prefix.is_empty() { name.to_owned() } else { format!("{prefix}/{name}") };
+            }
+        }
+        joined
+    }
+}
+
 impl FromStr for Location {
     /// It does not repeat the URL, which may contain a password by mistake.
     type Err = &'static str;

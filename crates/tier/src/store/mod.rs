@@ -112,6 +112,12 @@ impl Store {
         objects.div_ceil(self.shared.deletions_max)
     }
 
+    /// Creates the directory that is the store, if its parent exists. A service needs nothing.
+    pub async fn create_root(&self) -> Result<(), StoreError> {
+        let Backend::Directory(root) = &self.shared.backend else { return Ok(()) };
+        self.run(Operation::Put, "", &|| directory::create(root.clone()).boxed()).await
+    }
+
     /// Writes or replaces an object.
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
         self.write(key, bytes, PutMode::Overwrite).await
