@@ -186,6 +186,7 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     if let Some(cause) = reporter.schemas.invalid_record() {
         examination.invalid_schema_record(reporter.config.node_id, &cause);
     }
+    image.tables().troubles().for_each(|line| examination.table_trouble(&line));
     for held in held_back(&reporter.partitions, image) {
         examination.open_transaction(held.topic, held.partition, held.age_ms);
     }

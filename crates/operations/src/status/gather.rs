@@ -126,6 +126,8 @@ pub struct Own {
     pub tier_failure: Option<String>,
     /// The invalid record at which its schema registry has stopped.
     pub schema_failure: Option<String>,
+    /// A line for each table that needs an operator.
+    pub table_troubles: String,
     /// Its observations of the connections between nodes.
     pub report: MemberReport,
     /// None for a version without links.
@@ -526,11 +528,18 @@ async fn ask_own(
         own.log_bytes = partitions.filter_map(|partition| known(partition.partition_size)).fold(0, u64::saturating_add);
     }
     own.unexamined.extend(own.disk_free_bytes.is_none().then_some("disk space"));
-    let names = [DISK_RESERVE, WAL_DISK_FREE, chronik_state::tier::FAILURE_CONFIG, SCHEMA_FAILURE];
+    let names = [
+        DISK_RESERVE,
+        WAL_DISK_FREE,
+        chronik_state::tier::FAILURE_CONFIG,
+        SCHEMA_FAILURE,
+        chronik_state::health::TABLE_TROUBLES_CONFIG,
+    ];
     match super::broker_config::ask(&mut speaker, id, names).await {
-        Some([reserve, wal_free, tier_failure, schema_failure]) => {
+        Some([reserve, wal_free, tier_failure, schema_failure, table_troubles]) => {
             [own.disk_reserve_bytes, own.wal_disk_free_bytes] = [reserve, wal_free].map(|bytes| bytes?.parse().ok());
             (own.tier_failure, own.schema_failure) = (tier_failure, schema_failure);
+            own.table_troubles = table_troubles.unwrap_or_default();
         }
         None => own.unexamined.extend(["disk space", "object store", "schema registry"]),
     }

@@ -3,4 +3,5 @@
 pub(crate) mod brokers;
 pub(crate) mod leaders;
 pub(crate) mod matching;
+pub(crate) mod tables;
 pub(crate) mod topics;

@@ -7,6 +7,7 @@ pub(crate) mod describe_client_quotas;
 pub(crate) mod describe_configs;
 mod describe_open_ports;
 mod describe_schema_failure;
+mod describe_table_troubles;
 mod describe_tier_failure;
 pub(crate) mod incremental_alter_configs;
 pub(crate) mod list_config_resources;

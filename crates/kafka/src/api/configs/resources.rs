@@ -2,6 +2,7 @@
 
 use chronik_controller::metadata::SubmitError;
 use chronik_coordinator::pattern::Pattern;
+use chronik_runtime::config::tables::TablesConfig;
 use chronik_state::metadata::configs::{validate_client_match, without_effect};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
 use chronik_state::metadata::{MetadataError, topic_name};
@@ -10,6 +11,7 @@ use tracing::warn;
 
 use super::ConfigApis;
 use crate::api::common::matching::on_pattern_thread;
+use crate::api::common::tables::enables_table;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::Failure;
 use crate::request::Request;
@@ -43,7 +45,13 @@ pub(crate) async fn alterable<'a>(
 ) -> Result<ConfigResource, Failure> {
     request.check(Operation::AlterConfigs, acl_resource(kind, name))?;
     let kind = match kind {
-        resource::TOPIC => check_topic_name(name).map(|()| ConfigResourceKind::Topic),
+        resource::TOPIC => {
+            check_topic_name(name)?;
+            if configs.any(|(name, value)| enables_table(name, value.as_deref())) {
+                check_table(request, name)?;
+            }
+            Ok(ConfigResourceKind::Topic)
+        }
         resource::BROKER => check_broker_name(request.apis, name).map(|()| ConfigResourceKind::Broker),
         resource::CLIENT_METRICS => {
             let conditions = configs.find(|(name, _)| name.as_str() == "match").and_then(|(_, value)| value.clone());
@@ -78,6 +86,15 @@ pub(crate) fn merge(
         None => results.next().expect("one result for each that was not refused").map_err(Failure::from),
     };
     refused.into_iter().map(|refused| refused.map_or_else(&mut decided, Err)).collect()
+}
+
+fn check_table(request: &Request<'_, ConfigApis>, topic: &str) -> Result<(), Failure> {
+    let message = Some("Switching on a table needs the right Read on the topic.".to_owned());
+    request.check(Operation::Read, Resource::Topic(topic)).map_err(|code| Failure { code, message })?;
+    if request.apis.config.tables.store.is_none() && !request.apis.metadata.image().tables().is_enabled(topic) {
+        return Err(MetadataError::InvalidConfig(format!("The {}.", TablesConfig::NO_STORE)).into());
+    }
+    Ok(())
 }
 
 async fn check_patterns(conditions: StrBytes) -> Result<(), Failure> {

@@ -1,0 +1,26 @@
+//! The tables that need an operator, for `cluster status`: a broker config that is returned only by name.
+
+use chronik_state::health::TABLE_TROUBLES_CONFIG;
+use chronik_state::metadata::Image;
+use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigType};
+use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
+
+use crate::api::configs::resources::resource;
+
+/// A string of the protocol has at most 32 KiB.
+const LINES_MAX: usize = 100;
+
+pub(super) fn config(image: &Image, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
+    let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();
+    asked.configuration_keys.as_deref()?.iter().find(|name| is_own && name.as_str() == TABLE_TROUBLES_CONFIG)?;
+    Some(ConfigDescription {
+        name: TABLE_TROUBLES_CONFIG,
+        value: Some(Vec::from_iter(image.tables().troubles().take(LINES_MAX)).join("\n")),
+        source: ConfigSource::StaticBroker,
+        synonyms: Vec::new(),
+        config_type: ConfigType::String,
+        documentation: "The tables that wait, have stopped or have missed offsets, one on each line.",
+        read_only: true,
+        sensitive: false,
+    })
+}
