@@ -110,6 +110,16 @@ impl Registry {
         subject: &Subject,
         may_read: &dyn Fn(&str) -> bool,
     ) -> Result<Arc<Schema>, ApiError> {
+        self.numbered_schema(id, subject, may_read).map(|(_, schema)| schema)
+    }
+
+    /// As [`Registry::schema`], with the numeric id, also for a GUID.
+    pub fn numbered_schema(
+        &self,
+        id: SchemaId,
+        subject: &Subject,
+        may_read: &dyn Fn(&str) -> bool,
+    ) -> Result<(i32, Arc<Schema>), ApiError> {
         let is_readable = |entry: &Entry| {
             let content = &entry.version.content;
             may_read(entry.subject.topic())
@@ -121,7 +131,8 @@ impl Registry {
         let entry = Holders::find(&self.state, id, subject).and_then(|holders| {
             holders.named.or_else(|| holders.all().find(is_own)).or_else(|| holders.all().find(is_readable))
         });
-        Ok(self.cache.parse(&self.state, entry.ok_or_else(|| ApiError::schema_not_found(Some(&id)))?)?.schema)
+        let entry = entry.ok_or_else(|| ApiError::schema_not_found(Some(&id)))?;
+        Ok((entry.version.id, self.cache.parse(&self.state, entry)?.schema))
     }
 
     /// Returns the id and the schema of a version, or of the latest one.

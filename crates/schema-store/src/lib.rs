@@ -19,7 +19,7 @@
 //! - `store`
 //! - `requests`
 //! - `records`
-//! - `decoder`
+//! - `decoder`, `values`
 
 mod accepted;
 mod copy;
@@ -34,6 +34,7 @@ mod requests;
 mod store;
 mod topic;
 mod turns;
+mod values;
 
 pub use accepted::SchemaCheck;
 pub use chronik_schema::{Format, RecordError, SchemaId};
@@ -43,3 +44,4 @@ pub use messages::is_log_frame;
 pub use records::{Decoded, EncodeError, Part};
 pub use requests::{Effect, OwnedRequest, Served, SharedRights};
 pub use store::{SchemaStore, SchemaStoreHandles, Statistics};
+pub use values::ValueSchemas;

@@ -58,21 +58,23 @@ impl Fetched {
 }
 
 /// The aborted transactions that reach into the batch at hand.
-struct Aborted {
+#[derive(Debug)]
+pub struct Aborted {
     /// By first offset, the last one first.
     later: Vec<(i64, i64)>,
     producers: HashSet<i64>,
 }
 
 impl Aborted {
-    fn new(transactions: &[(i64, i64)]) -> Aborted {
+    /// Takes the producer and the first offset of each transaction in a response.
+    pub fn new(transactions: &[(i64, i64)]) -> Aborted {
         let mut later = transactions.to_vec();
         later.sort_by_key(|(_, first_offset)| std::cmp::Reverse(*first_offset));
         Aborted { later, producers: HashSet::new() }
     }
 
     /// Whether the batch belongs to an aborted transaction. Batches come in order.
-    fn contains(&mut self, batch: &Batch<'_>) -> Result<bool, BatchError> {
+    pub fn contains(&mut self, batch: &Batch<'_>) -> Result<bool, BatchError> {
         while let Some((producer, _)) = self.later.pop_if(|(_, first_offset)| *first_offset < batch.next_offset()) {
             self.producers.insert(producer);
         }

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 pub use cursor::Cursor;
-pub use fetched::Fetched;
+pub use fetched::{Aborted, Fetched};
 
 use crate::leaders::Leaders;
 use crate::settings::ATTEMPT_MIN;

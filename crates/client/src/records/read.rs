@@ -71,6 +71,10 @@ impl<'a> Batch<'a> {
         self.base_offset().saturating_add(i64::from(delta)).saturating_add(1)
     }
 
+    pub fn leader_epoch(&self) -> i32 {
+        i32::from_be_bytes(self.field(12))
+    }
+
     pub fn record_count(&self) -> i32 {
         i32::from_be_bytes(self.field(57))
     }

@@ -1,0 +1,73 @@
+//! Gives a table the schemas of its topic's values. A row is written once, so "unknown" has to be certain.
+
+use std::sync::Arc;
+
+use chronik_schema::{Schema, SchemaId};
+use chronik_schema_registry::{Registry, Subject};
+use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+
+use crate::records::LOAD_TIMEOUT;
+use crate::store::SchemaStore;
+
+type Numbered = (i32, Arc<Schema>);
+
+/// The schemas of the values that a topic had when this was created. Use it on a blocking thread of an event loop.
+pub struct ValueSchemas {
+    store: SchemaStore,
+    topic: Arc<str>,
+    may_read_all: bool,
+    is_current: bool,
+}
+
+impl SchemaStore {
+    /// Without `may_read_all`, only the subjects of `topic` are used.
+    pub fn value_schemas(&self, topic: Arc<str>, may_read_all: bool) -> ValueSchemas {
+        ValueSchemas { store: self.clone(), topic, may_read_all, is_current: false }
+    }
+}
+
+impl ValueSchemas {
+    /// Returns a schema with its numeric id. The error says why the registry cannot be read to its end.
+    pub fn by_id(&mut self, id: SchemaId) -> Result<Option<Numbered>, String> {
+        let may_read_all = self.may_read_all;
+        let look_up =
+            |registry: &Registry, subject: &Subject| registry.numbered_schema(id, subject, &|_| may_read_all).ok();
+        match self.find(&look_up) {
+            Ok(Some(known)) => Ok(Some(known)),
+            _ => self.find_current(&look_up),
+        }
+    }
+
+    /// Returns the latest version of the subject `TOPIC-value`.
+    pub fn latest(&mut self) -> Result<Option<Numbered>, String> {
+        self.find_current(&|registry, subject| registry.version(subject, None).ok())
+    }
+
+    fn find_current(
+        &mut self,
+        look_up: &dyn Fn(&Registry, &Subject) -> Option<Numbered>,
+    ) -> Result<Option<Numbered>, String> {
+        if !self.is_current {
+            let handles = &self.store.0.handles;
+            let has_registry = handles.metadata.image().topic(SCHEMAS_TOPIC).map(|topic| topic.stores_schemas());
+            if !has_registry.unwrap_or(handles.config.schema_registry.is_enabled) {
+                return Ok(None);
+            }
+            Handle::current()
+                .block_on(self.store.catch_up(Instant::now() + LOAD_TIMEOUT))
+                .map_err(|error| error.to_string())?;
+            self.is_current = true;
+        }
+        self.find(look_up)
+    }
+
+    fn find(&self, look_up: &dyn Fn(&Registry, &Subject) -> Option<Numbered>) -> Result<Option<Numbered>, String> {
+        let (image, copy) = (self.store.0.handles.metadata.image(), self.store.0.follower.copy.read());
+        let registry = &copy.as_ref().ok_or("__schemas was replaced")?.registry;
+        // A mirror with a prefix also has the schemas of its source.
+        let mut topics = [&*self.topic].into_iter().chain(image.subject_alias(&self.topic));
+        Ok(topics.find_map(|topic| look_up(registry, &Subject::parse(&format!("{topic}-value")).ok()?)))
+    }
+}
