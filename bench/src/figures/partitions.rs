@@ -25,9 +25,9 @@ pub(crate) const FIGURE: Figure = Figure {
 const TOPICS: usize = 10;
 const PARTITIONS_EACH: usize = 1_000;
 const STARTS: usize = 7;
-/// After this long the server has checkpointed what it was given (ten seconds of quiet, and the time it takes) and, after ten
+/// After this long the server has checkpointed what it was given (up to twenty seconds of quiet, and the time it takes) and, after ten
 /// more, given back what it held for that.
-const SETTLING: Duration = Duration::from_secs(27);
+const SETTLING: Duration = Duration::from_secs(37);
 const IDLE: Duration = Duration::from_secs(5);
 
 fn run(lab: &mut Lab) -> Result<Outcome> {

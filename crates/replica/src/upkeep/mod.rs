@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use chronik_controller::metadata::Metadata;
 use chronik_log::disk::{IoClass, as_class};
-use chronik_log::{Storage, UpkeepError};
+use chronik_log::{Lsn, Storage, UpkeepError};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
@@ -33,7 +33,7 @@ use retention::Retention;
 use sync_timer::SyncTimer;
 
 /// After this long without a checkpoint, what is new since the last is checkpointed, however little it is. Many
-/// changed partitions lengthen it.
+/// changed partitions lengthen it, as long as records keep coming.
 const CHECKPOINT_AGE: Duration = Duration::from_secs(10);
 /// The longest sleep of a thread that has nothing to do.
 const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
@@ -121,7 +121,7 @@ fn run(upkeep: &LogMaintenance, retention: &Retention) {
     while !upkeep.shutdown.is_stopping() {
         let pressure = upkeep.storage.pressure();
         upkeep.maintenance.sync_timer.wake_if_needed(&upkeep.storage);
-        let deadline = schedule.next(pressure.dirty, upkeep.storage.checkpoint_age(CHECKPOINT_AGE));
+        let deadline = schedule.next(pressure.dirty);
         let deadline = cleaner.poll(&upkeep.cleaner).map_or(deadline, |round_at| round_at.min(deadline));
         let is_pressed = pressure.urgent || pressure.wants_memory || pressure.due && schedule.step.is_none();
         if !is_pressed || schedule.retry.is_some() {
@@ -143,6 +143,8 @@ fn run(upkeep: &LogMaintenance, retention: &Retention) {
 struct Schedule {
     /// The age of the next checkpoint counts from here.
     checkpointed: Instant,
+    /// The time at which that age was last judged too short, and the end of the write-ahead log then.
+    postponed: (Instant, Lsn),
     /// The next step of work that has time.
     step: Option<Instant>,
     retry: Option<Instant>,
@@ -157,6 +159,7 @@ impl Schedule {
         let now = Instant::now();
         Schedule {
             checkpointed: now,
+            postponed: (now, 0),
             step: None,
             retry: None,
             lacks_descriptors: false,
@@ -164,17 +167,29 @@ impl Schedule {
         }
     }
 
-    fn next(&mut self, dirty: bool, checkpoint_age: Duration) -> Instant {
+    fn next(&mut self, dirty: bool) -> Instant {
         let mut next = Instant::now() + IDLE_SLEEP;
         if self.step.is_some() || self.retry.is_some() {
             // On the way to one, maybe, or it has to wait for space.
         } else if dirty {
-            next = next.min(self.checkpointed + checkpoint_age);
+            next = next.min(self.next_look());
         } else {
             // Nothing new: the age of what comes counts from when it comes.
             self.checkpointed = Instant::now();
         }
         [self.step, self.retry].into_iter().flatten().fold(next, Instant::min)
+    }
+
+    fn next_look(&self) -> Instant {
+        self.checkpointed.max(self.postponed.0) + CHECKPOINT_AGE
+    }
+
+    /// Returns whether the checkpoint has reached `age`, or the node has become idle: a longer wait would then save no sync.
+    fn is_old(&mut self, now: Instant, age: Duration, appended_lsn: Lsn) -> bool {
+        if now >= self.next_look() && now < self.checkpointed + age && appended_lsn != self.postponed.1 {
+            self.postponed = (now, appended_lsn);
+        }
+        now >= self.next_look()
     }
 
     fn work(&mut self, upkeep: &LogMaintenance) {
@@ -198,7 +213,7 @@ impl Schedule {
         }
         let pressure = upkeep.storage.pressure();
         let room_wanted = upkeep.maintenance.take_room_wanted();
-        let is_old = now >= self.checkpointed + upkeep.storage.checkpoint_age(CHECKPOINT_AGE);
+        let is_old = self.is_old(now, upkeep.storage.checkpoint_age(CHECKPOINT_AGE), upkeep.storage.appended_lsn());
         if pressure.urgent || room_wanted || self.retry.is_some() {
             let scheduler = upkeep.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());
             // Turns would be too few beside large commits, and producers would stop until all of it is written.
@@ -312,18 +327,29 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_checkpoint_of_many_partitions_waits_only_while_records_come() {
+        let due_s = |age_s, idle_from_s: u64| {
+            let mut schedule = Schedule::new();
+            let (began, age) = (schedule.checkpointed, Duration::from_secs(age_s));
+            (1..100).find(|second| schedule.is_old(began + Duration::from_secs(*second), age, idle_from_s.min(*second)))
+        };
+        assert_eq!([due_s(10, 100), due_s(60, 100), due_s(60, 15)], [Some(10), Some(60), Some(30)]);
+    }
+
+    #[test]
     fn a_full_disk_is_left_alone_until_it_is_looked_at_again() {
         let now = Instant::now();
         let retry = now + RETRY_PAUSE;
         // The checkpoint that failed is still due.
         let mut schedule = Schedule {
             checkpointed: now,
+            postponed: (now, 0),
             step: None,
             retry: Some(retry),
             lacks_descriptors: false,
             told_leaving: false,
         };
-        assert_eq!(schedule.next(true, Duration::ZERO), retry);
+        assert_eq!(schedule.next(true), retry);
     }
 }
 
