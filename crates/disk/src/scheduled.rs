@@ -10,7 +10,7 @@ use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
-use chronik_state::disk::schedule::IoClass;
+use chronik_state::disk::schedule::{IoClass, OPERATION_BYTES};
 
 use super::scheduler::Scheduler;
 use super::scope::{Scope, is_cache_only};
@@ -280,7 +280,10 @@ impl DiskFile for ScheduledFile {
             self.count_commit(self.file.dirty_bytes());
             return self.file.sync();
         };
-        self.start_writeback(u64::MAX);
+        // The turn of the sync pays for so many bytes.
+        if self.file.dirty_bytes() > OPERATION_BYTES {
+            self.start_writeback(u64::MAX);
+        }
         // A sync mostly waits for the journal, so it leaves the window to others. It also writes the bytes that came meanwhile.
         let _turn = self.scheduler.turn(class, 0, false, true);
         self.scheduler.count_bytes(class, self.file.dirty_bytes());

@@ -84,3 +84,12 @@ fn the_load_of_a_folio_reads_nothing_else() {
         assert_eq!(file.is_cached(position + FOLIO + 8192, 1), !is_evicted, "after {position}");
     }
 }
+
+#[test]
+fn the_sync_of_a_few_bytes_is_one_request() {
+    let (directory, disk) = (tempfile::tempdir().unwrap(), ScheduledDisk::new(Arc::new(RealDisk)));
+    let file = disk.open(&directory.path().join("segment"), OpenMode::Write).unwrap();
+    file.write_cached(&[IoSlice::new(&[7; 5_000])], 0).unwrap();
+    as_class(IoClass::Checkpoint, || file.sync()).unwrap();
+    assert_eq!(disk.scheduler().unwrap().usage().classes[IoClass::Checkpoint as usize].requests, 1);
+}
