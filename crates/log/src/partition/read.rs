@@ -369,9 +369,9 @@ fn from_memory(
     request: &ReadRequest,
     outcome: &mut ReadOutcome,
 ) {
-    let before = |batch: &TailBatch| batch.last_offset < offset;
-    let (recent, tail) = (recent.range(recent.partition_point(before)..), tail.range(tail.partition_point(before)..));
-    for batch in recent.chain(tail) {
+    let in_tail = index_of(tail, offset);
+    let in_recent = if in_tail > 0 { recent.len() } else { index_of(recent, offset) };
+    for batch in recent.range(in_recent..).chain(tail.range(in_tail..)) {
         let too_large = outcome.bytes + batch.bytes.len() > request.max_bytes;
         let must = request.at_least_one && outcome.bytes == 0;
         if batch.last_offset >= request.end_offset || (too_large && !must) {
@@ -380,6 +380,15 @@ fn from_memory(
         outcome.bytes += batch.bytes.len();
         outcome.pieces.push(Piece::Memory(batch.bytes.clone()));
         outcome.next_offset = batch.last_offset + 1;
+    }
+}
+
+/// Returns the index of the first batch that ends at or after `offset`. Most readers are at the end, and a search misses the cache.
+fn index_of(batches: &VecDeque<TailBatch>, offset: Offset) -> usize {
+    match batches.back() {
+        Some(last) if last.last_offset < offset => batches.len(),
+        Some(last) if last.base_offset <= offset => batches.len() - 1,
+        _ => batches.partition_point(|batch| batch.last_offset < offset),
     }
 }
 
