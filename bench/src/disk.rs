@@ -51,6 +51,12 @@ impl Disk {
         Ok([counters.read_bytes as f64, counters.written_bytes as f64])
     }
 
+    /// Returns the write requests that the device has completed for all processes; NaN without counters.
+    pub(crate) fn write_requests(&self) -> Result<f64> {
+        let Some(stat) = &self.stat else { return Ok(f64::NAN) };
+        Ok(fs::read_to_string(stat)?.split_whitespace().nth(4).context("too few counters")?.parse()?)
+    }
+
     /// Writes out the page cache and waits until the device is idle, discards of deleted files included.
     pub(crate) fn wait_until_idle(&self) -> Result<()> {
         let deadline = Instant::now() + IDLE_TIMEOUT;

@@ -36,6 +36,7 @@ mod throughput;
 mod tiering;
 mod tiering_latency;
 mod transactions;
+mod write_path;
 
 use anyhow::{Context, Result};
 
@@ -75,6 +76,9 @@ pub(crate) const ALL: &[Figure] = &[
     security::LOGINS,
     acls::FIGURE,
     baseline::FIGURE,
+    write_path::LOCAL,
+    write_path::NETWORK,
+    write_path::PARTITIONS,
     crate::long::FIGURE,
     cluster::FIGURE,
     cluster_moves::FIGURE,
