@@ -143,6 +143,17 @@ pub enum Rule {
     UnheardLeadNothing,
     /// Who hears nobody says nothing of a leader. Else nodes that are cut off depose one that is well.
     DeafAreNotBelieved,
+    /// Two nodes use the smaller of their numbers of lanes. Else partitions wait for a connection that does not exist.
+    LanesAreAgreed,
+    /// All messages of a partition use one lane, as Kafka gives a partition to one fetcher. Else confirmations overtake each other, and
+    /// end their session.
+    PartitionsKeepToOneLane,
+    /// A node counts as heard only if all its lanes are. Else it keeps leading the partitions of a lane that hangs, and cannot commit.
+    EveryLaneIsHeard,
+    /// A leader gets ticks while an in-sync follower lacks records or owes an echo. Else that follower never leaves the set.
+    LaggingFollowersNeedTicks,
+    /// The same while it feeds a follower outside the set. Else a probation never ends, and a refused proposal is not repeated.
+    JoiningFollowersNeedTicks,
     /// A replica that has found signs of lost writes is no evidence that a record is absent (Alagappan et al., "Protocol-Aware
     /// Recovery for Consensus-Based Storage", FAST 2018). Else it elects a replica that was behind, and the intact one truncates.
     TornLogsAreNoEvidence,
@@ -668,6 +679,12 @@ impl Rule {
 
     /// The rules of planned handovers, which are not in [`Rule::ALL`].
     pub const HANDOVERS: [Rule; 3] = [Rule::HandoversWaitForAcknowledged, Rule::DrainingLeadersWaitForFollowers, Rule::JoinsWithTheDrained];
+
+    /// The rules of lanes and of idle leaders, which are not in [`Rule::ALL`].
+    pub const LANES: [Rule; 4] = [Rule::LanesAreAgreed, Rule::PartitionsKeepToOneLane, Rule::LaggingFollowersNeedTicks, Rule::JoiningFollowersNeedTicks];
+
+    /// The rule for a lane that stays cut, which is not in [`Rule::ALL`].
+    pub const LANE_OUTAGES: [Rule; 1] = [Rule::EveryLaneIsHeard];
 
     /// The rules of consumer groups, which are not in [`Rule::ALL`].
     pub const CONSUMER_GROUPS: [Rule; 6] = [

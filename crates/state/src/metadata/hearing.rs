@@ -18,6 +18,19 @@ pub struct Hearing {
     pub heard: usize,
 }
 
+impl Hearing {
+    /// Combines the lanes from all other nodes, each given as its node and whether it is heard.
+    pub fn of_lanes(lanes: impl IntoIterator<Item = (BrokerId, bool)>) -> Hearing {
+        let mut nodes = BTreeMap::new();
+        for (id, is_heard) in lanes {
+            let node = nodes.entry(id).or_insert(is_heard);
+            *node = if upheld(Rule::EveryLaneIsHeard) { *node && is_heard } else { *node || is_heard };
+        }
+        let unheard: Vec<BrokerId> = nodes.iter().filter(|(_, is_heard)| !**is_heard).map(|(id, _)| *id).collect();
+        Hearing { heard: nodes.len() - unheard.len(), unheard }
+    }
+}
+
 /// Those of the `active` brokers that most of the others do not hear, by what each says last. A broker that hears nobody is at fault itself, and
 /// nothing is said of one that does not know of this.
 pub fn unheard(active: &[BrokerId], said: &BTreeMap<BrokerId, Hearing>) -> Vec<BrokerId> {

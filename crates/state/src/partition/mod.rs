@@ -4,6 +4,7 @@ pub mod compaction;
 pub mod damage;
 pub mod epochs;
 pub mod follower;
+pub mod lanes;
 pub mod leader;
 mod minimum;
 pub mod producers;

@@ -20,6 +20,7 @@ mod in_sync;
 mod probe;
 mod quorum;
 mod session;
+mod settled;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

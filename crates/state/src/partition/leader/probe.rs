@@ -152,6 +152,10 @@ impl Leader {
             || !upheld(Rule::JoinsWithTheLogStart)
     }
 
+    pub(super) fn owes_echo(&self, follower: BrokerId) -> bool {
+        self.probes.as_ref().is_some_and(|probes| probes.echoed(follower) < probes.latest)
+    }
+
     pub(super) fn is_echo_overdue(&self, follower: BrokerId, now_ms: TimestampMs) -> bool {
         let since_ms = self.probes.as_ref().and_then(|probes| probes.followers.get(&follower)?.owes_since_ms);
         since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) > self.rules.lag_max_ms.into())
@@ -227,6 +231,18 @@ mod tests {
 
     fn proposed(effects: Effects) -> Option<Vec<BrokerId>> {
         Some(effects.propose?.in_sync.into_iter().map(|(id, _)| id).collect())
+    }
+
+    #[test]
+    fn a_leader_needs_ticks_while_an_in_sync_follower_owes_an_echo() {
+        let mut leader = leader(&[1, 2]);
+        assert!(!leader.is_settled(), "node 2 has confirmed nothing");
+        let (session, _) = follow(&mut leader, 2, END);
+        assert!(leader.is_settled(), "node 3 is absent");
+        leader.probe(Proof::NoSuccessor, 0);
+        assert!(!leader.is_settled());
+        let _ = echo(&mut leader, session);
+        assert!(leader.is_settled());
     }
 
     #[test]

@@ -85,12 +85,15 @@ impl Leader {
 
     /// Proposes the voters that fit the in-sync set, as soon as that is safe.
     pub(super) fn consider_voters(&mut self, effects: &mut Effects) {
-        if self.pending.is_none() && self.quorum.as_ref().is_some_and(|state| state.due != VoterChange::Keep) {
-            let in_sync = self.in_sync().collect();
-            if self.safe_change(&in_sync) != VoterChange::Keep {
-                self.propose(in_sync, effects);
-            }
+        if self.pending.is_none() && self.may_change_voters() {
+            self.propose(self.in_sync().collect(), effects);
         }
+    }
+
+    /// Returns whether a change of the voters is due and safe.
+    pub(super) fn may_change_voters(&self) -> bool {
+        self.quorum.as_ref().is_some_and(|state| state.due != VoterChange::Keep)
+            && self.safe_change(&self.in_sync().collect()) != VoterChange::Keep
     }
 
     /// Returns the change of the voters to propose with this in-sync set now.
