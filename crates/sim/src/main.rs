@@ -21,6 +21,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim cluster rules --seeds N     takes out one rule after the other, and says which seed misses it\n\
                      chronik-sim members soak|replay|rules   as `cluster`, with nodes that join and leave\n\
                      chronik-sim quorum soak|replay|rules    as `cluster`, with both kinds of commit; also quorum-members\n\
+                     chronik-sim lanes soak|replay|rules     several connections between two nodes; also lane-outages\n\
                      chronik-sim outages soak|replay|rules   a disk that loses writes, and lasting faults of disks and links\n\
                      chronik-sim handovers soak|replay|rules stops, elections and moves under producers with acks=1\n\
                      chronik-sim bank soak|replay|rules      transactions, compaction and a consumer group\n\
@@ -46,6 +47,8 @@ fn main() -> ExitCode {
         ["members", rest @ ..] => clusters(&cluster::Plan::MEMBERS, rest),
         ["quorum", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| quorum_rules(seeds)),
         ["quorum", rest @ ..] => clusters(&cluster::Plan::QUORUM, rest),
+        ["lanes", rest @ ..] => clusters(&cluster::Plan::LANES, rest),
+        ["lane-outages", rest @ ..] => clusters(&cluster::Plan::LANE_OUTAGES, rest),
         ["outages", rest @ ..] => clusters(&cluster::Plan::OUTAGES, rest),
         ["handovers", rest @ ..] => clusters(&cluster::Plan::HANDOVERS, rest),
         ["quorum-members", rest @ ..] => clusters(&cluster::Plan::QUORUM_MEMBERS, rest),
@@ -78,7 +81,7 @@ const SEEDS_AT_ONCE: u64 = 100;
 
 fn soak_for_hours() -> ExitCode {
     let mut from = 0;
-    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS, cluster::Plan::QUORUM, cluster::Plan::QUORUM_MEMBERS, cluster::Plan::OUTAGES, cluster::Plan::HANDOVERS];
+    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS, cluster::Plan::QUORUM, cluster::Plan::QUORUM_MEMBERS, cluster::Plan::OUTAGES, cluster::Plan::LANES, cluster::Plan::LANE_OUTAGES, cluster::Plan::HANDOVERS];
     while plans.iter().all(|plan| cluster_soak(plan, SEEDS_AT_ONCE, from) == ExitCode::SUCCESS) {
         from += SEEDS_AT_ONCE;
     }
@@ -87,6 +90,8 @@ fn soak_for_hours() -> ExitCode {
 
 fn cluster_soak(plan: &cluster::Plan, seeds: u64, from: u64) -> ExitCode {
     let kind = match (plan.mixes_commits, plan.changes_members) {
+        _ if plan.has_lanes && plan.has_outages => "lane-outages",
+        _ if plan.has_lanes => "lanes",
         _ if plan.has_outages => "outages",
         _ if plan.has_handovers => "handovers",
         (false, false) => "cluster",
@@ -119,7 +124,9 @@ fn cluster_replay(plan: &cluster::Plan, seed: u64) -> ExitCode {
 fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
     let rules = Rule::ALL.into_iter().chain(Rule::ELECTIONS).filter(|rule| MEMBER_RULES.contains(rule) == plan.changes_members);
     let orders = Order::ALL.into_iter().filter(|order| MEMBER_ORDERS.contains(order) == plan.changes_members);
-    let (rules, orders) = if plan.has_outages {
+    let (rules, orders) = if plan.has_lanes {
+        (if plan.has_outages { Rule::LANE_OUTAGES.to_vec() } else { Rule::LANES.to_vec() }, Vec::new())
+    } else if plan.has_outages {
         (Rule::OUTAGES.to_vec(), Order::OUTAGES.to_vec())
     } else if plan.has_handovers {
         (Rule::HANDOVERS.to_vec(), Vec::new())

@@ -28,3 +28,24 @@ fn rules_of_the_raft_group_are_missed() {
     let is_superfluous = |order: &Order| cluster::order_missed(*order, &Plan::OUTAGES, SEEDS_TO_MISS).is_none();
     assert_eq!(Vec::from_iter(Order::OUTAGES.into_iter().filter(is_superfluous)), []);
 }
+
+#[test]
+fn nothing_is_lost_when_single_lanes_break_or_hang() {
+    for (name, plan) in [("lanes", Plan::LANES), ("lane-outages", Plan::LANE_OUTAGES)] {
+        for seed in 0..chronik_sim::seeds(20, 300) {
+            assert_eq!(
+                cluster::run(seed, &plan).broken,
+                None,
+                "cargo run --release -p chronik-sim -- {name} replay {seed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn rules_of_lanes_are_missed() {
+    for (rules, plan) in [(&Rule::LANES[..], Plan::LANES), (&Rule::LANE_OUTAGES[..], Plan::LANE_OUTAGES)] {
+        let is_superfluous = |rule: &Rule| cluster::missed(*rule, &plan, SEEDS_TO_MISS).is_none();
+        assert_eq!(Vec::from_iter(rules.iter().copied().filter(is_superfluous)), []);
+    }
+}

@@ -13,6 +13,8 @@ pub struct Plan {
     pub changes_members: bool,
     /// Topics have up to five replicas and both kinds of commit, and are switched under load. Whole sites fail.
     pub mixes_commits: bool,
+    /// Nodes have up to four lanes, another number after each restart. Single lanes break and hang.
+    pub has_lanes: bool,
     /// The faults are few, and last until the cluster has coped with them.
     pub has_outages: bool,
     /// Leaders are replaced only by stops, elections and moves, and drain first.
@@ -21,11 +23,15 @@ pub struct Plan {
 
 impl Plan {
     /// Faults and membership changes.
-    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false, has_outages: false, has_handovers: false };
+    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false, has_lanes: false, has_outages: false, has_handovers: false };
     /// Faults, with quorum commit.
-    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true, has_outages: false, has_handovers: false };
+    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true, has_lanes: false, has_outages: false, has_handovers: false };
     /// One old or torn disk, and lasting faults of disks and links.
     pub const OUTAGES: Plan = Plan { peaceful: true, has_outages: true, ..Plan::QUORUM };
+    /// Faults, also of single lanes.
+    pub const LANES: Plan = Plan { has_lanes: true, ..Plan::QUORUM };
+    /// Lasting faults, most of them of single lanes.
+    pub const LANE_OUTAGES: Plan = Plan { has_lanes: true, ..Plan::OUTAGES };
     /// Planned handovers while followers lag.
     pub const HANDOVERS: Plan = Plan { peaceful: true, has_handovers: true, ..Plan::QUORUM };
     /// Faults and membership changes, with quorum commit.

@@ -342,11 +342,18 @@ impl Replica {
         }
     }
 
+    /// Returns whether a settled leader would act on a tick, now or much later.
+    pub fn misses_tick(&self, now_ms: i64) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        let acts = |at_ms| Leader::clone(leader).on_tick(at_ms) != leader::Effects::default();
+        leader.is_settled() && (acts(now_ms) || acts(now_ms + 10 * i64::from(self.rules.lag_max_ms)))
+    }
+
     /// Time has passed.
     pub fn on_tick(&mut self, now_ms: i64) -> Effects {
         match &mut self.role {
             Role::Leader(leader) => {
-                let effects = leader.on_tick(now_ms);
+                let effects = if leader.is_settled() { leader::Effects::default() } else { leader.on_tick(now_ms) };
                 let broken_off = std::mem::take(&mut self.broken_off);
                 let mut done = self.carry_out(effects, now_ms);
                 done.messages.extend(broken_off.into_iter().map(|(to, session)| (to, Message::Over(session))));

@@ -7,6 +7,7 @@ mod events;
 mod groups;
 mod handovers;
 mod healing;
+mod lanes;
 mod lost_files;
 mod lost_writes;
 mod members;
@@ -151,18 +152,28 @@ struct Running {
     proposed: BTreeMap<Place, (i32, i64)>,
     commit_is_due: bool,
     disk_watch: DiskWatch,
-    /// The time at which each other node was last heard on the connection for its records.
-    heard_ms: BTreeMap<BrokerId, i64>,
+    /// The time at which each other node was last heard on each lane for its records.
+    heard_ms: BTreeMap<(BrokerId, u8), i64>,
 }
 
-/// The connection between two nodes.
+/// The network between two nodes.
 #[derive(Default, Clone)]
 struct Link {
+    /// Nothing gets through from the first to the second until then, and the other way round.
+    blocked_until_ms: [i64; 2],
+    /// The number of lanes, as each of the two has it from their latest hellos.
+    lane_counts: [u8; 2],
+    lanes: [Connection; lanes::THREADS_MAX as usize],
+}
+
+/// One lane between two nodes.
+#[derive(Default, Clone)]
+struct Connection {
     connected: bool,
     /// Counts connections: what was sent on an earlier one is lost.
     number: u32,
-    /// Nothing gets through from the first to the second until then, and the other way round.
-    blocked_until_ms: [i64; 2],
+    /// It passes nothing until then.
+    hangs_until_ms: i64,
     /// When the last message arrives: those behind it do not overtake it.
     last_arrival_ms: [i64; 2],
 }
@@ -202,6 +213,7 @@ struct World {
     /// Topics may ask for one copy: then no disk is lost, it could be the one.
     one_may_do: bool,
     mixes_commits: bool,
+    has_lanes: bool,
     has_outages: bool,
     outage: Outage,
     has_handovers: bool,
@@ -250,6 +262,7 @@ impl World {
             rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS as i32, lag_max_records },
             one_may_do,
             mixes_commits: plan.mixes_commits,
+            has_lanes: plan.has_lanes,
             has_outages: plan.has_outages,
             outage: Outage::default(),
             has_handovers: plan.has_handovers,

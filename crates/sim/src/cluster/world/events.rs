@@ -20,8 +20,8 @@ pub(super) enum Event {
     PowerCut { node: BrokerId, life: u32 },
     ReturnShort { node: BrokerId, life: u32 },
     // Replicas of a partition speak on a connection, in order.
-    Arrive { from: BrokerId, to: BrokerId, connection: u32, place: Place, message: Message },
-    Break { one: BrokerId, other: BrokerId, connection: u32 },
+    Arrive { from: BrokerId, to: BrokerId, lane: u8, connection: u32, place: Place, message: Message },
+    Break { one: BrokerId, other: BrokerId, lane: u8, connection: u32 },
     Connect { one: BrokerId, other: BrokerId },
     // Members of the Raft group, without any order.
     RaftTick { node: BrokerId, life: u32 },
@@ -95,15 +95,18 @@ impl World {
         }
         match event {
             Event::Start { node, life } if self.nodes[&node].life == life => self.start(node)?,
-            Event::Tick { node, life } if self.lives(node, life) => self.tick(node),
+            Event::Tick { node, life } if self.lives(node, life) => {
+                self.check_settled_leaders(node)?;
+                self.tick(node);
+            }
             Event::Commit { node, life } if self.lives(node, life) => self.commit(node),
             Event::Reconcile { node, life } if self.lives(node, life) => self.reconcile(node, life)?,
             Event::PowerCut { node, life } if self.lives(node, life) => self.crash(node, Stop::PowerCut),
             Event::ReturnShort { node, life } if self.lives(node, life) => self.return_short(node),
-            Event::Arrive { from, to, connection, place, message } => self.arrive(from, to, connection, place, message),
-            Event::Break { one, other, connection } => {
-                if self.link(one, other).number == connection {
-                    self.break_link(one, other);
+            Event::Arrive { from, to, lane, connection, place, message } => self.arrive(from, to, lane, connection, place, message),
+            Event::Break { one, other, lane, connection } => {
+                if self.connection(one, other, lane).number == connection {
+                    self.break_lane(one, other, lane);
                 }
             }
             Event::Connect { one, other } => self.connect(one, other),

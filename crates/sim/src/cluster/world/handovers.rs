@@ -111,7 +111,7 @@ impl World {
             let for_ms = self.soon(ms_max as u64);
             self.note(|| format!("--- records from {from} to {to} are held for {for_ms} ms"));
             let until_ms = self.now_ms + for_ms;
-            let arrival_ms = &mut self.link(from, to).last_arrival_ms[usize::from(from > to)];
+            let arrival_ms = &mut self.connection(from, to, 0).last_arrival_ms[usize::from(from > to)];
             *arrival_ms = until_ms.max(*arrival_ms);
         }
     }

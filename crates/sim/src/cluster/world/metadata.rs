@@ -108,7 +108,7 @@ impl World {
         }
         if let Some(leader) = follows
             && (before != Some(leader) || self.is_apart(id, place))
-            && self.link(id, leader).connected
+            && self.is_connected(id, leader, place)
         {
             self.with_replica(id, place, |replica, _| Ok(replica.on_reachable(leader)));
         }

@@ -2,9 +2,11 @@
 
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::hearing::Hearing;
+use chronik_state::partition::lanes::{Lane, agreed_count};
 use chronik_state::partition::stream::Verdict;
 
-use super::{Event, Link, World, running_mut};
+use super::lanes::THREADS_MAX;
+use super::{Connection, Event, Link, World, running_mut};
 use crate::cluster::places::Place;
 use crate::cluster::replica::Message;
 use crate::cluster::requests::{NodeReport, SESSION_MS};
@@ -12,6 +14,10 @@ use crate::cluster::requests::{NodeReport, SESSION_MS};
 impl World {
     pub(super) fn link(&mut self, one: BrokerId, other: BrokerId) -> &mut Link {
         self.links.get_mut(&(one.min(other), one.max(other))).expect("two nodes")
+    }
+
+    pub(super) fn connection(&mut self, one: BrokerId, other: BrokerId, lane: u8) -> &mut Connection {
+        &mut self.link(one, other).lanes[usize::from(lane)]
     }
 
     /// How long a message takes.
@@ -29,31 +35,41 @@ impl World {
 
     /// Returns the report in a heartbeat of node `id`. Idle connections carry heartbeats, which are not simulated one by one.
     pub(super) fn node_report(&mut self, id: BrokerId) -> NodeReport {
-        let (now_ms, mut hearing, mut connected) = (self.now_ms, Hearing::default(), Vec::new());
+        let (now_ms, mut heard, mut connected) = (self.now_ms, Vec::new(), Vec::new());
         for other in self.ids().into_iter().filter(|other| *other != id) {
             let runs = self.nodes[&other].running.is_some() && self.nodes[&other].paused_until_ms <= now_ms;
             if runs && !self.disk_hangs(other) && !self.is_blocked(id, other) && !self.is_blocked(other, id) {
                 connected.push(other);
             }
             let link = self.links.get(&(id.min(other), id.max(other)));
-            let is_open =
-                link.is_some_and(|link| link.connected && link.blocked_until_ms.iter().all(|until| *until <= now_ms));
-            let heard_ms = running_mut(&mut self.nodes, id).heard_ms.entry(other).or_insert(now_ms);
-            if runs && is_open && !self.outage.cuts_records(other, id) {
-                *heard_ms = now_ms;
-            }
-            match now_ms - *heard_ms > SESSION_MS {
-                true => hearing.unheard.push(other),
-                false => hearing.heard += 1,
+            let count = self.lane_count(id, other);
+            let heard_ms = &mut running_mut(&mut self.nodes, id).heard_ms;
+            heard_ms.retain(|(from, index), _| *from != other || *index < count);
+            for index in 0..count {
+                let is_open =
+                    link.is_some_and(|link| link.lanes[usize::from(index)].connected && link.passes(index, now_ms));
+                let heard_ms = heard_ms.entry((other, index)).or_insert(now_ms);
+                if runs && is_open && !self.outage.cuts_lane(other, id, Lane { index, count }) {
+                    *heard_ms = now_ms;
+                }
+                heard.push((other, now_ms - *heard_ms <= SESSION_MS));
             }
         }
         let is_full = self.outage.is_full(id) || running_mut(&mut self.nodes, id).storage.is_full();
-        NodeReport { hearing, is_full, connected }
+        NodeReport { hearing: Hearing::of_lanes(heard), is_full, connected }
     }
 
-    pub(super) fn arrive(&mut self, from: BrokerId, to: BrokerId, connection: u32, place: Place, message: Message) {
-        let link = self.link(from, to);
-        if link.number != connection || !link.connected {
+    pub(super) fn arrive(
+        &mut self,
+        from: BrokerId,
+        to: BrokerId,
+        lane: u8,
+        connection: u32,
+        place: Place,
+        message: Message,
+    ) {
+        let current = self.connection(from, to, lane);
+        if current.number != connection || !current.connected {
             return;
         }
         let Some(running) = &self.nodes[&to].running else { return };
@@ -67,35 +83,41 @@ impl World {
     }
 
     pub(super) fn send(&mut self, from: BrokerId, to: BrokerId, place: Place, message: Message) {
-        if self.outage.drops(from, to, &message) {
+        let lane = self.lane_of(from, to, place);
+        if self.outage.drops(from, to, lane, &message) {
             return;
         }
-        let (now_ms, direction) = (self.now_ms, usize::from(from > to));
+        let (now_ms, direction, lane) = (self.now_ms, usize::from(from > to), lane.index);
         let delay = self.delay_ms();
-        let link = self.link(from, to);
-        let connection = link.number;
-        if !link.connected {
+        let blocked_until_ms = self.link(from, to).blocked_until_ms[direction];
+        let current = self.connection(from, to, lane);
+        let connection = current.number;
+        if !current.connected {
             return;
         }
-        if link.blocked_until_ms[direction] > now_ms {
+        if blocked_until_ms.max(current.hangs_until_ms) > now_ms {
             // Lost on the way: whoever waits for it sees the connection break in the end.
-            return self.after(500, Event::Break { one: from, other: to, connection });
+            return self.after(500, Event::Break { one: from, other: to, lane, connection });
         }
-        let arrives_ms = (now_ms + delay).max(link.last_arrival_ms[direction]);
-        link.last_arrival_ms[direction] = arrives_ms;
-        self.after(arrives_ms - now_ms, Event::Arrive { from, to, connection, place, message });
+        let arrives_ms = (now_ms + delay).max(current.last_arrival_ms[direction]);
+        current.last_arrival_ms[direction] = arrives_ms;
+        self.after(arrives_ms - now_ms, Event::Arrive { from, to, lane, connection, place, message });
     }
 
     pub(super) fn break_link(&mut self, one: BrokerId, other: BrokerId) {
-        let link = self.link(one, other);
-        link.number += 1;
-        let was = std::mem::replace(&mut link.connected, false);
+        (0..THREADS_MAX).for_each(|lane| self.break_lane(one, other, lane));
+    }
+
+    pub(super) fn break_lane(&mut self, one: BrokerId, other: BrokerId, lane: u8) {
+        let connection = self.connection(one, other, lane);
+        connection.number += 1;
+        let was = std::mem::replace(&mut connection.connected, false);
         if !was {
             return;
         }
         self.statistics.breaks += 1;
         for (id, peer) in [(one, other), (other, one)] {
-            for place in self.places(id) {
+            for place in self.places_on(id, peer, lane) {
                 self.with_replica(id, place, |replica, now_ms| Ok(replica.on_disconnected(peer, now_ms)));
             }
         }
@@ -103,21 +125,36 @@ impl World {
         self.after(delay, Event::Connect { one, other });
     }
 
+    /// Connects the lanes that are missing.
     pub(super) fn connect(&mut self, one: BrokerId, other: BrokerId) {
-        let both = self.nodes[&one].running.is_some() && self.nodes[&other].running.is_some();
-        let now_ms = self.now_ms;
-        let link = self.link(one, other);
-        if link.connected || !both {
+        if self.nodes[&one].running.is_none() || self.nodes[&other].running.is_none() {
             return;
         }
-        if link.blocked_until_ms.iter().any(|until| *until > now_ms) {
-            return self.after(100, Event::Connect { one, other });
+        let (now_ms, first, second) =
+            (self.now_ms, self.thread_count(one.min(other)), self.thread_count(one.max(other)));
+        let link = self.link(one, other);
+        link.lane_counts = [agreed_count(first, second), agreed_count(second, first)];
+        // A lane needs a thread on both nodes.
+        let missing = (0..first.min(second)).filter(|lane| !link.lanes[usize::from(*lane)].connected);
+        let (open, blocked): (Vec<u8>, Vec<u8>) = missing.partition(|lane| link.passes(*lane, now_ms));
+        if !blocked.is_empty() {
+            self.after(100, Event::Connect { one, other });
         }
-        link.connected = true;
-        for (id, peer) in [(one, other), (other, one)] {
-            for place in self.places(id) {
-                self.with_replica(id, place, |replica, _| Ok(replica.on_reachable(peer)));
+        for lane in open {
+            self.connection(one, other, lane).connected = true;
+            for (id, peer) in [(one, other), (other, one)] {
+                for place in self.places_on(id, peer, lane) {
+                    self.with_replica(id, place, |replica, _| Ok(replica.on_reachable(peer)));
+                }
             }
         }
+    }
+}
+
+impl Link {
+    /// Returns whether a lane passes messages in both directions.
+    fn passes(&self, lane: u8, now_ms: i64) -> bool {
+        self.blocked_until_ms.iter().all(|until| *until <= now_ms)
+            && self.lanes[usize::from(lane)].hangs_until_ms <= now_ms
     }
 }

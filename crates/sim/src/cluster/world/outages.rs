@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Partition;
+use chronik_state::partition::lanes::Lane;
 
 use super::{HEALING_MS, TICK_MS, World};
 use crate::cluster::places::{Place, log_id};
@@ -20,7 +21,9 @@ const RESUMED_MS: i64 = 8 * SESSION_MS;
 pub(super) struct Outage {
     /// The first node cannot send records to the second.
     records: BTreeSet<(BrokerId, BrokerId)>,
-    /// The same for messages about the metadata.
+    /// Only this lane of those connections is cut, modulo their number.
+    lane: Option<u8>,
+    /// The first node cannot send messages about the metadata to the second.
     metadata: BTreeSet<(BrokerId, BrokerId)>,
     /// These nodes take no records. Their reserve suffices for the metadata.
     full: BTreeSet<BrokerId>,
@@ -37,6 +40,10 @@ impl Outage {
         self.records.contains(&(from, to))
     }
 
+    pub(super) fn cuts_lane(&self, from: BrokerId, to: BrokerId, lane: Lane) -> bool {
+        self.cuts_records(from, to) && self.lane.is_none_or(|cut| cut % lane.count == lane.index)
+    }
+
     pub(super) fn cuts_metadata(&self, from: BrokerId, to: BrokerId) -> bool {
         self.metadata.contains(&(from, to))
     }
@@ -46,11 +53,11 @@ impl Outage {
     }
 
     /// A follower's messages travel on the connection of its leader.
-    pub(super) fn drops(&self, from: BrokerId, to: BrokerId, message: &Message) -> bool {
+    pub(super) fn drops(&self, from: BrokerId, to: BrokerId, lane: Lane, message: &Message) -> bool {
         match message {
-            Message::Replicate(_) | Message::Ack(_) => self.cuts_records(to, from),
-            Message::Frame(..) => self.cuts_records(from, to) || self.is_full(to),
-            Message::Answer(_) | Message::Over(_) => self.cuts_records(from, to),
+            Message::Replicate(_) | Message::Ack(_) => self.cuts_lane(to, from, lane),
+            Message::Frame(..) => self.cuts_lane(from, to, lane) || self.is_full(to),
+            Message::Answer(_) | Message::Over(_) => self.cuts_lane(from, to, lane),
         }
     }
 
@@ -121,6 +128,7 @@ impl World {
                 }
             }
         }
+        outage.lane = (self.has_lanes && self.random.chance(80)).then(|| self.random.below(12) as u8);
         let full_percent = if records_percent + metadata_percent == 0 { 80 } else { 10 };
         outage.full.extend(faulty.into_iter().filter(|_| self.random.chance(full_percent)));
         outage

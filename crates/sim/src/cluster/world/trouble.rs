@@ -35,6 +35,7 @@ impl World {
         }
         let ids = self.ids();
         let id = *self.random.pick(&ids);
+        self.trouble_lane(id);
         if self.random.chance(14) {
             return self.crash_all_or_shorten(id);
         }
