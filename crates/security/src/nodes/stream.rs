@@ -2,6 +2,7 @@
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,6 +29,20 @@ impl NodeStream {
     /// Returns the address of the other side.
     pub fn peer(&self) -> SocketAddr {
         self.peer
+    }
+
+    /// Registers the socket with the event loop of the calling thread, so that its traffic wakes no other thread.
+    ///
+    /// # Errors
+    /// Those of the system, such as a lack of file descriptors.
+    pub fn move_to_this_thread(&mut self) -> io::Result<()> {
+        let socket = match &mut self.socket {
+            Socket::Plain { socket, .. } => socket,
+            Socket::Secured { tls, .. } => tls.get_mut().0.get_mut(),
+        };
+        // A duplicate, because the socket cannot be taken out of its TLS session.
+        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
     }
 
     pub(super) fn plain(transport: &Arc<Transport>, socket: TcpStream, peer: SocketAddr, direction: Direction) -> Self {
