@@ -43,7 +43,8 @@ impl Inventory {
             match storage.log(id).map_or(Ok(Default::default()), |log| log.inspect_files(now_ms())) {
                 Ok(inspected) => {
                     self.failing.remove(&id);
-                    self.files += inspected.files;
+                    // An empty log takes time too.
+                    self.files += inspected.files.max(1);
                     if inspected.restored > 0 {
                         warn!(
                             partition = name(id),
