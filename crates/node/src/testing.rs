@@ -24,8 +24,9 @@ pub(crate) fn assemble_replicating(
     cluster: &ClusterConfig,
 ) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
     let mut prepared = Prepared::open(disk, config)?;
-    prepared.replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() })
-        .expect("the system gives a port");
+    prepared.replication =
+        Replication::new(&Config { cluster: Some(cluster.clone()), reactors: 1, ..Config::default() })
+            .expect("the system gives a port");
     Node::assemble(prepared, None)
 }
 

@@ -131,6 +131,10 @@ impl ReplicaManager {
                 self.tier_changed(image, record);
                 return Ok(());
             }
+            Record::FeatureLevel(_) => {
+                self.replication.update_peers(self.config.node_id, image);
+                return Ok(());
+            }
             Record::Rebalance(_) => {
                 self.replication.on_configs(&self.config, image);
                 return Ok(());

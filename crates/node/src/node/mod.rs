@@ -85,7 +85,7 @@ impl Node {
     ) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
         let Prepared { mut config, recovered, listening, .. } = prepared;
         broker_configs::add_own(&mut config, &listening);
-        let reactors = ReactorIndexes::new(&config, prepared.replication.has_thread());
+        let reactors = ReactorIndexes::new(&config, prepared.replication.thread_count());
         let runtime = RuntimeLayer::new(config, prepared.settings, prepared.storage, reactors.count());
         let controller =
             ControllerLayer::new(&runtime, &prepared.identity, bootstrapped, prepared.transport, prepared.peers)?;

@@ -40,9 +40,9 @@ pub(super) struct ReactorIndexes {
 }
 
 impl ReactorIndexes {
-    pub(super) fn new(config: &Config, replicates: bool) -> Self {
+    pub(super) fn new(config: &Config, replication_threads: u8) -> Self {
         let replication = config.reactor_count();
-        let tier = replication + usize::from(replicates);
+        let tier = replication + usize::from(replication_threads);
         let control = tier + usize::from(config.tier.store.is_some());
         let links = control + usize::from(config.cluster.is_some());
         ReactorIndexes { replication, tier, control, links, count: links + usize::from(!config.links.is_empty()) }
@@ -56,7 +56,9 @@ impl ReactorIndexes {
     pub(super) fn names(&self) -> Vec<String> {
         let name = |index| match index {
             index if index < self.replication => format!("reactor-{index}"),
-            index if index < self.tier => "replication".to_owned(),
+            index if index < self.tier => {
+                replication::thread_name(index - self.replication, self.tier - self.replication)
+            }
             index if index < self.control => "tier".to_owned(),
             index if index < self.links => "control".to_owned(),
             _ => "links".to_owned(),
@@ -142,8 +144,8 @@ impl Node {
         }
     }
 
-    /// Starts the replication thread, on a node that has followers or leaders.
-    pub(crate) fn spawn_replication(self: &Arc<Self>) -> io::Result<Option<JoinHandle<()>>> {
+    /// Starts the replication threads, on a node that has followers or leaders.
+    pub(crate) fn spawn_replication(self: &Arc<Self>) -> io::Result<Threads> {
         let handles = ReplicationHandles {
             config: Arc::clone(&self.runtime.config),
             settings: Arc::clone(&self.runtime.settings),
@@ -275,9 +277,10 @@ mod tests {
     fn a_thread_has_its_name_whichever_others_run() {
         let any = ([127, 0, 0, 1], 0).into();
         let mut config = Config { reactors: 2, ..Config::default() };
-        assert_eq!(ReactorIndexes::new(&config, false).names(), ["reactor-0", "reactor-1"]);
+        assert_eq!(ReactorIndexes::new(&config, 0).names(), ["reactor-0", "reactor-1"]);
         config.cluster = Some(ClusterConfig::new(Vec::new(), any, any));
-        assert_eq!(ReactorIndexes::new(&config, true).names()[2..], ["replication", "control"]);
+        assert_eq!(ReactorIndexes::new(&config, 1).names()[2..], ["replication", "control"]);
+        assert_eq!(ReactorIndexes::new(&config, 2).names()[2..], ["replication-0", "replication-1", "control"]);
         let with_store = ReactorIndexes { replication: 1, tier: 1, control: 2, links: 2, count: 2 };
         assert_eq!(with_store.names(), ["reactor-0", "tier"]);
     }

@@ -86,6 +86,11 @@ impl Following {
         self.follower.high_watermark()
     }
 
+    /// Returns whether [`Partition::confirm_rest`] has nothing left to tell.
+    pub(super) fn is_settled(&self) -> bool {
+        self.ask.is_none() && self.follower.durable_end_offset() >= self.follower.log_end_offset()
+    }
+
     /// All before `end_offset` is written, and on disk if `durable`. True if the leader is to be told.
     pub(super) fn confirm(&mut self, end_offset: Offset, durable: bool) -> bool {
         if durable {
@@ -201,7 +206,8 @@ impl Partition {
         self.follow(peer, |_, following| {
             following.follower.on_disconnected();
             (following.ask, following.confirms, following.farewell) = (None, false, None);
-            Aftermath::default()
+            // After a change of the number of lanes, another thread may have the next connection already.
+            Aftermath { ready: true, ..Aftermath::default() }
         });
     }
 

@@ -16,7 +16,7 @@ use thiserror::Error;
 use super::append::ProduceError;
 use super::load_frame::{FrameLoad, FrameLoads, LoadKind};
 use super::role::Role;
-use super::{NOBODY_SENT, Partition};
+use super::{Link, NOBODY_SENT, Partition};
 
 /// A session as the connection sees it that carries it.
 pub(crate) struct Fed {
@@ -137,14 +137,6 @@ impl Partition {
         self.link.get().is_some()
     }
 
-    /// The other replicas, if this node leads.
-    pub fn followers(&self) -> Vec<BrokerId> {
-        match &*self.role.lock() {
-            Role::Leader(leader) => leader.followers().collect(),
-            _ => Vec::new(),
-        }
-    }
-
     /// Is what `follower` gets from here to be bounded (KIP-73)? Not once it is in sync, or may be: everybody waits for it then.
     pub fn is_throttled(&self, own_id: BrokerId, follower: BrokerId) -> bool {
         let is_added = self.link.get().is_some_and(|link| link.throttled_move.load().iter().any(|moving| moving.adding.contains(&follower)));
@@ -167,6 +159,7 @@ impl Partition {
     /// come back is not: the log of that follower may begin later, and the consumer would alternate between the two.
     pub fn may_redirect(&self, follower: BrokerId, offset: Offset) -> bool {
         let Some(link) = self.link.get() else { return true };
+        link.has_redirected.store(true, Ordering::Relaxed);
         let reader = offset.wrapping_mul(0x9e37_79b9).wrapping_add(follower.into());
         let last = &link.sent_away[reader.unsigned_abs() as usize % link.sent_away.len()];
         let has_come_back = last.swap(reader, Ordering::Relaxed) == reader;
@@ -256,12 +249,7 @@ impl Partition {
     }
 
     /// Time has passed.
-    pub(crate) fn on_tick(self: &Arc<Self>) {
-        let Some(link) = self.link.get() else { return };
-        // A follower holds its role while it truncates on another thread. The next tick makes up for this one.
-        if self.role.try_lock_for(std::time::Duration::from_millis(1)).is_none() {
-            return;
-        }
+    pub(super) fn on_tick(self: &Arc<Self>, link: &Link) {
         self.confirm_rest();
         let lost = link.lost_proposal.swap(NO_PROPOSAL, Ordering::AcqRel);
         let mut repeats_probes = false;

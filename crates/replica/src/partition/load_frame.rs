@@ -15,7 +15,7 @@ use super::Partition;
 
 /// Bytes of records in one frame, one batch apart.
 const FRAME_BYTES: usize = 256 << 10;
-/// The frames of one connection and kind that are being read from the disk, or wait in memory to be sent.
+/// The frames of one follower and kind that are being read from the disk, or wait in memory to be sent.
 const LOADS_MAX: usize = 32;
 
 type Copied = Result<(Vec<u8>, Offset), ReadError>;
@@ -27,14 +27,13 @@ pub(crate) struct FrameLoads {
     throttled: Arc<Semaphore>,
 }
 
-impl Default for FrameLoads {
-    fn default() -> Self {
-        let limit = || Arc::new(Semaphore::new(LOADS_MAX));
+impl FrameLoads {
+    /// Returns the share of one of so many lanes.
+    pub(crate) fn of_lanes(count: u8) -> Self {
+        let limit = || Arc::new(Semaphore::new(LOADS_MAX.div_ceil(count.into())));
         FrameLoads { replication: limit(), moves: limit(), throttled: limit() }
     }
-}
 
-impl FrameLoads {
     fn limit(&self, kind: LoadKind) -> Arc<Semaphore> {
         Arc::clone(match kind {
             LoadKind::Replication => &self.replication,

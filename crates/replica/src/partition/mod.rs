@@ -27,12 +27,13 @@ mod shared_id;
 mod table_hold;
 #[cfg(test)]
 mod tests;
+mod tick;
 mod tiered;
 mod transactions;
 mod waiters;
 mod waiting;
 
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -87,8 +88,14 @@ struct Used {
 /// What ties a partition with several replicas to the thread that replicates.
 struct Link {
     queue: Arc<ReplicationQueue>,
-    /// It waits to be looked at by that thread.
-    is_ready: AtomicBool,
+    /// A bit for each replication thread that lists it as ready.
+    ready_on: AtomicU32,
+    /// It is listed for its new high watermark.
+    has_advanced: AtomicBool,
+    /// It is listed for the next tick.
+    is_unsettled: AtomicBool,
+    /// A consumer was sent to a follower.
+    has_redirected: AtomicBool,
     /// What was appended before this position of the write-ahead log may have been cut since: its coming to the disk says
     /// nothing of the log as it is now.
     cut_lsn: AtomicU64,
@@ -232,12 +239,13 @@ impl Partition {
     }
 
     /// Shows what a leader's machine has made visible.
-    fn carry_out(&self, role: &Role, effects: Effects) -> Aftermath {
+    fn carry_out(self: &Arc<Self>, role: &Role, effects: Effects) -> Aftermath {
         let advanced = effects.high_watermark_advanced.is_some();
         if advanced {
             self.show(role);
+            self.link.get().into_iter().for_each(|link| self.note_advanced(link));
         }
-        Aftermath { wake: advanced, ready: advanced || !effects.ended.is_empty(), propose: effects.propose }
+        Aftermath { wake: advanced, ready: !effects.ended.is_empty(), propose: effects.propose }
     }
 
     /// What readers see is what the machine says. The caller must wake them: a fetch session does not look by itself.
@@ -259,6 +267,8 @@ impl Partition {
         let Some(link) = self.link.get() else { return };
         if after.ready {
             self.is_ready(link);
+        } else {
+            self.request_tick(link);
         }
         if let Some(proposal) = after.propose {
             link.queue.propose(self.id, proposal);
@@ -267,15 +277,31 @@ impl Partition {
 
     /// Has the replicating thread look at this partition.
     fn is_ready(self: &Arc<Self>, link: &Link) {
-        if !link.is_ready.swap(true, Ordering::AcqRel) {
-            link.queue.note_ready(Arc::clone(self));
+        link.queue.note_ready(self, &link.ready_on);
+        self.request_tick(link);
+    }
+
+    /// This replication thread looks at it: what happens from here on makes it ready again.
+    pub(crate) fn is_looked_at(&self, thread: u8) {
+        if let Some(link) = self.link.get() {
+            link.ready_on.fetch_and(!(1 << thread), Ordering::AcqRel);
         }
     }
 
-    /// The replicating thread looks at it: what happens from here on makes it ready again.
-    pub(crate) fn is_looked_at(&self) {
+    /// Sends the followers a new high watermark: at once if consumers wait for it there, else with those of other partitions.
+    fn note_advanced(self: &Arc<Self>, link: &Link) {
+        if link.queue.are_followers_read || link.has_redirected.load(Ordering::Relaxed) {
+            self.is_ready(link);
+        } else if !link.has_advanced.swap(true, Ordering::AcqRel) {
+            link.queue.home(self.id).advanced.push(self);
+        }
+    }
+
+    /// Sends the high watermark that [`Partition::note_advanced`] has put off, unless records have carried it meanwhile.
+    pub(crate) fn send_high_watermark(self: &Arc<Self>) {
         if let Some(link) = self.link.get() {
-            link.is_ready.store(false, Ordering::Release);
+            link.has_advanced.swap(false, Ordering::AcqRel);
+            link.queue.note_ready(self, &link.ready_on);
         }
     }
 

@@ -1,11 +1,12 @@
-//! The work that partitions with several replicas hand to the replication thread and to the metadata leader.
+//! The work that partitions with several replicas hand to the replication threads and to the metadata leader.
 
 use std::num::NonZeroU32;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
 
 use chronik_runtime::metrics::Histogram;
 use chronik_state::ids::LogId;
+use chronik_state::partition::lanes::Lane;
 use chronik_state::partition::leader::{Proposal, drain_timeout_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -24,27 +25,71 @@ pub struct ReplicationQueue {
     pub(crate) lag_max_records: Option<NonZeroU32>,
     /// The time from an election until an in-sync follower replicates from the new leader.
     pub(crate) discovery: Histogram,
-    /// Wakes the replication thread.
-    pub(crate) wake: Notify,
+    /// All followers serve consumers, as those of a configured leader do.
+    pub(super) are_followers_read: bool,
     /// See [`ReplicationQueue::drain_for_stop`].
     pub(super) is_stopping: AtomicBool,
-    ready: Mutex<Vec<Arc<Partition>>>,
+    threads: Box<[ThreadQueue]>,
+    /// Bit `n` is set if this node has agreed on `n` lanes with another node.
+    lane_counts: AtomicU32,
     proposals: UnboundedSender<(LogId, Proposal)>,
+}
+
+/// The work of one replication thread, in cache lines of its own.
+#[derive(Default)]
+#[repr(align(128))]
+pub(crate) struct ThreadQueue {
+    /// The partitions that have something to send.
+    pub(crate) ready: PartitionList,
+    /// The leaders that have only a new high watermark to send.
+    pub(crate) advanced: PartitionList,
+    /// The partitions that get the next tick.
+    pub(crate) unsettled: PartitionList,
+}
+
+/// Partitions that wait for a task. A flag of the partition keeps it from being listed twice.
+#[derive(Default)]
+pub(crate) struct PartitionList {
+    /// Weak, because the partitions hold the queue.
+    partitions: Mutex<Vec<Weak<Partition>>>,
+    /// Notified for the first partition.
+    pub(crate) wake: Notify,
+}
+
+impl PartitionList {
+    /// Moves all partitions to `taken`. Both lists keep their memory.
+    pub(crate) fn take(&self, taken: &mut Vec<Arc<Partition>>) {
+        taken.extend(self.partitions.lock().drain(..).filter_map(|partition| partition.upgrade()));
+    }
+
+    pub(super) fn push(&self, partition: &Arc<Partition>) {
+        let mut partitions = self.partitions.lock();
+        partitions.push(Arc::downgrade(partition));
+        if partitions.len() == 1 {
+            drop(partitions);
+            self.wake.notify_one();
+        }
+    }
 }
 
 impl ReplicationQueue {
     /// Creates the queue, and the receiver of its proposals.
-    pub fn new(lag_max_ms: i64, lag_max_records: Option<NonZeroU32>) -> (Arc<Self>, Proposals) {
+    pub fn new(
+        lag_max_ms: i64,
+        lag_max_records: Option<NonZeroU32>,
+        threads: u8,
+        are_followers_read: bool,
+    ) -> (Arc<Self>, Proposals) {
         let (proposals, receiver) = mpsc::unbounded_channel();
-        let (discovery, wake) = (Histogram::default(), Notify::new());
         (
             Arc::new(ReplicationQueue {
                 lag_max_ms,
                 lag_max_records,
-                discovery,
-                wake,
+                discovery: Histogram::default(),
+                are_followers_read,
                 is_stopping: AtomicBool::new(false),
-                ready: Mutex::default(),
+                threads: (0..threads).map(|_| ThreadQueue::default()).collect(),
+                lane_counts: AtomicU32::new(0),
                 proposals,
             }),
             receiver,
@@ -58,14 +103,32 @@ impl ReplicationQueue {
         drain_timeout_ms(self.lag_max_ms.unsigned_abs())
     }
 
-    /// Removes and returns the partitions that have something to send.
-    pub(crate) fn take_ready(&self) -> Vec<Arc<Partition>> {
-        std::mem::take(&mut *self.ready.lock())
+    pub(crate) fn thread(&self, index: u8) -> &ThreadQueue {
+        &self.threads[usize::from(index)]
     }
 
-    pub(super) fn note_ready(&self, partition: Arc<Partition>) {
-        self.ready.lock().push(partition);
-        self.wake.notify_one();
+    /// Sets the numbers of lanes that are agreed with other nodes, and wakes all threads. It precedes the use of these lanes.
+    pub(crate) fn set_lane_counts(&self, counts: impl Iterator<Item = u8>) {
+        self.lane_counts.store(counts.fold(0, |bits, count| bits | 1 << count), Ordering::SeqCst);
+        self.threads.iter().for_each(|thread| thread.ready.wake.notify_one());
+    }
+
+    /// Returns the queue of the thread that runs the timers of a partition.
+    pub(super) fn home(&self, id: LogId) -> &ThreadQueue {
+        self.thread(Lane::of(id, self.threads.len() as u8).index)
+    }
+
+    /// Lists a partition with each thread that has a lane for it: one thread, if all nodes have as many. `listed` has a bit for
+    /// each thread that lists it already.
+    pub(super) fn note_ready(&self, partition: &Arc<Partition>, listed: &AtomicU32) {
+        let mut counts = self.lane_counts.load(Ordering::SeqCst);
+        while counts != 0 {
+            let index = Lane::of(partition.id, counts.trailing_zeros() as u8).index;
+            if listed.fetch_or(1 << index, Ordering::AcqRel) & 1 << index == 0 {
+                self.thread(index).ready.push(partition);
+            }
+            counts &= counts - 1;
+        }
     }
 
     pub(super) fn propose(&self, id: LogId, proposal: Proposal) {

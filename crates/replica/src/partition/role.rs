@@ -1,7 +1,7 @@
 //! This node's role in a partition, as the metadata assigns it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU32, AtomicU64, Ordering};
 
 use chronik_runtime::clock::steady_ms;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
@@ -236,7 +236,10 @@ impl Link {
     fn to(queue: &Arc<ReplicationQueue>) -> Self {
         Link {
             queue: Arc::clone(queue),
-            is_ready: AtomicBool::new(false),
+            ready_on: AtomicU32::new(0),
+            has_advanced: AtomicBool::new(false),
+            is_unsettled: AtomicBool::new(false),
+            has_redirected: AtomicBool::new(false),
             throttled_move: Default::default(),
             moving: Default::default(),
             drain: Default::default(),

@@ -121,14 +121,14 @@ impl Partition {
     }
 
     /// Applies local retention to `files`. Returns the position after which files can be removed, if any can.
-    pub(crate) fn delete_local(&self, retention: Retention, files: &[Span]) -> Option<Lsn> {
+    pub(crate) fn delete_local(self: &Arc<Self>, retention: Retention, files: &[Span]) -> Option<Lsn> {
         let _role = self.role.lock();
         let tiered = self.tiered()?;
         let offset = self.with_local(|local| tiered.log.local_start(retention, local, files, now_ms()));
         let is_due =
             offset > self.log.log_start_offset() || files.first().is_some_and(|first| first.end_offset <= offset);
         // On a full disk the next check tries again.
-        is_due.then(|| self.log.delete_before(offset).ok())?
+        is_due.then(|| self.log.delete_before(offset).ok())?.inspect(|_| self.note_log_start())
     }
 
     /// Returns the offset up to which a follower adopts the start of its leader's disk.

@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,13 +14,14 @@ use std::time::{Duration, Instant};
 use bytes::{Buf, BytesMut};
 use chronik_log::ReadError;
 use chronik_state::ids::{BrokerId, LogId};
+use chronik_state::partition::lanes::Lane;
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, error::TryRecvError};
-use tokio::time::{timeout, timeout_at};
+use tokio::time::{sleep, timeout};
 
 use super::delay::ConfirmationDelay;
 use super::echo::Echoes;
@@ -28,7 +30,7 @@ use super::round_trip::Pings;
 use super::thread::Hub;
 use super::window::Window;
 use crate::partition::Partition;
-use crate::partition::follow::{FollowError, Says};
+use crate::partition::follow::Says;
 use crate::partition::lead::{Fed, Shipment};
 use crate::partition::load_frame::FrameLoads;
 
@@ -39,7 +41,7 @@ const BUFFER_BYTES_MAX: usize = 1 << 20;
 /// What is read at once.
 const READ_BYTES: usize = 64 << 10;
 /// Partitions that one peer may ask about.
-const LANES_MAX: usize = 200_000;
+const FEEDS_MAX: usize = 200_000;
 /// Ticks after which a follower may ask again for records that are damaged.
 pub(super) const DAMAGED_AGAIN_TICKS: u32 = 30;
 /// A shorter delay is not worth the check whether its follower is in sync.
@@ -72,10 +74,8 @@ pub(super) enum Ended {
     Damaged(#[from] Damaged),
     #[error("unexpected message: {0}")]
     OutOfPlace(&'static str),
-    #[error("a request for more than {LANES_MAX} partitions")]
+    #[error("a request for more than {FEEDS_MAX} partitions")]
     TooMany,
-    #[error("the node is stopping: {0}")]
-    Failed(FollowError),
 }
 
 impl Ended {
@@ -88,12 +88,13 @@ impl Ended {
 pub(super) struct Channel {
     pub(super) peer: BrokerId,
     pub(super) peer_epoch: i64,
-    direction: Direction,
+    pub(super) direction: Direction,
+    pub(super) lane: Lane,
     pub(super) window: Window,
     pub(super) pings: RefCell<Pings>,
     ready: RefCell<Line>,
     /// What a leader knows of each partition that its peer has asked about.
-    lanes: RefCell<FxHashMap<LogId, Lane>>,
+    feeds: RefCell<FxHashMap<LogId, Feed>>,
     bytes_on_the_way: Cell<usize>,
     /// For which there was no room.
     starved: RefCell<FxHashSet<LogId>>,
@@ -140,7 +141,7 @@ struct BrokenOff {
 }
 
 #[derive(Default)]
-struct Lane {
+struct Feed {
     answer: Option<Answer>,
     /// The answer waits while the purged offset, which follows it, is read from the disk.
     purged_load: Option<oneshot::Receiver<()>>,
@@ -148,26 +149,27 @@ struct Lane {
     fed: Option<Fed>,
 }
 
-impl Lane {
+impl Feed {
     fn is_empty(&self) -> bool {
         self.answer.is_none() && self.over.is_none() && self.fed.is_none()
     }
 }
 
 impl Channel {
-    pub(super) fn new(peer: BrokerId, peer_epoch: i64, direction: Direction, window: Window) -> Rc<Self> {
+    pub(super) fn new(peer: BrokerId, peer_epoch: i64, direction: Direction, lane: Lane, window: Window) -> Rc<Self> {
         Rc::new(Channel {
             peer,
             peer_epoch,
             direction,
+            lane,
             window,
             pings: RefCell::default(),
             ready: RefCell::default(),
-            lanes: RefCell::default(),
+            feeds: RefCell::default(),
             bytes_on_the_way: Cell::new(0),
             starved: RefCell::default(),
             broken_off: RefCell::default(),
-            loads: FrameLoads::default(),
+            loads: FrameLoads::of_lanes(lane.count),
             echoes: Echoes::default(),
             delay: RefCell::default(),
             wake: Notify::new(),
@@ -183,14 +185,18 @@ impl Channel {
 
     /// A partition has something for the peer, or may have.
     pub(super) fn note_ready(&self, id: LogId) {
-        self.ready.borrow_mut().push(id);
-        self.wake.notify_one();
+        let mut ready = self.ready.borrow_mut();
+        // The writer sleeps only on an empty line.
+        if ready.waiting.is_empty() {
+            self.wake.notify_one();
+        }
+        ready.push(id);
     }
 
     /// Whether the peer has asked about a partition. It may be a replica no more by now, or this node no leader: what is on its way then is
     /// never confirmed, and takes room until this channel looks.
     pub(super) fn feeds(&self, id: LogId) -> bool {
-        self.lanes.borrow().contains_key(&id)
+        self.feeds.borrow().contains_key(&id)
     }
 
     /// Ends it.
@@ -201,8 +207,8 @@ impl Channel {
 
     /// Who was fed here is not fed any more.
     pub(super) fn lose_sessions(&self, hub: &Hub) {
-        for (id, lane) in self.lanes.take() {
-            if let Some((partition, fed)) = hub.partition(id).zip(lane.fed) {
+        for (id, feed) in self.feeds.take() {
+            if let Some((partition, fed)) = hub.partition(id).zip(feed.fed) {
                 partition.on_session_lost(fed.session());
             }
         }
@@ -231,13 +237,15 @@ impl Channel {
     async fn read(&self, hub: &Rc<Hub>, mut stream: impl AsyncRead + Unpin) -> Result<std::convert::Infallible, Ended> {
         let mut buffer = BytesMut::new();
         let mut turn_began = Instant::now();
+        let silence_max = hub.times.silence_max;
+        // One timer that is put off costs less than a new one for each read.
+        let mut silence = pin!(sleep(silence_max));
         // A frame holds one batch at least, and a batch came as one request.
         let records_bytes_max = hub.settings.request_bytes_max.max(BUFFER_BYTES_MAX) + READ_BYTES;
         loop {
             while let Some(length) =
                 frame::frame_bytes(&buffer, records_bytes_max)?.filter(|length| buffer.len() >= *length)
             {
-                self.wait_for_room(hub, length).await;
                 self.take(hub, &buffer[..length]).await?;
                 buffer.advance(length);
                 if turn_began.elapsed() >= TURN {
@@ -250,21 +258,27 @@ impl Channel {
             }
             // Grows with what has come, not with what was announced.
             buffer.reserve(READ_BYTES);
-            let silence_max = hub.times.silence_max;
-            self.listens_since.set(Some(Instant::now()));
-            let count =
-                timeout(silence_max, stream.read_buf(&mut buffer)).await.map_err(|_| Ended::Silence(silence_max))??;
+            let now = Instant::now();
+            self.listens_since.set(Some(now));
+            silence.as_mut().reset((now + silence_max).into());
+            let mut has_waited = false;
+            let silent = async {
+                has_waited = true;
+                silence.as_mut().await;
+            };
+            let count = tokio::select! {
+                biased;
+                count = stream.read_buf(&mut buffer) => count?,
+                () = silent => return Err(Ended::Silence(silence_max)),
+            };
+            if has_waited {
+                // A yield after the first frame would give it a commit of its own.
+                turn_began = Instant::now();
+            }
             self.listens_since.set(None);
             if count == 0 {
                 return Err(Ended::ByPeer);
             }
-        }
-    }
-
-    /// Until the log can take so much: nothing is dropped, the peer waits.
-    async fn wait_for_room(&self, hub: &Hub, bytes: usize) {
-        if self.direction == Direction::Follows {
-            hub.stores.first().wait_for_room(bytes).await;
         }
     }
 
@@ -303,7 +317,8 @@ impl Channel {
                     hub.hand_off(partition, peer, move |partition| partition.on_answer(peer, answer));
                     return Ok(());
                 }
-                hub.on_followed(&partition, peer, partition.on_answer(peer, answer)).map_err(Ended::Failed)
+                hub.on_followed(&partition, peer, partition.on_answer(peer, answer));
+                Ok(())
             }
             (Message::Purged(id, session, offset), Direction::Follows) => {
                 let (Some(partition), peer) = (hub.partition(id), self.peer) else { return Ok(()) };
@@ -324,40 +339,43 @@ impl Channel {
     }
 
     fn on_replicate(&self, hub: &Hub, id: LogId, asked: &Replicate) -> Result<(), Ended> {
+        if !self.lane.carries(id) {
+            return Err(Ended::OutOfPlace("a request for a partition of another lane"));
+        }
         // Of a partition that this node has not heard of yet, no more is known than of a leadership.
         let unknown = || asked.answer(Verdict::UnknownEpoch);
         let may_probe = hub.metadata.image().is_level_6();
         let answer = hub.partition(id).map_or_else(unknown, |partition| partition.on_replicate(asked, may_probe));
-        let mut lanes = self.lanes.borrow_mut();
-        let lane = lanes.entry(id).or_default();
+        let mut feeds = self.feeds.borrow_mut();
+        let feed = feeds.entry(id).or_default();
         if let Verdict::Stream(session) = answer.verdict {
-            if lane.purged_load.is_none() && hub.metadata.image().allows_compaction() {
-                lane.purged_load = hub.partition(id).and_then(|partition| partition.load_purged_offset(session));
+            if feed.purged_load.is_none() && hub.metadata.image().allows_compaction() {
+                feed.purged_load = hub.partition(id).and_then(|partition| partition.load_purged_offset(session));
             }
-            let earlier = lane.fed.replace(Fed::by(session, self.window.partition_bytes));
-            lane.over = None;
+            let earlier = feed.fed.replace(Fed::by(session, self.window.partition_bytes));
+            feed.over = None;
             self.make_room(earlier.map_or(0, |fed| fed.bytes_on_the_way()));
         }
-        lane.answer = Some(answer);
-        let count = lanes.len();
-        drop(lanes);
+        feed.answer = Some(answer);
+        let count = feeds.len();
+        drop(feeds);
         self.note_ready(id);
-        if count <= LANES_MAX { Ok(()) } else { Err(Ended::TooMany) }
+        if count <= FEEDS_MAX { Ok(()) } else { Err(Ended::TooMany) }
     }
 
     fn on_ack(&self, hub: &Hub, id: LogId, ack: Ack) {
         hub.partition(id).into_iter().for_each(|partition| partition.on_ack(ack));
         self.measure(hub, id, ack);
-        let mut lanes = self.lanes.borrow_mut();
+        let mut feeds = self.feeds.borrow_mut();
         let Some(fed) =
-            lanes.get_mut(&id).and_then(|lane| lane.fed.as_mut()).filter(|fed| fed.session() == ack.session)
+            feeds.get_mut(&id).and_then(|feed| feed.fed.as_mut()).filter(|fed| fed.session() == ack.session)
         else {
             return;
         };
         let before = fed.bytes_on_the_way();
         let has_room = fed.has_come(ack.written_end_offset);
         let come = before - fed.bytes_on_the_way();
-        drop(lanes);
+        drop(feeds);
         if has_room {
             self.note_ready(id);
         }
@@ -386,8 +404,11 @@ impl Channel {
         // Whatever becomes of it: a connection that damages what it carries is not to be trusted with the next frame.
         let batches = frame::verified(bytes)?;
         let (Some(partition), peer) = (hub.partition(id), self.peer) else { return Ok(()) };
+        // Nothing is dropped: the peer waits.
+        hub.stores.at(partition.store).wait_for_room(frame::HEADER_BYTES + bytes.len()).await;
         if !partition.syncs_before_append(&frame, &batches) {
-            return hub.on_followed(&partition, peer, partition.on_frame(peer, &frame, &batches)).map_err(Ended::Failed);
+            hub.on_followed(&partition, peer, partition.on_frame(peer, &frame, &batches));
+            return Ok(());
         }
         let bytes = bytes.to_vec();
         let append = move |partition: &Arc<Partition>| {
@@ -400,22 +421,23 @@ impl Channel {
 
     async fn write(&self, hub: &Hub, mut stream: impl AsyncWrite + Unpin) -> Result<std::convert::Infallible, Ended> {
         let mut out = BytesMut::new();
-        let mut heartbeat_at = tokio::time::Instant::now() + hub.times.heartbeat;
+        let mut heartbeat = pin!(sleep(hub.times.heartbeat));
         loop {
             self.fill(hub, &mut out);
             if out.is_empty() {
                 // However often there is something to look at: only what is sent is heard.
-                if timeout_at(heartbeat_at, self.wake.notified()).await.is_ok() {
-                    continue;
+                tokio::select! {
+                    biased;
+                    () = &mut heartbeat => frame::encode(&Message::Heartbeat, &mut out),
+                    () = self.wake.notified() => continue,
                 }
-                frame::encode(&Message::Heartbeat, &mut out);
             }
             let patience = hub.times.silence_max;
             while !out.is_empty() {
                 timeout(patience, stream.write_buf(&mut out)).await.map_err(|_| Ended::NotReading(patience))??;
             }
             timeout(patience, stream.flush()).await.map_err(|_| Ended::NotReading(patience))??;
-            heartbeat_at = tokio::time::Instant::now() + hub.times.heartbeat;
+            heartbeat.as_mut().reset(tokio::time::Instant::now() + hub.times.heartbeat);
             if out.capacity() > BUFFER_BYTES_MAX {
                 out = BytesMut::new();
             }
@@ -429,11 +451,11 @@ impl Channel {
         }
         while out.len() < OUT_BYTES {
             let Some(id) = self.ready.borrow_mut().pop() else { return };
-            let said = match self.direction {
+            let has_more = match self.direction {
                 Direction::Leads => self.feed(hub, id, out),
                 Direction::Follows => self.say(hub, id, out),
             };
-            if said {
+            if has_more {
                 // There may be more; but others first.
                 self.ready.borrow_mut().push(id);
             }
@@ -451,15 +473,15 @@ impl Channel {
         true
     }
 
-    /// The next thing that the peer is to hear of a partition; false if there is nothing.
+    /// The next thing that the peer is to hear of a partition. Returns whether more may follow.
     fn feed(&self, hub: &Hub, id: LogId, out: &mut BytesMut) -> bool {
-        let mut lanes = self.lanes.borrow_mut();
-        let Some(lane) = lanes.get_mut(&id) else { return false };
-        lane.purged_load.take_if(|load| load.try_recv() != Err(TryRecvError::Empty));
-        if lane.purged_load.is_some() {
+        let mut feeds = self.feeds.borrow_mut();
+        let Some(feed) = feeds.get_mut(&id) else { return false };
+        feed.purged_load.take_if(|load| load.try_recv() != Err(TryRecvError::Empty));
+        if feed.purged_load.is_some() {
             return false;
         }
-        if let Some(answer) = lane.answer.take() {
+        if let Some(answer) = feed.answer.take() {
             frame::encode(&Message::Answer(id, answer), out);
             if let Verdict::Stream(session) = answer.verdict
                 && hub.metadata.image().allows_compaction()
@@ -467,22 +489,22 @@ impl Channel {
             {
                 frame::encode(&Message::Purged(id, session, offset), out);
             }
-        } else if let Some(session) = lane.over.take() {
+        } else if let Some(session) = feed.over.take() {
             frame::encode(&Message::Over(id, session), out);
-        } else if !self.ship(hub, id, lane, out) && lane.over.is_none() {
-            if lane.is_empty() {
-                lanes.remove(&id);
+        } else if !self.ship(hub, id, feed, out) && feed.over.is_none() {
+            if feed.is_empty() {
+                feeds.remove(&id);
             }
             return false;
         }
         true
     }
 
-    /// The next frame of a session; false if there is none.
-    fn ship(&self, hub: &Hub, id: LogId, lane: &mut Lane, out: &mut BytesMut) -> bool {
-        let Some(fed) = &mut lane.fed else { return false };
+    /// The next frame of a session. Returns whether more may follow.
+    fn ship(&self, hub: &Hub, id: LogId, feed: &mut Feed, out: &mut BytesMut) -> bool {
+        let Some(fed) = &mut feed.fed else { return false };
         let Some(partition) = hub.partition(id) else {
-            self.end(lane);
+            self.end(feed);
             return false;
         };
         let is_throttled = partition.is_throttled(hub.config.node_id, self.peer);
@@ -491,15 +513,17 @@ impl Channel {
         let before = fed.bytes_on_the_way();
         match partition.next_shipment(fed, room, partition.load_kind(self.peer, is_throttled), &self.loads) {
             Ok(Shipment::Frame(frame, bytes)) => {
-                if is_throttled {
-                    hub.throttle.spend(bytes.len(), tokio::time::Instant::now());
+                if is_throttled && !bytes.is_empty() {
+                    hub.replication.throttle.lock().spend(hub.index, bytes.len(), tokio::time::Instant::now());
                 }
                 self.bytes_on_the_way.set(self.bytes_on_the_way.get() + fed.bytes_on_the_way() - before);
-                if let Some(last) = frame.batches.last() {
-                    self.delay.borrow_mut().on_sent(id, last.last_offset + 1);
+                let end_offset = frame.batches.last().map_or(frame.expected_end_offset, |last| last.last_offset + 1);
+                if !bytes.is_empty() {
+                    self.delay.borrow_mut().on_sent(id, end_offset);
                 }
                 frame::encode(&Message::Records(id, frame, &bytes), out);
-                return true;
+                // Any later event makes the partition ready again.
+                return end_offset < partition.log.log_end_offset();
             }
             Ok(Shipment::Probe(probe)) => {
                 frame::encode(&Message::Probe(id, fed.session(), probe), out);
@@ -510,11 +534,11 @@ impl Channel {
                     self.starved.borrow_mut().insert(id);
                 }
             }
-            Ok(Shipment::Over) => lane.over = self.end(lane),
+            Ok(Shipment::Over) => feed.over = self.end(feed),
             Err(ReadError::OffsetOutOfRange { .. } | ReadError::Deleted) => {
                 // What it lacks is gone from the log: it has to begin anew.
                 partition.on_session_lost(fed.session());
-                lane.over = self.end(lane);
+                feed.over = self.end(feed);
             }
             Err(error) => {
                 // It gets nothing: what is damaged here must not be there too. It leaves the in-sync set in time.
@@ -523,7 +547,7 @@ impl Channel {
                 let may_pass = matches!(error, ReadError::Io { .. }) || partition.log.is_damaged();
                 let again = Instant::now() + if may_pass { Duration::ZERO } else { hub.times.tick * DAMAGED_AGAIN_TICKS };
                 // That may pass, or be put right: it is told then, and asks again.
-                let session = self.end(lane);
+                let session = self.end(feed);
                 self.broken_off.borrow_mut().extend(session.map(|session| BrokenOff { id, session, again }));
             }
         }
@@ -532,18 +556,18 @@ impl Channel {
 
     /// Has those ask again whose records could not be read.
     pub(super) fn on_tick(&self) {
-        if self.window.is_remote {
+        if self.window.is_remote && self.lane.index == 0 {
             self.ping();
         }
         let now = Instant::now();
         let due: Vec<_> = self.broken_off.borrow_mut().extract_if(.., |broken_off| broken_off.again <= now).collect();
         for BrokenOff { id, session, .. } in due {
-            let mut lanes = self.lanes.borrow_mut();
-            let lane = lanes.entry(id).or_default();
-            if lane.fed.is_none() {
-                lane.over = Some(session);
+            let mut feeds = self.feeds.borrow_mut();
+            let feed = feeds.entry(id).or_default();
+            if feed.fed.is_none() {
+                feed.over = Some(session);
             }
-            drop(lanes);
+            drop(feeds);
             self.note_ready(id);
         }
     }
@@ -553,8 +577,8 @@ impl Channel {
         self.wake.notify_one();
     }
 
-    fn end(&self, lane: &mut Lane) -> Option<SessionId> {
-        let fed = lane.fed.take()?;
+    fn end(&self, feed: &mut Feed) -> Option<SessionId> {
+        let fed = feed.fed.take()?;
         self.make_room(fed.bytes_on_the_way());
         Some(fed.session())
     }

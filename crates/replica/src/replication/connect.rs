@@ -1,4 +1,6 @@
 //! Connections between nodes are made and remade: every node dials every other one, and proves who it is by a hello.
+//!
+//! The hellos of the first lane agree on the number of lanes. Each further lane is dialled, and dialled again, by its own thread.
 
 use std::cell::Cell;
 use std::io;
@@ -11,11 +13,12 @@ use chronik_runtime::ids::random_id;
 use chronik_runtime::task::spawn_local;
 use chronik_security::nodes::{Incoming, NodeStream};
 use chronik_state::ids::BrokerId;
+use chronik_state::partition::lanes::{Lane, agreed_count};
 use chronik_wire::members::UnreachableNode;
 use futures_util::future::try_join_all;
 use prost::Message as _;
 use thiserror::Error;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
@@ -32,7 +35,7 @@ use super::window::Window;
 /// How long a connection may take to be made, and then to say who it is.
 pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 /// Connections that have not said yet who they are, at one time; a further one is closed at once.
-const UNKNOWN_MAX: usize = 64;
+pub(super) const UNKNOWN_MAX: usize = 64;
 /// Between two attempts: doubled after each, and never the same for two nodes.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -60,6 +63,8 @@ enum Refused {
     Unknown(BrokerId),
     #[error("this node is not registered yet")]
     Unregistered,
+    #[error("the nodes have not agreed on this number of connections")]
+    Lanes,
     #[error("{0}")]
     Guide(#[from] Parted),
 }
@@ -67,7 +72,7 @@ enum Refused {
 impl Refused {
     /// The metadata has not come to one of the two yet.
     fn passes(&self) -> bool {
-        matches!(self, Refused::Incarnation { .. } | Refused::Unregistered)
+        matches!(self, Refused::Incarnation { .. } | Refused::Unregistered | Refused::Lanes)
     }
 }
 
@@ -114,23 +119,30 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
         let places = dns::addresses(asked(&hub), id, dns::WAL, std::slice::from_ref(&address)).await;
         let (listed, address) = (&address, &places[at % places.len()]);
         let broker_epoch = hub.peers().others.get(&id).map_or(-1, |peer| peer.broker_epoch);
-        let window = hub.window(id);
-        match timeout(HANDSHAKE_MAX, dial_all(&hub, id, address, window)).await.unwrap_or(Err(Refused::Slow)) {
-            // A site has changed meanwhile.
-            Ok(_) if window.is_remote != hub.window(id).is_remote => {}
-            Ok((streams, peer_epoch)) => {
-                info!(node = id, "connected to node {id} to replicate this node's partitions");
-                pause = Pause::new();
-                observations.on_connected(id);
-                let channel = Channel::new(id, peer_epoch, Direction::Leads, window);
-                hub.dialled(&channel);
-                serve(&hub, &channel, streams).await;
+        let (window, offer) = (hub.window(id), hub.offer(id));
+        match timeout(HANDSHAKE_MAX, dial_all(&hub, id, address, window, offer)).await.unwrap_or(Err(Refused::Slow)) {
+            Ok((streams, hello)) => {
+                if hub.index == 0 {
+                    hub.replication.agree_on_lanes(id, hello.broker_epoch, Direction::Leads, hello.lane.count);
+                }
+                hub.refresh_peers();
+                let channel = Channel::new(id, hello.broker_epoch, Direction::Leads, hello.lane, window);
+                // The metadata may have changed during the handshake.
+                if hub.outdated(&channel).is_none() && hub.offer(id) == offer {
+                    if hub.index == 0 {
+                        info!(node = id, lanes = hello.lane.count, "connected to node {id} to replicate this node's partitions");
+                    }
+                    pause = Pause::new();
+                    observations.clear_failure(id, hub.index);
+                    hub.dialled(&channel);
+                    serve(&hub, &channel, streams).await;
+                }
             }
             Err(refused) => {
                 at += 1;
                 let listed = listed.to_string();
-                observations.on_dial_failed(broker_epoch, UnreachableNode { id, address: listed, reason: refused.to_string() });
-                match pause.is_worth_a_word() {
+                observations.on_dial_failed(hub.index, broker_epoch, UnreachableNode { id, address: listed, reason: refused.to_string() });
+                match pause.is_worth_a_word() && observations.is_first_failure(id, hub.index) {
                     true => info!(node = id, host = %address.host, port = address.port, "cannot connect to node {id}: {refused}"),
                     false => debug!(node = id, "cannot connect to node {id}: {refused}"),
                 }
@@ -144,24 +156,28 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
     }
 }
 
-/// Opens the connections of one stream, and returns them with the epoch of the other node.
-async fn dial_all(hub: &Hub, id: BrokerId, address: &HostPort, window: Window) -> Result<(Vec<NodeStream>, i64), Refused> {
+/// Opens the connections of one stream, and returns them with the hello of the other node.
+async fn dial_all(hub: &Hub, id: BrokerId, address: &HostPort, window: Window, offer: Option<Lane>) -> Result<(Vec<NodeStream>, Hello), Refused> {
+    let offer = offer.ok_or(Refused::Lanes)?;
     let (stream, count) = (u128::from_le_bytes(random_id()) as u64, window.stripes() as u8);
     let places = (0..count).map(|index| (count > 1).then_some(StripePlace { stream, index, count }));
-    let dialled = try_join_all(places.map(|place| dial(hub, id, address, place))).await?;
-    let peer_epoch = dialled[0].1;
-    Ok((dialled.into_iter().map(|(stream, _)| stream).collect(), peer_epoch))
+    let dialled = try_join_all(places.map(|place| dial(hub, id, address, offer, place))).await?;
+    let hello = dialled[0].1.clone();
+    Ok((dialled.into_iter().map(|(stream, _)| stream).collect(), hello))
 }
 
-async fn dial(hub: &Hub, id: BrokerId, address: &HostPort, place: Option<StripePlace>) -> Result<(NodeStream, i64), Refused> {
+async fn dial(hub: &Hub, id: BrokerId, address: &HostPort, offer: Lane, place: Option<StripePlace>) -> Result<(NodeStream, Hello), Refused> {
     let mut stream = hub.transport.connect(&address.host, address.port).await?;
-    say_hello(hub, id, place, &mut stream).await?;
+    say_hello(hub, id, offer, place, &mut stream).await?;
     let hello = hear_hello(&mut stream).await?;
     check(hub, &hello)?;
     if hello.from != id {
         return Err(Refused::OtherNode { from: hello.from, to: hello.to });
     }
-    Ok((stream, hello.broker_epoch))
+    if hello.lane.index != offer.index || hello.lane.count > offer.count {
+        return Err(Refused::Lanes);
+    }
+    Ok((stream, hello))
 }
 
 /// Takes connections of other nodes until the task is ended.
@@ -200,11 +216,13 @@ async fn welcome(hub: Rc<Hub>, mut stream: NodeStream, unknown: Rc<Cell<usize>>)
         Ok(First::Guide(frame)) => receiver::follow(&hub, stream, peer, &frame).await,
         Ok(First::Requests(opening)) => requests::accept(&hub, stream, &opening).await,
         Ok(First::Hello(hello, place)) => {
-            let Some(streams) = complete(&hub, hello.from, place, stream) else { return };
-            let channel = Channel::new(hello.from, hello.broker_epoch, Direction::Follows, hub.window(hello.from));
-            debug!(%peer, node = hello.from, "node {} replicates its partitions to this node", hello.from);
-            hub.accepted(&channel);
-            serve(&hub, &channel, streams).await;
+            let Some(streams) = complete(&hub, (hello.from, hello.lane.index), place, stream) else { return };
+            debug!(%peer, node = hello.from, lane = hello.lane.index, "node {} replicates its partitions to this node", hello.from);
+            match hello.lane.index {
+                0 => follow(hub, AcceptedLane { hello, streams }).await,
+                // If that thread does not take the lane, the leader dials it again.
+                index => _ = hub.inboxes[usize::from(index)].try_send(AcceptedLane { hello, streams }),
+            }
         }
         // Everybody comes up at once, and each hears of the others a moment later.
         Err(refused) if refused.passes() => debug!(%peer, "connection rejected: {refused}"),
@@ -214,7 +232,32 @@ async fn welcome(hub: Rc<Hub>, mut stream: NodeStream, unknown: Rc<Cell<usize>>)
     }
 }
 
-/// The connections of a node's latest stream, until all of them have arrived.
+/// A lane after its hellos.
+pub(super) struct AcceptedLane {
+    hello: Hello,
+    streams: Vec<NodeStream>,
+}
+
+/// Serves the lanes that the first thread accepts for this one.
+pub(super) async fn adopt_lanes(hub: Rc<Hub>, mut inbox: mpsc::Receiver<AcceptedLane>) {
+    while let Some(mut lane) = inbox.recv().await {
+        match lane.streams.iter_mut().try_for_each(NodeStream::move_to_this_thread) {
+            Ok(()) => drop(spawn_local(follow(Rc::clone(&hub), lane))),
+            Err(error) => warn!(%error, "a connection from another node could not be accepted"),
+        }
+    }
+}
+
+async fn follow(hub: Rc<Hub>, AcceptedLane { hello, streams }: AcceptedLane) {
+    hub.refresh_peers();
+    let channel = Channel::new(hello.from, hello.broker_epoch, Direction::Follows, hello.lane, hub.window(hello.from));
+    if hub.outdated(&channel).is_none() {
+        hub.accepted(&channel);
+        serve(&hub, &channel, streams).await;
+    }
+}
+
+/// The connections of a lane's latest stream, until all of them have arrived.
 #[derive(Default)]
 pub(super) struct Arrivals {
     stream: u64,
@@ -222,7 +265,7 @@ pub(super) struct Arrivals {
 }
 
 /// Returns all connections of a stream, once this one is the last.
-fn complete(hub: &Hub, from: BrokerId, place: Option<StripePlace>, connection: NodeStream) -> Option<Vec<NodeStream>> {
+fn complete(hub: &Hub, from: (BrokerId, u8), place: Option<StripePlace>, connection: NodeStream) -> Option<Vec<NodeStream>> {
     let Some(StripePlace { stream, index, count }) = place else { return Some(vec![connection]) };
     let mut all = hub.arrivals.borrow_mut();
     let arrivals = all.entry(from).or_default();
@@ -256,7 +299,7 @@ async fn serve(hub: &Rc<Hub>, channel: &Rc<Channel>, streams: Vec<NodeStream>) {
     let peer = channel.peer;
     match ended.is_expected() {
         true => debug!(node = peer, "the connection to node {peer} ended: {ended}"),
-        false => warn!(node = peer, "the connection to node {peer} was closed: {ended}"),
+        false => warn!(node = peer, lane = channel.lane.index, "the connection to node {peer} was closed: {ended}"),
     }
 }
 
@@ -282,8 +325,20 @@ async fn answer_first(hub: &Hub, stream: &mut NodeStream) -> Result<First, Refus
     };
     note_other_cluster(hub, &hello, stream.peer());
     check(hub, &hello)?;
-    say_hello(hub, hello.from, None, stream).await?;
-    Ok(First::Hello(hello, place))
+    let lane = agree(hub, &hello)?;
+    say_hello(hub, hello.from, lane, None, stream).await?;
+    Ok(First::Hello(Hello { lane, ..hello }, place))
+}
+
+/// Returns the lane with which this node answers a leader's hello.
+fn agree(hub: &Hub, hello: &Hello) -> Result<Lane, Refused> {
+    if hello.lane.index == 0 {
+        let count = agreed_count(hub.replication.thread_count(), hello.lane.count);
+        hub.replication.agree_on_lanes(hello.from, hello.broker_epoch, Direction::Follows, count);
+        return Ok(Lane { index: 0, count });
+    }
+    let agreed = hub.replication.peers.lock().others.get(&hello.from).and_then(|peer| peer.lane_count(Direction::Follows));
+    (agreed == Some(hello.lane.count)).then_some(hello.lane).ok_or(Refused::Lanes)
 }
 
 /// A cluster that expects its own member of this number here shares addresses with this one, and so perhaps clients.
@@ -301,11 +356,11 @@ fn note_other_cluster(hub: &Hub, hello: &Hello, peer: std::net::SocketAddr) {
     }
 }
 
-async fn say_hello(hub: &Hub, to: BrokerId, place: Option<StripePlace>, stream: &mut NodeStream) -> Result<(), Refused> {
+async fn say_hello(hub: &Hub, to: BrokerId, lane: Lane, place: Option<StripePlace>, stream: &mut NodeStream) -> Result<(), Refused> {
     let hello = {
         let peers = hub.peers();
         let broker_epoch = peers.own_epoch.ok_or(Refused::Unregistered)?;
-        Hello { cluster_id: peers.cluster_id.clone(), from: hub.config.node_id, to, broker_epoch }
+        Hello { cluster_id: peers.cluster_id.clone(), from: hub.config.node_id, to, broker_epoch, lane }
     };
     let message = match place {
         Some(place) => Message::Stripe(place, hello),

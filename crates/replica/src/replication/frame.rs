@@ -14,6 +14,7 @@
 use bytes::{Buf, BufMut, BytesMut};
 use chronik_log::batch::{BatchError, BatchView, UNCHECKED_BYTES, ValidBatch, batches};
 use chronik_state::ids::{BrokerId, LogId, OFFSET_MAX, TopicId};
+use chronik_state::partition::lanes::Lane;
 use chronik_state::partition::leader::Probe;
 use chronik_state::partition::stream::{Ack, Answer, BatchBounds, Frame, Replicate, SessionId, Verdict};
 use thiserror::Error;
@@ -41,6 +42,8 @@ pub(crate) struct Hello {
     pub(crate) to: BrokerId,
     /// The incarnation of `from`.
     pub broker_epoch: i64,
+    /// On the first lane, the leader offers a count and the follower answers with the agreed one. Several from level 11 on.
+    pub(crate) lane: Lane,
 }
 
 /// The place of one connection in a stream that has several (`stripes.rs`).
@@ -295,6 +298,9 @@ fn put_hello(hello: &Hello, out: &mut BytesMut) {
     out.put_i64(hello.broker_epoch);
     out.put_u8(u8::try_from(hello.cluster_id.len()).expect("a cluster's id is short"));
     out.put_slice(hello.cluster_id.as_bytes());
+    if hello.lane != Lane::ONLY {
+        out.put_slice(&[hello.lane.index, hello.lane.count]);
+    }
 }
 
 fn put_replicate(log: LogId, asked: &Replicate, out: &mut BytesMut) {
@@ -389,7 +395,11 @@ fn take_hello(body: &mut &[u8]) -> Result<Hello, Wrong> {
     let length = usize::from(body.try_get_u8()?);
     let (id, rest) = body.split_at_checked(length).ok_or(Wrong)?;
     *body = rest;
-    Ok(Hello { cluster_id: str::from_utf8(id).map_err(|_| Wrong)?.to_owned(), from, to, broker_epoch })
+    let lane = if body.is_empty() { Lane::ONLY } else { Lane { index: body.try_get_u8()?, count: body.try_get_u8()? } };
+    if lane.index >= lane.count {
+        return Err(Wrong);
+    }
+    Ok(Hello { cluster_id: str::from_utf8(id).map_err(|_| Wrong)?.to_owned(), from, to, broker_epoch, lane })
 }
 
 fn take_replicate(body: &mut &[u8], speaker: Speaker) -> Result<Replicate, Wrong> {
@@ -506,10 +516,10 @@ mod tests {
         ];
         let mut messages = vec![
             Message::Heartbeat,
-            Message::Hello(Hello { cluster_id: "a cluster".to_owned(), from: 1, to: 2, broker_epoch: 17 }),
+            Message::Hello(Hello { cluster_id: "a cluster".to_owned(), from: 1, to: 2, broker_epoch: 17, lane: Lane::ONLY }),
             Message::Stripe(
                 StripePlace { stream: 9, index: 1, count: 2 },
-                Hello { cluster_id: "a cluster".to_owned(), from: 1, to: 2, broker_epoch: 17 },
+                Hello { cluster_id: "a cluster".to_owned(), from: 1, to: 2, broker_epoch: 17, lane: Lane { index: 2, count: 3 } },
             ),
             Message::Replicate(LOG, asked),
             Message::Replicate(LOG, Replicate { last_epoch: Some(0), ..asked }),

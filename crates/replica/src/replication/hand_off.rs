@@ -26,19 +26,21 @@ impl Hub {
         let (hub, shared) = (Rc::clone(self), Arc::clone(&partition));
         spawn_local(async move {
             let followed = on_reader_thread(IoClass::Commit, move || step(&shared)).await;
-            // An error has stopped the node.
-            let _ = hub.on_followed(&partition, leader, followed);
+            hub.on_followed(&partition, leader, followed);
         })
     }
 
-    /// Applies the result of a follower's step. An error stops the node.
+    /// Applies the result of a follower's step. An error ends the partition's store, and the connection serves the others on.
     pub(super) fn on_followed(
         &self,
         partition: &Arc<Partition>,
         leader: BrokerId,
         followed: Result<Followed, FollowError>,
-    ) -> Result<(), FollowError> {
-        let followed = followed.inspect_err(|error| self.stores.at(partition.store).shutdown.fail(error))?;
+    ) {
+        let followed = match followed {
+            Ok(followed) => followed,
+            Err(error) => return self.stores.at(partition.store).shutdown.fail(&error),
+        };
         if let Some((position, end_offset)) = followed.appended {
             self.appender.confirm_at(position, partition, end_offset);
         }
@@ -51,6 +53,5 @@ impl Hub {
         if followed.waits {
             self.waits(partition);
         }
-        Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! Records on their way between nodes: leaders push, followers confirm ([`docs/replication.md`]).
 //!
-//! One thread owns all connections of a node, in both directions; a node on its own has none. Other threads tell it two things:
-//! that a partition has something to say or to send ([`ReplicationQueue`]), and where the other nodes are.
+//! Each replication thread owns one lane to and from each other node; a node on its own has none. The first thread also accepts
+//! all connections, and serves those that carry no records. Other threads tell them two things: that a partition has something
+//! to say or to send ([`ReplicationQueue`]), and where the other nodes are.
 //!
 //! ```text
 //!   partition ── ready ──▶ thread ──▶ channel to each of its peers ──▶ socket
@@ -21,6 +22,7 @@ mod frame;
 mod guide;
 mod hand_off;
 mod observations;
+mod peers;
 mod read_ahead;
 mod receiver;
 pub mod requests;
@@ -32,7 +34,6 @@ mod thread;
 mod throttle;
 mod window;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -40,10 +41,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use chronik_controller::endpoints::wal_address;
 use chronik_controller::metadata::Metadata;
 use chronik_controller::versions::Versions;
-use chronik_runtime::config::{Config, HostPort, OneLeader, Part};
+use chronik_runtime::config::{Config, OneLeader, Part};
 use chronik_runtime::ids::random_id;
 use chronik_runtime::metrics::Histogram;
 use chronik_runtime::settings::Settings;
@@ -54,18 +54,21 @@ use chronik_security::nodes::{Incoming, Transport};
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
-use chronik_state::metadata::record::BrokerRecord;
+use chronik_state::partition::lanes::{self, Lane};
 use chronik_state::partition::leader::{Outcome, Proposal, Standing};
 use parking_lot::{Mutex, RwLock};
 use rustc_hash::FxHashMap;
 use thiserror::Error;
+use tokio::sync::mpsc;
 
 use crate::cleaner::LogCleaner;
 use crate::partition::queue::{Proposals, ReplicationQueue};
 use crate::partition::registry::PartitionRegistry;
 use crate::partition::{LAG_MAX_MS, Partition};
+use peers::Peers;
 use requests::CreateRequestHandler;
-use thread::Times;
+use thread::{Start, Times};
+use throttle::Throttle;
 pub(crate) use observations::Observations;
 
 /// Proposals that are decided upon together.
@@ -74,11 +77,10 @@ const PROPOSALS_TOGETHER: usize = 1000;
 const LEADER_SILENCE_MAX: Duration = Duration::from_secs(5);
 const CATCH_UP_RATE: &str = "leader.replication.throttled.rate";
 
-/// The state of replication that other threads read and change. [`spawn`] starts the thread that moves the records.
+/// The state of replication that other threads read and change. [`spawn`] starts the threads that move the records.
 pub struct Replication {
     queue: Arc<ReplicationQueue>,
-    /// Those with several replicas.
-    partitions: RwLock<FxHashMap<LogId, Arc<Partition>>>,
+    threads: Box<[ThreadState]>,
     times: Option<Times>,
     followers_are_read: bool,
     proposals: Mutex<Option<Proposals>>,
@@ -88,19 +90,31 @@ pub struct Replication {
     incarnation_id: [u8; 16],
     /// Bytes a second for followers that are not in sync, of the partitions that are to be throttled (KIP-73).
     catch_up_rate: AtomicU64,
+    throttle: Mutex<Throttle>,
     observations: Observations,
     peers: Mutex<Peers>,
+    /// Counts the changes of `peers`.
+    peers_version: AtomicU64,
     /// Whose metadata this node copies, and from where that one came last.
     guided_by: Mutex<Option<(BrokerId, IpAddr)>>,
     /// The open connections on which configured leaders serve requests, the newest last.
     leader_links: Mutex<Vec<Arc<requests::LeaderLink>>>,
-    /// From whom this node gets records, or would.
-    hearing: Mutex<Hearing>,
     /// When the configured leader that this node follows last sent something.
     leader_heard_at: Mutex<Instant>,
 }
 
-/// The parts that the replication thread uses.
+/// The shared state of one replication thread, in cache lines of its own.
+#[derive(Default)]
+#[repr(align(128))]
+struct ThreadState {
+    /// The partitions with several replicas that it carries to nodes with as many threads.
+    partitions: RwLock<FxHashMap<LogId, Arc<Partition>>>,
+    /// The nodes that have a lane to it, and whether they are heard there.
+    heard: Mutex<Vec<(BrokerId, bool)>>,
+}
+
+/// The parts that the replication threads use.
+#[derive(Clone)]
 pub struct ReplicationHandles {
     pub config: Arc<Config>,
     pub settings: Arc<Settings>,
@@ -125,26 +139,6 @@ pub struct ListenError {
     pub source: io::Error,
 }
 
-/// The cluster as the metadata has it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Peers {
-    cluster_id: String,
-    /// This node's incarnation; none before it is registered.
-    own_epoch: Option<i64>,
-    /// All other brokers, with their incarnations.
-    others: BTreeMap<BrokerId, Peer>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Peer {
-    broker_epoch: i64,
-    address: Option<HostPort>,
-    /// A node that leads everything brings records only to followers that have let it in since its start: one may hold records of other epochs.
-    is_let_in: bool,
-    /// Both nodes have sites, and these differ.
-    is_remote: bool,
-}
-
 impl Replication {
     /// Binds the port for records, if the node has one. Everything else waits for [`spawn`].
     pub fn new(config: &Config) -> Result<Self, ListenError> {
@@ -163,7 +157,8 @@ impl Replication {
         let lag_max_ms = config.cluster.as_ref().map(|cluster| cluster.replica_lag_max_ms);
         let lag_max_ms = lag_max_ms.or(config.one_leader.as_ref().map(|one| one.replica_lag_max_ms)).map_or(LAG_MAX_MS, |ms| ms as i64);
         let lag_max_records = config.cluster.as_ref().and_then(|cluster| cluster.replica_lag_max_entries);
-        let (queue, receiver) = ReplicationQueue::new(lag_max_ms, lag_max_records);
+        let threads = lanes::thread_count(config.reactor_count());
+        let (queue, receiver) = ReplicationQueue::new(lag_max_ms, lag_max_records, threads, config.one_leader.is_some());
         Ok(Replication {
             queue,
             catch_up_rate: AtomicU64::new(u64::MAX),
@@ -171,9 +166,10 @@ impl Replication {
             peers: Mutex::default(),
             guided_by: Mutex::default(),
             leader_links: Mutex::default(),
-            hearing: Mutex::default(),
+            peers_version: AtomicU64::new(0),
+            throttle: Mutex::new(Throttle::new(tokio::time::Instant::now())),
             leader_heard_at: Mutex::new(Instant::now()),
-            partitions: RwLock::default(),
+            threads: (0..threads).map(|_| ThreadState::default()).collect(),
             times,
             followers_are_read: config.cluster.as_ref().is_none_or(|cluster| cluster.fetch_from_followers),
             proposals: Mutex::new(Some(receiver)),
@@ -183,9 +179,9 @@ impl Replication {
         })
     }
 
-    /// Returns whether [`spawn`] starts a thread.
-    pub fn has_thread(&self) -> bool {
-        self.times.is_some()
+    /// Returns the number of threads that [`spawn`] starts.
+    pub fn thread_count(&self) -> u8 {
+        self.times.map_or(0, |_| self.threads.len() as u8)
     }
 
     /// Waits until a configured leader connects to this new follower, and returns the id of its cluster.
@@ -206,12 +202,12 @@ impl Replication {
 
     /// A partition with several replicas has got one here.
     pub fn add(&self, partition: &Arc<Partition>) {
-        self.partitions.write().insert(partition.id, Arc::clone(partition));
+        self.shard(partition.id).write().insert(partition.id, Arc::clone(partition));
     }
 
     /// It is gone.
     pub fn remove(&self, id: LogId) {
-        self.partitions.write().remove(&id);
+        self.shard(id).write().remove(&id);
     }
 
     /// The leader throttles followers at the rate in this broker's config, else at the cluster default. While members change, it
@@ -226,21 +222,22 @@ impl Replication {
 
     /// Takes over the brokers of `image`: their addresses, epochs and fencing.
     pub fn on_brokers(&self, own_id: BrokerId, image: &Image) {
-        let peers = Peers::of(own_id, image);
-        {
-            let mut known = self.peers.lock();
-            if *known != peers {
-                *known = peers;
-                self.queue.wake.notify_one();
-            }
-        }
-        for partition in self.all() {
+        self.update_peers(own_id, image);
+        for partition in self.carried_by(Lane::ONLY) {
             partition.on_brokers(|id| Some(Standing::of(id, image)));
         }
     }
 
-    fn all(&self) -> Vec<Arc<Partition>> {
-        self.partitions.read().values().map(Arc::clone).collect()
+    fn carried_by(&self, lane: Lane) -> Vec<Arc<Partition>> {
+        let mut carried = Vec::new();
+        for thread in &self.threads {
+            carried.extend(thread.partitions.read().iter().filter(|(id, _)| lane.carries(**id)).map(|(_, partition)| Arc::clone(partition)));
+        }
+        carried
+    }
+
+    fn shard(&self, id: LogId) -> &RwLock<FxHashMap<LogId, Arc<Partition>>> {
+        &self.threads[usize::from(Lane::of(id, self.threads.len() as u8).index)].partitions
     }
 
     /// Returns the queue that a partition gets with its role.
@@ -264,16 +261,9 @@ impl Replication {
         &self.queue.discovery
     }
 
-    /// Forgets all other nodes, as if the changes of the metadata had been lost.
-    #[cfg(any(test, feature = "harness"))]
-    pub fn forget_peers(&self) {
-        *self.peers.lock() = Peers::default();
-        self.queue.wake.notify_one();
-    }
-
     /// Returns which nodes are silent on the connections for records.
     pub fn hearing(&self) -> Hearing {
-        self.hearing.lock().clone()
+        Hearing::of_lanes(self.threads.iter().flat_map(|thread| thread.heard.lock().clone()))
     }
 
     /// Returns the id and the address of the configured leader that this node follows; `None` before it has connected.
@@ -321,35 +311,30 @@ pub async fn settle_proposals(&self, partitions: &PartitionRegistry, decide: imp
 }
 }
 
-impl Peers {
-    fn of(own_id: BrokerId, image: &Image) -> Self {
-        let others = image.brokers().filter(|broker| broker.id != own_id);
-        let peer = |broker: &BrokerRecord| Peer {
-            broker_epoch: broker.epoch,
-            address: wal_address(broker),
-            is_let_in: image.succession().is_empty() || !broker.fenced,
-            is_remote: image.site_of(own_id).zip(broker.site_name()).is_some_and(|(own, other)| own != other),
-        };
-        let others = others.map(|broker| (broker.id, peer(broker)));
-        Peers {
-            cluster_id: image.cluster_id().unwrap_or_default().to_owned(),
-            own_epoch: image.broker(own_id).map(|broker| broker.epoch),
-            others: others.collect(),
-        }
-    }
+/// Returns the name of one of `count` replication threads.
+pub fn thread_name(index: usize, count: usize) -> String {
+    if count == 1 { "replication".to_owned() } else { format!("replication-{index}") }
 }
 
-/// Starts the thread `replication`, unless the node is alone. It ends when the node stops.
+/// Starts the replication threads, unless the node is alone. They end when the node stops.
 ///
-/// `reactor_index` is the index of its reactor. `requests` runs on that thread, and creates the handler of the Kafka requests
-/// that other nodes send to it.
-pub fn spawn(handles: ReplicationHandles, reactor_index: usize, requests: CreateRequestHandler) -> io::Result<Option<JoinHandle<()>>> {
-    let listener = handles.replication.listener.lock().take();
-    let Some(times) = handles.replication.times else { return Ok(None) };
+/// Their reactors have the indexes from `first_reactor` on. `requests` runs on the first thread, and creates the handler of the
+/// Kafka requests that other nodes send to it.
+pub fn spawn(handles: ReplicationHandles, first_reactor: usize, requests: CreateRequestHandler) -> io::Result<Vec<JoinHandle<()>>> {
+    let (mut listener, mut requests) = (handles.replication.listener.lock().take(), Some(requests));
+    let Some(times) = handles.replication.times else { return Ok(Vec::new()) };
     if let Some(address) = handles.replication.listening() {
         tracing::info!(%address, "listening for records from other nodes");
     }
-    let shutdown = Arc::clone(&handles.shutdown);
-    let run = async move || thread::run(handles, reactor_index, requests, listener, times).await;
-    spawn_event_loop("replication".to_owned(), "the replication thread", &shutdown, run).map(Some)
+    let count = handles.replication.thread_count();
+    let (inboxes, receivers): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::channel(connect::UNKNOWN_MAX)).unzip();
+    let mut threads = Vec::new();
+    for (index, inbox) in (0..count).zip(receivers) {
+        let reactor_index = first_reactor + usize::from(index);
+        let start = Start { index, reactor_index, times, inbox, inboxes: inboxes.clone(), listener: listener.take(), requests: requests.take() };
+        let own = handles.clone();
+        let run = async move || thread::run(own, start).await;
+        threads.push(spawn_event_loop(thread_name(index.into(), count.into()), "a replication thread", &handles.shutdown, run)?);
+    }
+    Ok(threads)
 }

@@ -1,5 +1,6 @@
 //! The state of this node's connections for records, for the status of the cluster.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -18,8 +19,10 @@ const FOREIGN_CLUSTERS_MAX: usize = 8;
 /// The nodes that this node cannot reach, the delays of its followers, and the nodes of other clusters that connect to it.
 #[derive(Default)]
 pub struct Observations {
-    failures: Mutex<BTreeMap<BrokerId, DialFailure>>,
-    delays: Mutex<Vec<FollowerDelay>>,
+    /// By node and lane.
+    failures: Mutex<BTreeMap<(BrokerId, u8), DialFailure>>,
+    /// By lane.
+    delays: Mutex<BTreeMap<u8, Vec<FollowerDelay>>>,
     round_trips: Mutex<Vec<RoundTrip>>,
     /// By cluster id, with the time of the last attempt.
     foreign: Mutex<BTreeMap<String, (ForeignNode, Instant)>>,
@@ -39,12 +42,18 @@ impl Observations {
             broker.is_some_and(|broker| broker.may_lead() && broker.epoch == failure.broker_epoch)
                 && failure.since.elapsed() >= UNREACHABLE_AFTER
         };
-        self.failures.lock().values().filter(is_current).map(|failure| failure.node.clone()).collect()
+        let mut nodes: Vec<_> =
+            self.failures.lock().values().filter(is_current).map(|failure| failure.node.clone()).collect();
+        nodes.dedup_by_key(|node| node.id);
+        nodes
     }
 
-    /// Returns how long the followers that get records take to confirm them.
+    /// Returns how long the followers that get records take to confirm them, on their slowest lanes.
     pub fn delays(&self) -> Vec<FollowerDelay> {
-        self.delays.lock().clone()
+        let mut delays: Vec<FollowerDelay> = self.delays.lock().values().flatten().copied().collect();
+        delays.sort_unstable_by_key(|delay| (delay.id, Reverse(delay.delay_ms)));
+        delays.dedup_by_key(|delay| delay.id);
+        delays
     }
 
     /// Returns the round trips to the connected nodes of other sites.
@@ -58,19 +67,24 @@ impl Observations {
         foreign.values().filter(|(_, at)| at.elapsed() < FOREIGN_FOR).map(|(node, _)| node.clone()).collect()
     }
 
-    pub(super) fn on_dial_failed(&self, broker_epoch: i64, node: UnreachableNode) {
+    pub(super) fn on_dial_failed(&self, lane: u8, broker_epoch: i64, node: UnreachableNode) {
         let mut failures = self.failures.lock();
-        let earlier = failures.get(&node.id).filter(|earlier| earlier.broker_epoch == broker_epoch);
+        let earlier = failures.get(&(node.id, lane)).filter(|earlier| earlier.broker_epoch == broker_epoch);
         let since = earlier.map_or_else(Instant::now, |earlier| earlier.since);
-        failures.insert(node.id, DialFailure { broker_epoch, since, node });
+        failures.insert((node.id, lane), DialFailure { broker_epoch, since, node });
     }
 
-    pub(super) fn on_connected(&self, id: BrokerId) {
-        self.failures.lock().remove(&id);
+    /// Returns whether no earlier lane to that node fails, so that an absent node is logged once.
+    pub(super) fn is_first_failure(&self, id: BrokerId, lane: u8) -> bool {
+        self.failures.lock().range((id, 0)..(id, lane)).next().is_none()
     }
 
-    pub(super) fn set_delays(&self, delays: Vec<FollowerDelay>) {
-        *self.delays.lock() = delays;
+    pub(super) fn clear_failure(&self, id: BrokerId, lane: u8) {
+        self.failures.lock().remove(&(id, lane));
+    }
+
+    pub(super) fn set_delays(&self, lane: u8, delays: Vec<FollowerDelay>) {
+        self.delays.lock().insert(lane, delays);
     }
 
     pub(super) fn set_round_trips(&self, round_trips: Vec<RoundTrip>) {

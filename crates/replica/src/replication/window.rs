@@ -32,6 +32,11 @@ impl Window {
         CONNECTION_BYTES_MIN.max(2 * self.partition_bytes)
     }
 
+    /// Returns the most lanes. Each needs all stripes, because one partition may fill the window.
+    pub(super) fn lanes_max(self) -> u8 {
+        (STRIPES_MAX / self.stripes()) as u8
+    }
+
     /// Returns the number of TCP connections whose buffers hold the window.
     pub(super) fn stripes(self) -> usize {
         if self.is_remote { self.partition_bytes.div_ceil(SOCKET_BYTES).min(STRIPES_MAX) } else { 1 }

@@ -29,6 +29,8 @@ struct State {
     age: AtomicU64,
     bytes_there: AtomicU64,
     connections: AtomicUsize,
+    /// The connection that passes nothing, counted from 1; 0 for none.
+    hung: AtomicUsize,
     ends: AtomicBool,
 }
 
@@ -66,6 +68,11 @@ impl Proxy {
         self.state.holds_back.store(holds, Ordering::SeqCst);
     }
 
+    /// Lets the newest connection drop all bytes, without closing it.
+    pub fn hang_newest(&self) {
+        self.state.hung.store(self.connections(), Ordering::SeqCst);
+    }
+
     /// Flips a bit of the byte that follows so many others to the node.
     pub fn damage(&self, after_bytes: u64) {
         self.state.damages.store(after_bytes + 1, Ordering::SeqCst);
@@ -97,12 +104,12 @@ fn accept(listener: &TcpListener, state: &Arc<State>) {
         };
         let target = *state.target.lock();
         let Some(onward) = target.and_then(|target| TcpStream::connect(target).ok()) else { continue };
-        state.connections.fetch_add(1, Ordering::SeqCst);
+        let number = state.connections.fetch_add(1, Ordering::SeqCst) + 1;
         let age = state.age.load(Ordering::SeqCst);
         for (from, to, there) in [(&stream, &onward, true), (&onward, &stream, false)] {
             let (from, to, state) = (from.try_clone().unwrap(), to.try_clone().unwrap(), Arc::clone(state));
             passing.push(std::thread::spawn(move || {
-                pass(&from, &to, &state, age, there);
+                pass(&from, &to, &state, number, age, there);
                 // The other direction ends with it.
                 let _ = from.shutdown(std::net::Shutdown::Both);
                 let _ = to.shutdown(std::net::Shutdown::Both);
@@ -112,7 +119,7 @@ fn accept(listener: &TcpListener, state: &Arc<State>) {
     passing.into_iter().for_each(|thread| thread.join().unwrap());
 }
 
-fn pass(mut from: &TcpStream, mut to: &TcpStream, state: &State, age: u64, there: bool) {
+fn pass(mut from: &TcpStream, mut to: &TcpStream, state: &State, number: usize, age: u64, there: bool) {
     from.set_nonblocking(false).unwrap();
     from.set_read_timeout(Some(POLL)).unwrap();
     let holds = if there { &state.holds_there } else { &state.holds_back };
@@ -120,6 +127,7 @@ fn pass(mut from: &TcpStream, mut to: &TcpStream, state: &State, age: u64, there
     while state.age.load(Ordering::SeqCst) == age {
         let count = match from.read(&mut buffer) {
             Ok(0) => return,
+            Ok(_) if state.hung.load(Ordering::SeqCst) == number => continue,
             Ok(count) => count,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => continue,
             Err(_) => return,

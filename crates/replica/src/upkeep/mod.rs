@@ -111,7 +111,10 @@ impl LogMaintenance {
     pub fn apply_retention(&self, now_ms: i64) -> Result<(), UpkeepError> {
         let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.epoch_as_leader().is_some());
         let held_from = |id| Some(self.partitions.partition(id)?.held_from(&self.metadata.borrow_image(), now_ms));
-        self.storage.retention_before(now_ms, |id| if leads(id) { held_from(id) } else { None })
+        let applied = self.storage.retention_before(now_ms, |id| if leads(id) { held_from(id) } else { None });
+        let partitions = self.storage.log_ids().into_iter().filter_map(|id| self.partitions.partition(id));
+        partitions.for_each(|partition| partition.note_log_start());
+        applied
     }
 }
 

@@ -24,13 +24,13 @@ const CALLS_MAX: usize = 1 << 16;
 /// Room for the origin beside a request.
 const ORIGIN_BYTES_MAX: usize = 64 << 10;
 
-/// Serves the Kafka requests that other nodes send to the port for records. It lives on the replication thread.
+/// Serves the Kafka requests that other nodes send to the port for records. It lives on the first replication thread.
 pub trait RequestHandler {
     /// Prepares the response to `frame`, a request without its length. Nothing happens before the response is polled.
     fn handle(&self, origin: &Origin, frame: Bytes) -> PendingResponse;
 }
 
-/// Creates the [`RequestHandler`] on the replication thread, with the reactor of that thread.
+/// Creates the [`RequestHandler`] on the first replication thread, with the reactor of that thread.
 pub type CreateRequestHandler = Box<dyn FnOnce(&Rc<Appender>) -> Box<dyn RequestHandler> + Send>;
 
 /// The response to a request of another node.
@@ -96,6 +96,7 @@ impl Drop for Entry {
 /// Serves the calls of one connection, each in its own task: a JoinGroup waits for those of other members.
 pub(super) async fn serve(hub: &Rc<Hub>, stream: NodeStream) -> Result<Infallible, Parted> {
     let ((responses, outgoing), running) = (mpsc::unbounded_channel(), Running::default());
+    let handler = hub.requests.as_ref().expect("the first thread has the connections for requests");
     let is_leader = !hub.config.followers().is_empty();
     let (calls_max, request_bytes_max) = if is_leader { (CALLS_MAX, hub.settings.request_bytes_max) } else { (1, 0) };
     let on_call = |Call { id, frame, origin }: Call| {
@@ -104,7 +105,7 @@ pub(super) async fn serve(hub: &Rc<Hub>, stream: NodeStream) -> Result<Infallibl
             calls.get(&id).into_iter().for_each(|cancel| cancel());
             return Ok(());
         }
-        let PendingResponse { response, cancel } = hub.requests.handle(&origin.unwrap_or_default(), frame);
+        let PendingResponse { response, cancel } = handler.handle(&origin.unwrap_or_default(), frame);
         if calls.len() >= calls_max || calls.insert(id, cancel).is_some() {
             return Err(Parted::OutOfPlace);
         }

@@ -1,5 +1,7 @@
 //! Two and three nodes, built from the parts of this layer alone, that replicate over real sockets, with a controller that is a function call.
 
+mod idle;
+mod lanes;
 mod moving;
 mod node;
 mod peer;
@@ -168,6 +170,7 @@ fn a_follower_that_lacks_what_is_gone_begins_anew_where_the_leader_does() {
     assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
     // And while it follows, its log begins where the leader's does.
     cluster.partition(1, log).log.advance_log_start(5).unwrap();
+    cluster.partition(1, log).note_log_start();
     cluster.wait("the start moves", |cluster| cluster.partition(2, log).log.log_start_offset() == 5);
 }
 

@@ -75,9 +75,14 @@ impl Producer {
     }
 }
 
-fn start(config: Config, cluster: &ClusterConfig) -> Running<ReplicaNode> {
-    let replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() }).unwrap();
-    let fixture = ReplicaFixture::with_replication(MetadataFixture::with_config(config, 2).unwrap(), replication);
+pub(super) fn start(config: Config, cluster: &ClusterConfig) -> Running<ReplicaNode> {
+    let replication =
+        Replication::new(&Config { cluster: Some(cluster.clone()), reactors: config.reactors, ..Config::default() })
+            .unwrap();
+    let fixture = ReplicaFixture::with_replication(
+        MetadataFixture::with_config(config, 1 + usize::from(replication.thread_count())).unwrap(),
+        replication,
+    );
     fixture.subscribe(Box::new(()));
     let (producer, mut batches) = unbounded_channel::<(LogId, Produce, mpsc::Sender<Written>)>();
     let stores = Arc::clone(&fixture.stores);
@@ -111,13 +116,11 @@ fn start(config: Config, cluster: &ClusterConfig) -> Running<ReplicaNode> {
         cluster_id: fixture.cluster_id.clone(),
         directory_id: fixture.directory_id,
     };
-    let threads = vec![
+    let mut threads = vec![
         spawn_event_loop("reactor-0".to_owned(), "the reactor", &fixture.shutdown, reactor).unwrap(),
         fixture.log_maintenance.spawn().unwrap(),
-        replication::spawn(handles, 1, Box::new(|_| Box::new(NoRequests)))
-            .unwrap()
-            .expect("a member of a cluster replicates"),
     ];
+    threads.extend(replication::spawn(handles, 1, Box::new(|_| Box::new(NoRequests))).unwrap());
     Running {
         storage: Arc::clone(&fixture.storage),
         shutdown: Arc::clone(&fixture.shutdown),

@@ -10,6 +10,7 @@ use bytes::BytesMut;
 use chronik_log::batch::batches;
 use chronik_log::records::BatchBuilder;
 use chronik_state::ids::LogId;
+use chronik_state::partition::lanes::Lane;
 use chronik_state::partition::stream::{Ack, Frame, Replicate, SessionId, Verdict};
 
 use super::node::{Cluster, Producer};
@@ -69,7 +70,7 @@ impl Peer {
 }
 
 fn hello(cluster: &Cluster, from: i32, to: i32) -> Hello {
-    Hello { cluster_id: CLUSTER_ID.to_owned(), from, to, broker_epoch: cluster.broker_epoch(from) }
+    Hello { cluster_id: CLUSTER_ID.to_owned(), from, to, broker_epoch: cluster.broker_epoch(from), lane: Lane::ONLY }
 }
 
 #[test]
@@ -88,6 +89,13 @@ fn strangers_are_not_let_in() {
     assert!(!known(Hello { from: 2, ..right.clone() }), "it is node 2 itself");
     assert!(!known(Hello { broker_epoch: right.broker_epoch - 1, ..right.clone() }), "an earlier incarnation");
     assert!(!known(Hello { broker_epoch: right.broker_epoch + 1, ..right.clone() }), "one that nobody has heard of");
+    assert!(
+        known(Hello { lane: Lane { index: 0, count: 255 }, ..right.clone() }),
+        "it gets as many lanes as node 2 has"
+    );
+    for (index, count) in [(0, 0), (1, 1), (1, 2), (254, 255)] {
+        assert!(!known(Hello { lane: Lane { index, count }, ..right.clone() }), "lane {index} of {count}");
+    }
     let mut peer = Peer::connect(&cluster, 2);
     peer.stream.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
     assert!(peer.hear().is_none(), "a browser");
