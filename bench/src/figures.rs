@@ -22,6 +22,7 @@ mod partitions;
 mod produce;
 mod quorum_cost;
 mod rebalance;
+mod replication;
 mod restart;
 mod schemas;
 mod search;
@@ -82,6 +83,10 @@ pub(crate) const ALL: &[Figure] = &[
     crate::long::FIGURE,
     cluster::FIGURE,
     cluster_moves::FIGURE,
+    replication::BUSIEST_THREAD,
+    replication::SMALL_BATCHES,
+    replication::IDLE_REPLICAS,
+    java_clients::LIGHT,
     tiering::FIGURE,
     tiering_latency::FIGURE,
     neighbours::NETWORK,

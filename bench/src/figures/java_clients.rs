@@ -28,6 +28,11 @@ pub(crate) const THREE_NODES: Figure = Figure {
     about: "the same with three nodes and three replicas; then each node in turn is killed at 1,000 records per second",
     run: |lab| run(lab, NODES),
 };
+pub(crate) const LIGHT: Figure = Figure {
+    name: "java-light",
+    about: "three nodes with 2,000 records per second from four Java producers with keys, and a group that follows",
+    run: light,
+};
 
 const PRODUCERS: usize = 2;
 const CONSUMERS: usize = 2;
@@ -36,6 +41,7 @@ const ROUNDS: usize = 3;
 // Records per second.
 const STEADY_RATE: usize = 5_000;
 const FAILOVER_RATE: usize = 1_000;
+const LIGHT_RATE: usize = 2_000;
 const FULL_SPEED: usize = 0;
 const STEADY_TIME: Duration = Duration::from_secs(8);
 const FULL_SPEED_TIME: Duration = Duration::from_secs(4);
@@ -69,7 +75,7 @@ struct Observed {
 
 fn run(lab: &mut Lab, nodes: usize) -> Result<Outcome> {
     lab.stop_all();
-    let mut stage = Stage::start(lab, nodes)?;
+    let mut stage = Stage::start(lab, BOTH, nodes, PRODUCERS)?;
     if lab.selects("latency") {
         let rows = [
             ("producer to consumer, p50", "ms"),
@@ -92,14 +98,26 @@ fn run(lab: &mut Lab, nodes: usize) -> Result<Outcome> {
     Ok(stage.outcome)
 }
 
+fn light(lab: &mut Lab) -> Result<Outcome> {
+    lab.stop_all();
+    let peers = &[Peer::Ours, Peer::Baseline, Peer::Kafka];
+    let mut stage = Stage::start(lab, peers, NODES, 4)?;
+    let rows = [("processor time", "% of a core"), ("acknowledgement, p99", "ms")];
+    stage.measure(lab, "light", peers, rows, |lab, java, side, _, _| {
+        let (observed, cpu_seconds) = side.load(java, LIGHT_RATE, lab.time(STEADY_TIME))?;
+        Ok([cpu_seconds / observed.seconds * 100.0, observed.acknowledgement_p99_ms])
+    })?;
+    Ok(stage.outcome)
+}
+
 impl Stage {
-    fn start(lab: &mut Lab, nodes: usize) -> Result<Stage> {
+    fn start(lab: &mut Lab, peers: &[Peer], nodes: usize, producers: usize) -> Result<Stage> {
         let jars = lab.programs.kafka_jars.clone().context("Apache Kafka's jars were not given")?;
         let (source, arguments) =
-            (include_str!("java_clients/Clients.java"), [PRODUCERS, CONSUMERS, PARTITIONS, RECORD_BYTES]);
+            (include_str!("java_clients/Clients.java"), [producers, CONSUMERS, PARTITIONS, RECORD_BYTES]);
         let mut java = JavaProgram::start(&jars, &lab.scratch("java"), source, &arguments)?;
         let (mut sides, mut outcome) = (BTreeMap::new(), Outcome::default());
-        for peer in lab.present(BOTH) {
+        for peer in lab.present(peers) {
             let started = Side::start(lab, &mut java, peer, nodes).map(|side| drop(sides.insert(peer, side)));
             outcome.note_failure(&format!("start of {}", peer.name()), started);
         }
