@@ -78,6 +78,11 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         &["tokio", "hyper", "chronik-state", "chronik-log", "chronik-wire"],
         "schema-registry decides, and knows neither the log nor HTTP",
     ),
+    (
+        "chronik-iceberg",
+        &["tokio", "chronik-state", "chronik-wire"],
+        "iceberg knows the files of a table, and no topic",
+    ),
     ("chronik-client", &["chronik-state", "chronik-log", "chronik-runtime"], "client knows only the wire"),
     ("chronik-units", &["tokio", "chronik-state", "chronik-wire"], "units converts text, and knows no part of Kafka"),
     (
@@ -130,6 +135,7 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
     ),
     ("crates/schema/src/", &["std::fs", "std::net", "std::time"], &[], "a schema reaches only its references"),
     ("crates/schema-registry/src/", &["std::fs", "std::net", "std::time"], &[], "records and time are arguments"),
+    ("crates/iceberg/src/", &["std::fs", "std::net", "std::time"], &[], "bytes and time are arguments"),
     ("crates/wire/src/", &["std::fs", "std::net"], &[], "wire knows no sockets and files"),
     (
         "crates/",
