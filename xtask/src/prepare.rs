@@ -37,6 +37,7 @@ pub(crate) fn tool(name: &str, server: &Path) -> Result<Option<(&'static str, Os
             Ok(Some((CONSOLE_TOOLS, console_tools()?.into())))
         }
         "helm" => Ok(Some(("E2E_HELM", helm()?.into()))),
+        "iceberg" => Ok(Some(("E2E_ICEBERG", iceberg()?.into()))),
         "old-kafka" => Ok(Some(("E2E_OLD_KAFKA", old_kafka()?.into()))),
         "registries" => Ok(registries()?.map(|programs| (REGISTRIES, programs.into()))),
         "packages" => {
@@ -100,6 +101,17 @@ pub(crate) fn kafka_jars() -> Result<PathBuf> {
         maven.args(["dependency:copy-dependencies", "dependency:copy"]);
         maven.arg(format!("-DoutputDirectory={}", directory.display()));
         run("fetching Apache Kafka", &mut maven)
+    })?;
+    Ok(directory)
+}
+
+/// Fetches Iceberg's Java library and its REST catalog. Returns the directory of the jars.
+fn iceberg() -> Result<PathBuf> {
+    let (pom, directory) = (root().join("tests/iceberg/pom.xml"), cache().join("iceberg"));
+    when_changed(&directory, std::slice::from_ref(&pom), || {
+        let mut maven = Command::new("mvn");
+        maven.args(["--batch-mode", "--quiet", "--file"]).arg(&pom).arg("dependency:copy-dependencies");
+        run("fetching Apache Iceberg", maven.arg(format!("-DoutputDirectory={}", directory.display())))
     })?;
     Ok(directory)
 }

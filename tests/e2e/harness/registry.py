@@ -7,7 +7,14 @@ from typing import Callable
 
 CASES = {}
 # The tools that take long to build or fetch, with the environment variables that name them.
-TOOLS = {"browser": "E2E_CONSOLE_TOOLS", "helm": "E2E_HELM", "old-kafka": "E2E_OLD_KAFKA", "packages": "E2E_PACKAGES", "registries": "E2E_REGISTRIES"}
+TOOLS = {
+    "browser": "E2E_CONSOLE_TOOLS",
+    "helm": "E2E_HELM",
+    "iceberg": "E2E_ICEBERG",
+    "old-kafka": "E2E_OLD_KAFKA",
+    "packages": "E2E_PACKAGES",
+    "registries": "E2E_REGISTRIES",
+}
 
 
 class Skipped(Exception):
