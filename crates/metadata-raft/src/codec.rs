@@ -285,6 +285,8 @@ struct Certainty {
     unclean_epoch: i32,
     #[prost(message, optional, tag = "7")]
     quorum: Option<quorum::Quorum>,
+    #[prost(sint32, repeated, tag = "8")]
+    offline: Vec<i32>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -363,6 +365,7 @@ impl From<&Record> for Kind {
                     last_known_leader: Some(record.last_known_leader).filter(|id| *id != state::NO_LEADER),
                     recovering: record.recovering,
                     crashed: record.crashed.clone(),
+                    offline: record.offline.clone(),
                     unclean_epoch: record.unclean_epoch,
                     quorum: quorum::encode(&record.quorum),
                     min_in_sync_replicas: record.min_in_sync_replicas,
@@ -382,6 +385,7 @@ impl From<&Record> for Kind {
                     last_known_leader: Some(record.last_known_leader).filter(|id| *id != state::NO_LEADER),
                     recovering: record.recovering,
                     crashed: record.crashed.clone(),
+                    offline: record.offline.clone(),
                     unclean_epoch: record.unclean_epoch,
                     quorum: quorum::encode(&record.quorum),
                     min_in_sync_replicas: record.min_in_sync_replicas,
@@ -485,6 +489,7 @@ impl TryFrom<Kind> for Record {
                     last_known_leader: certainty.last_known_leader.unwrap_or(state::NO_LEADER),
                     recovering: certainty.recovering,
                     crashed: certainty.crashed,
+                    offline: certainty.offline,
                     unclean_epoch: certainty.unclean_epoch,
                     quorum: quorum::decode(certainty.quorum)?,
                     min_in_sync_replicas: certainty.min_in_sync_replicas,
@@ -505,6 +510,7 @@ impl TryFrom<Kind> for Record {
                     last_known_leader: certainty.last_known_leader.unwrap_or(state::NO_LEADER),
                     recovering: certainty.recovering,
                     crashed: certainty.crashed,
+                    offline: certainty.offline,
                     unclean_epoch: certainty.unclean_epoch,
                     quorum: quorum::decode(certainty.quorum)?,
                     min_in_sync_replicas: certainty.min_in_sync_replicas,
@@ -634,6 +640,7 @@ mod tests {
                 last_known_leader: 0,
                 recovering: true,
                 crashed: vec![0, 2],
+                offline: vec![2],
                 unclean_epoch: 3,
                 quorum: Default::default(),
                 min_in_sync_replicas: 2,
@@ -651,6 +658,7 @@ mod tests {
                 last_known_leader: state::NO_LEADER,
                 recovering: false,
                 crashed: Default::default(),
+                offline: Default::default(),
                 unclean_epoch: 0,
                 quorum: Default::default(),
                 min_in_sync_replicas: 1,
@@ -668,6 +676,7 @@ mod tests {
                 last_known_leader: state::NO_LEADER,
                 recovering: false,
                 crashed: Default::default(),
+                offline: Default::default(),
                 unclean_epoch: 0,
                 quorum: Default::default(),
                 min_in_sync_replicas: 2,
@@ -685,6 +694,7 @@ mod tests {
                 last_known_leader: state::NO_LEADER,
                 recovering: false,
                 crashed: Default::default(),
+                offline: Default::default(),
                 unclean_epoch: 0,
                 quorum: Default::default(),
                 min_in_sync_replicas: 2,

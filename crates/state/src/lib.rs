@@ -20,6 +20,7 @@ pub mod pattern;
 pub mod rule;
 pub mod share;
 mod snapshot;
+pub mod stores;
 pub mod table;
 pub mod tier;
 pub mod transaction;

@@ -26,6 +26,23 @@ pub enum Rule {
     /// Where a topic asks for the disk, the leader's own disk counts too. Else its crash takes what the others have not
     /// synced either.
     OwnDiskCounts,
+    /// The store of a replica is durable in the ledger before the replica opens (KIP-858). Else, after a crash, a replica
+    /// on a missing disk looks new, and starts empty.
+    PlacementPrecedesRecords,
+    /// A replica whose store is offline stays closed (KIP-112). Else its empty log counts as in sync.
+    MissingStoreIsNoEmptyLog,
+    /// A replica starts empty on another store only when no election relies on it. Else it wins one without records.
+    RebuildsAwaitTheRelease,
+    /// An offline replica stays a candidate while no other replica leads. Else the only whole log is given up.
+    LastCopiesAwaitTheirDisk,
+    /// An election awaits no report from an offline replica, although its node runs. Else one disk stops the partition.
+    ElectionsSkipOfflineReplicas,
+    /// A store with an older stamp than the ledger is not opened. Else its short logs count as whole after a clean stop.
+    OldStoresStayOffline,
+    /// A store of another node is not opened. Else its logs are deleted as unassigned.
+    ForeignStoresStayUntouched,
+    /// An empty directory in the place of a store is formatted only on request. Else the next mount hides its records.
+    MountPointsStayEmpty,
     /// A proposal that was called outdated stays pending until the metadata speaks. It may have been agreed to before.
     OutdatedStaysPending,
     /// A proposal that nobody answered is asked for again and nothing else is. It may have been agreed to.
@@ -503,6 +520,18 @@ impl Rule {
         Rule::UnsyncedCandidatesAllReport,
         Rule::CommittedRecordsStay,
         Rule::LossIsDeclared,
+    ];
+
+    /// The rules for several disks in one node, which are not in [`Rule::ALL`].
+    pub const STORES: [Rule; 8] = [
+        Rule::PlacementPrecedesRecords,
+        Rule::MissingStoreIsNoEmptyLog,
+        Rule::RebuildsAwaitTheRelease,
+        Rule::LastCopiesAwaitTheirDisk,
+        Rule::ElectionsSkipOfflineReplicas,
+        Rule::OldStoresStayOffline,
+        Rule::ForeignStoresStayUntouched,
+        Rule::MountPointsStayEmpty,
     ];
 
     /// The rules for one bad disk or link, which are not in [`Rule::ALL`].

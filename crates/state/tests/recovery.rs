@@ -32,6 +32,7 @@ fn image(replicas: &[i32], adding: &[i32]) -> Image {
         last_known_leader: NO_LEADER,
         recovering: false,
         crashed: Default::default(),
+        offline: Default::default(),
         unclean_epoch: 0,
         quorum: Default::default(),
         min_in_sync_replicas: 2,

@@ -40,6 +40,7 @@ pub(crate) fn even(nodes: i32, partitions: i32, per_topic: i32) -> Controller {
             last_known_leader: NO_LEADER,
             recovering: false,
             crashed: Default::default(),
+            offline: Default::default(),
             unclean_epoch: 0,
             quorum: Default::default(),
             min_in_sync_replicas: 2,

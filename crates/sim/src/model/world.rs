@@ -190,6 +190,7 @@ impl World {
             last_known_leader: -1,
             recovering: false,
             crashed: Default::default(),
+            offline: Default::default(),
             unclean_epoch: 0,
             quorum: Quorum { is_wanted: bounds.quorum, ..Quorum::default() },
             min_in_sync_replicas: bounds.min_in_sync_replicas,

@@ -178,6 +178,7 @@ impl World {
             last_known_leader: NO_LEADER,
             recovering: false,
             crashed: Default::default(),
+            offline: Default::default(),
             unclean_epoch: 0,
             quorum: Default::default(),
             min_in_sync_replicas: 1,

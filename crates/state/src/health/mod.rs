@@ -4,6 +4,7 @@
 //! there is one answer.
 
 mod copies;
+mod directories;
 mod hidden;
 mod members;
 mod network;
@@ -27,6 +28,7 @@ use crate::ids::BrokerId;
 use crate::metadata::quorum::Quorum;
 use crate::partition::effective_min_in_sync;
 
+pub use directories::DirectoryFault;
 pub use hidden::HiddenTopics;
 pub use members::{RaftRole, Stage};
 pub(crate) use problems::bytes_text;
@@ -254,6 +256,7 @@ pub struct Examination {
     network: network::Network,
     few_copies: copies::FewCopies,
     hidden: HiddenTopics,
+    directories: Vec<(BrokerId, Problem)>,
     unexamined: Vec<String>,
     schema_failures: BTreeMap<BrokerId, String>,
     /// By the name of the table.
@@ -395,6 +398,7 @@ impl Examination {
             network: network::Network::default(),
             few_copies: copies::FewCopies::default(),
             hidden: HiddenTopics::default(),
+            directories: Vec::new(),
             unexamined: Vec::new(),
             schema_failures: BTreeMap::new(),
             table_troubles: BTreeMap::new(),

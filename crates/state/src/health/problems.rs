@@ -47,6 +47,7 @@ pub const CODES: &[&str] = &[
     "UNDER_MIN_ISR",
     "UNDER_REPLICATED",
     "DISK_FULL",
+    "DISK_OFFLINE",
     "NODE_DOWN",
     "NODE_UNREACHABLE",
     "NODE_WAITING",
@@ -104,6 +105,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(offline(examination));
     problems.extend(under_min_in_sync(examination));
     problems.extend(examination.nodes.values().filter_map(disk_full));
+    problems.extend(examination.directories.iter().map(|(_, problem)| problem.clone()));
     // Of other nodes a follower knows only whether it hears its leader, which is a problem of its own.
     let told = |node: &&NodeHealth| !(examination.has_configured_leader && node.state == NodeState::Unreachable);
     let nodes = examination.nodes.values().filter(told).filter(|node| node.has_to_run());
@@ -184,7 +186,10 @@ fn offline(examination: &Examination) -> Option<Problem> {
     let partitions = first_of(examination, Condition::Offline, examination.counts.offline)?;
     let mut missing = away_among(examination, Condition::Offline);
     missing.retain(|id| !examination.nodes.get(id).is_some_and(NodeHealth::lacks_directory));
+    let mut behind = examination.behind.of.get(&Condition::Offline).into_iter().flatten();
+    let awaits_disk = behind.any(|id| examination.has_directory_fault(*id));
     let fix = match missing.is_empty() {
+        true if awaits_disk => "bring back the disk that has the last copy. If it is lost, docs/operate/disks.md says how to give up its records".to_string(),
         true => "wait until the nodes with these replicas are unfenced. An unclean election makes the partitions available sooner, \
                  but loses records: chronik-server cluster elect --unclean --all"
             .to_string(),

@@ -135,7 +135,7 @@ pub fn alter_with(
     for (id, epoch) in &proposal.in_sync {
         let Some((registered, is_eligible)) = standing(*id) else { return Err(AlterError::IneligibleReplica(*id)) };
         let is_registered = registered == *epoch || !upheld(Rule::JoinsAsRegistered);
-        if !is_registered || (!is_eligible && upheld(Rule::OnlyEligibleJoin)) {
+        if !is_registered || partition.offline.contains(id) || (!is_eligible && upheld(Rule::OnlyEligibleJoin)) {
             return Err(AlterError::IneligibleReplica(*id));
         }
     }

@@ -20,6 +20,7 @@
 //! ```
 //! While a partition has voters, its leader is not taken from the in-sync set: see `elect/voters.rs`.
 
+mod offline;
 mod voters;
 
 use alloc::sync::Arc;
@@ -271,7 +272,7 @@ impl<'a> Edit<'a> {
     /// in-sync replicas become eligible leaders.
     pub(super) fn elect_eligible(&mut self, may_lead: impl Fn(BrokerId) -> bool) {
         let mut eligible = self.before.eligible_leaders.iter().copied();
-        if let Some(leader) = eligible.find(|id| may_lead(*id) && !self.before.crashed.contains(id)) {
+        if let Some(leader) = eligible.find(|id| may_lead(*id) && !self.before.crashed.contains(id) && !self.before.is_offline(*id)) {
             (self.after.leader, self.after.in_sync) = (leader, Arc::from([leader]));
         }
     }
@@ -279,6 +280,8 @@ impl<'a> Edit<'a> {
     /// What the partition becomes; none if nothing changed.
     pub fn finish(mut self) -> Option<Partition> {
         self.complete_move();
+        let replicas = Arc::clone(&self.after.replicas);
+        self.drop_offline(|id| !replicas.contains(&id));
         self.update_voters();
         if self.after.quorum.is_default {
             self.after.quorum = self.after.quorum.with_copies(self.after.copies());
@@ -349,6 +352,8 @@ impl<'a> Edit<'a> {
     }
 
     fn elect_another(&mut self, policy: Policy, may_lead: impl Fn(BrokerId) -> bool) {
+        let offline = Arc::clone(&self.after.offline);
+        let may_lead = |id: BrokerId| may_lead(id) && !offline.contains(&id);
         if self.elects_by_reports() {
             if policy == Policy::Clean || !self.after.replicas.iter().any(|id| may_lead(*id)) {
                 self.after.leader = NO_LEADER;

@@ -200,6 +200,9 @@ impl Controller {
         if level < 5 && self.image.topics().any(|topic| crate::tier::is_enabled(&topic.configs)) {
             return Some("Topics use remote storage, which needs level 5. Switch it off or delete them first.".into());
         }
+        if level < 11 && self.image.partitions().any(|(_, partition)| !partition.offline.is_empty()) {
+            return Some("Replicas are on offline disks, which needs level 11. Bring the disks back or replace them first.".into());
+        }
         let has_site = self.image.brokers().any(|broker| broker.site.is_some());
         let is_set = |name| self.image.topics().any(|topic| topic.configs.contains_key(name));
         let has_table_config =

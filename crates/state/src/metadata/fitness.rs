@@ -6,7 +6,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::ids::{BrokerId, TimestampMs};
+use crate::ids::{BrokerId, LogId, TimestampMs};
 use crate::metadata::hearing::{Hearing, unheard};
 use crate::metadata::{Image, Partition};
 use crate::rule::{Rule, upheld};
@@ -27,6 +27,8 @@ pub enum Fitness {
 pub struct Conditions {
     hearing: BTreeMap<BrokerId, Hearing>,
     full: BTreeSet<BrokerId>,
+    /// The replicas on the full disks of nodes that have several.
+    full_replicas: BTreeMap<BrokerId, BTreeSet<LogId>>,
     /// The time since which the records of one active node do not reach another.
     cuts: BTreeMap<(BrokerId, BrokerId), TimestampMs>,
     /// The nodes that most others do not hear.
@@ -47,6 +49,14 @@ impl Conditions {
         self.has_changed |= if is_full { self.full.insert(id) } else { self.full.remove(&id) };
     }
 
+    /// Notes the replicas on the full disks of a node whose other disks take records.
+    pub fn note_full_replicas(&mut self, id: BrokerId, logs: BTreeSet<LogId>) {
+        self.has_changed |= self.full_replicas.remove(&id).unwrap_or_default() != logs;
+        if !logs.is_empty() {
+            self.full_replicas.insert(id, logs);
+        }
+    }
+
     /// Brings the cuts up to date. A cut has lasted after `patience_ms`, within which the reports of all nodes arrive.
     pub fn review(&mut self, image: &Image, patience_ms: i64, now_ms: TimestampMs) {
         let counts = |id: &BrokerId| image.is_active(*id) && self.hearing.contains_key(id);
@@ -54,6 +64,7 @@ impl Conditions {
         let cuts = reported.filter(|(from, to)| counts(from) && counts(to));
         self.cuts = cuts.map(|cut| (cut, self.cuts.get(&cut).copied().unwrap_or(now_ms))).collect();
         self.full.retain(|id| image.broker(*id).is_some());
+        self.full_replicas.retain(|id, _| image.broker(*id).is_some());
         self.unheard.clear();
         if !self.cuts.is_empty() && upheld(Rule::UnheardLeadNothing) {
             self.unheard = unheard(&Vec::from_iter(image.active_brokers().map(|broker| broker.id)), &self.hearing);
@@ -75,10 +86,11 @@ impl Conditions {
     pub fn avoided(&self, image: &Image) -> Vec<BrokerId> {
         let hears_others = |id: &BrokerId| self.hearing.get(id).is_some_and(|hearing| hearing.heard > 0);
         let unheard = self.cuts.keys().filter(|(_, to)| hears_others(to)).map(|(from, _)| from);
-        let mut avoided = BTreeSet::from_iter(unheard.chain(&self.full).copied());
-        for (_, partition) in image.partitions().take_while(|_| !self.cuts.is_empty()) {
-            let present = self.of_candidate(image, partition, partition.leader);
-            avoided.extend(partition.in_sync.iter().filter(|id| self.of_candidate(image, partition, **id) < present));
+        let mut avoided = BTreeSet::from_iter(unheard.copied().chain(self.full()));
+        for (log, partition) in image.partitions().take_while(|_| !self.cuts.is_empty()) {
+            let present = self.of_candidate(image, log, partition, partition.leader);
+            avoided
+                .extend(partition.in_sync.iter().filter(|id| self.of_candidate(image, log, partition, **id) < present));
         }
         avoided.into_iter().collect()
     }
@@ -90,35 +102,40 @@ impl Conditions {
 
     /// Returns the nodes that have too little free space to take records.
     pub fn full(&self) -> impl Iterator<Item = BrokerId> {
-        self.full.iter().copied()
+        self.full.iter().chain(self.full_replicas.keys()).copied()
     }
 
-    pub(super) fn of_leader(&self, image: &Image, partition: &Partition) -> Fitness {
-        self.fitness(image, partition, partition.leader, |to| self.lasting.contains(&(partition.leader, to)))
+    pub(super) fn of_leader(&self, image: &Image, log: LogId, partition: &Partition) -> Fitness {
+        self.fitness(image, log, partition, partition.leader, |to| self.lasting.contains(&(partition.leader, to)))
     }
 
-    pub(super) fn of_candidate(&self, image: &Image, partition: &Partition, id: BrokerId) -> Fitness {
-        self.fitness(image, partition, id, |to| self.cuts.contains_key(&(id, to)))
+    pub(super) fn of_candidate(&self, image: &Image, log: LogId, partition: &Partition, id: BrokerId) -> Fitness {
+        self.fitness(image, log, partition, id, |to| self.cuts.contains_key(&(id, to)))
     }
 
     /// Returns whether the leader can commit its last records on all in-sync replicas, which a planned handover needs.
-    pub(super) fn allow_handover(&self, partition: &Partition) -> bool {
+    pub(super) fn allow_handover(&self, log: LogId, partition: &Partition) -> bool {
         let mut followers = partition.in_sync.iter().filter(|id| **id != partition.leader);
         partition.in_sync.len() >= partition.required_in_sync()
-            && followers.all(|id| !self.cuts.contains_key(&(partition.leader, *id)) && !self.full.contains(id))
+            && followers.all(|id| !self.cuts.contains_key(&(partition.leader, *id)) && !self.is_full(*id, log))
     }
 
     pub(super) fn have_changed(&self) -> bool {
         self.has_changed
     }
 
+    fn is_full(&self, id: BrokerId, log: LogId) -> bool {
+        self.full.contains(&id) || self.full_replicas.get(&id).is_some_and(|logs| logs.contains(&log))
+    }
+
     fn has_faults(&self) -> bool {
-        !self.cuts.is_empty() || !self.full.is_empty()
+        !self.cuts.is_empty() || self.full().next().is_some()
     }
 
     fn fitness(
         &self,
         image: &Image,
+        log: LogId,
         partition: &Partition,
         id: BrokerId,
         is_cut: impl Fn(BrokerId) -> bool,
@@ -127,8 +144,8 @@ impl Conditions {
             return Fitness::Fit;
         }
         let is_cut = |to: BrokerId| is_cut(to) && upheld(Rule::CutOffLeadersGiveWay);
-        let is_full = |node: BrokerId| self.full.contains(&node) && upheld(Rule::FullLeadersGiveWay);
-        let confirms = |replica: BrokerId| image.is_active(replica) && !is_full(replica) && !is_cut(replica);
+        let is_full = |node: BrokerId| self.is_full(node, log) && upheld(Rule::FullLeadersGiveWay);
+        let confirms = |replica: BrokerId| image.is_online(partition, replica) && !is_full(replica) && !is_cut(replica);
         // As `Leader::counted_in_sync`: with quorum commit, the replicas from before a move or those after it commit.
         let commits_without = |others: &[BrokerId], is_majority_needed: bool| {
             let side = partition.replicas.iter().filter(|replica| !others.contains(replica));

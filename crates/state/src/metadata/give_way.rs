@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LogId};
 use crate::metadata::elect::Edit;
 use crate::metadata::fitness::{Conditions, Fitness};
 use crate::metadata::record::NO_LEADER;
@@ -18,20 +18,21 @@ impl Controller {
     pub fn replace_unfit_leaders(&self, conditions: &Conditions) -> Decision<usize> {
         let led = self.image.partitions().filter(|(_, partition)| partition.leader != NO_LEADER);
         let records: Vec<_> =
-            led.filter_map(|(log, partition)| self.give_way(partition, conditions)?.into_record(log)).collect();
+            led.filter_map(|(log, partition)| self.give_way(log, partition, conditions)?.into_record(log)).collect();
         Decision { reply: records.len(), records }
     }
 
-    fn give_way<'a>(&self, partition: &'a Partition, conditions: &Conditions) -> Option<Edit<'a>> {
-        let present = Some(conditions.of_leader(&self.image, partition)).filter(|fitness| *fitness < Fitness::Fit)?;
-        let fitness = |id: BrokerId| conditions.of_candidate(&self.image, partition, id);
+    fn give_way<'a>(&self, log: LogId, partition: &'a Partition, conditions: &Conditions) -> Option<Edit<'a>> {
+        let present =
+            Some(conditions.of_leader(&self.image, log, partition)).filter(|fitness| *fitness < Fitness::Fit)?;
+        let fitness = |id: BrokerId| conditions.of_candidate(&self.image, log, partition, id);
         let mut fitter = Vec::from_iter(partition.replicas.iter().copied().filter(|id| fitness(*id) > present));
         fitter.sort_by_key(|id| Reverse(fitness(*id)));
         let in_sync = fitter.iter().copied().find(|id| partition.in_sync.contains(id));
 
         let mut edit = Edit::of(partition);
         match (in_sync, partition.voters()) {
-            (Some(next), _) if conditions.allow_handover(partition) => edit.hand_over(|id| id == next),
+            (Some(next), _) if conditions.allow_handover(log, partition) => edit.hand_over(|id| id == next),
             (Some(next), None) => edit.depose(|id| id == next),
             (_, Some(voters)) => {
                 // With fewer fit voters than an election hears, all of them may lack committed records. The next leader

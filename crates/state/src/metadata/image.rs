@@ -96,6 +96,8 @@ pub struct Partition {
     /// Replicas that had all committed records until their node crashed. Their logs are compared before one of them
     /// leads (see [`survey`](super::survey)). Those that had synced all records are eligible leaders as well.
     pub crashed: Arc<[BrokerId]>,
+    /// Replicas whose disk is offline. Empty below level 11.
+    pub offline: Arc<[BrokerId]>,
     /// Committed records of earlier leader epochs were given up by an unclean election or an operator; 0 for none.
     pub unclean_epoch: LeaderEpoch,
     /// The kind of commit, and the voters. While there are voters, an in-sync replica may lack committed records, and
@@ -476,6 +478,7 @@ impl Image {
             last_known_leader: record.last_known_leader,
             recovering: record.recovering,
             crashed: shared(&record.crashed),
+            offline: shared(&record.offline),
             unclean_epoch: record.unclean_epoch,
             quorum: record.quorum.clone(),
             min_in_sync_replicas: record.min_in_sync_replicas,
@@ -525,6 +528,7 @@ impl Image {
         partition.last_known_leader = record.last_known_leader;
         partition.recovering = record.recovering;
         partition.crashed = shared(&record.crashed);
+        partition.offline = shared(&record.offline);
         partition.unclean_epoch = record.unclean_epoch;
         partition.quorum = record.quorum.clone();
         partition.min_in_sync_replicas = record.min_in_sync_replicas;
@@ -684,6 +688,7 @@ impl Partition {
             last_known_leader: self.last_known_leader,
             recovering: self.recovering,
             crashed: self.crashed.to_vec(),
+            offline: self.offline.to_vec(),
             unclean_epoch: self.unclean_epoch,
             quorum: self.quorum.clone(),
             min_in_sync_replicas: self.min_in_sync_replicas,
@@ -706,6 +711,7 @@ impl Partition {
             last_known_leader: after.last_known_leader,
             recovering: after.recovering,
             crashed: after.crashed.to_vec(),
+            offline: after.offline.to_vec(),
             unclean_epoch: after.unclean_epoch,
             quorum: after.quorum.clone(),
             min_in_sync_replicas: after.min_in_sync_replicas,

@@ -23,6 +23,7 @@ pub mod hearing;
 mod image;
 pub mod members;
 mod minimum_default;
+pub mod offline;
 mod placement;
 mod producer_ids;
 pub mod quorum;

@@ -106,7 +106,8 @@ impl Partition {
     /// Returns whether `runs` accepts all voters, and these are enough for an election although some may have lost writes.
     pub(crate) fn has_all_voters(&self, runs: impl Fn(BrokerId) -> bool) -> bool {
         let mut all = self.replicas.iter().filter(|id| self.is_voter(**id));
-        self.voters().is_some_and(|voters| all.clone().count() >= voters.reports_needed) && all.all(|id| runs(*id))
+        self.voters().is_some_and(|voters| all.clone().count() >= voters.reports_needed)
+            && all.all(|id| runs(*id) && !self.is_offline(*id))
     }
 
     /// Returns whether the voters keep all committed records without the log of `lost`.

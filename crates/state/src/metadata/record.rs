@@ -263,6 +263,8 @@ pub struct PartitionRecord {
     pub recovering: bool,
     /// See [`PartitionChangeRecord`].
     pub crashed: Vec<BrokerId>,
+    /// Replicas whose disk is offline. Empty below level 11.
+    pub offline: Vec<BrokerId>,
     /// See [`PartitionChangeRecord`].
     pub unclean_epoch: LeaderEpoch,
     /// See [`PartitionChangeRecord`].
@@ -309,6 +311,8 @@ pub struct PartitionChangeRecord {
     pub recovering: bool,
     /// Replicas that had all committed records until their node crashed. Empty below level 6.
     pub crashed: Vec<BrokerId>,
+    /// Replicas whose disk is offline. Empty below level 11.
+    pub offline: Vec<BrokerId>,
     /// Committed records of earlier leader epochs were given up by an unclean election or an operator. 0 below level 6.
     pub unclean_epoch: LeaderEpoch,
     /// The kind of commit, and the voters.

@@ -269,6 +269,7 @@ impl Controller {
             last_known_leader: NO_LEADER,
             recovering: false,
             crashed: Default::default(),
+            offline: Default::default(),
             unclean_epoch: 0,
             quorum,
             min_in_sync_replicas,

@@ -140,6 +140,8 @@ impl Record {
             Record::Config(config) if crate::access::quota::is_connection_limit(&config.name) => 5,
             Record::Config(config) if is_broker_config_of_level_6(config) => 6,
             Record::Config(config) if config.name == COMMIT_CONFIG => commit_config::LEVEL,
+            Record::Partition(partition) if !partition.offline.is_empty() => 11,
+            Record::PartitionChange(change) if !change.offline.is_empty() => 11,
             Record::Partition(partition) if partition.quorum != Quorum::default() => commit_config::LEVEL,
             Record::PartitionChange(change) if change.quorum != Quorum::default() => commit_config::LEVEL,
             Record::Config(config) => config.resource.kind.level(),

@@ -50,6 +50,7 @@ impl Shard {
                 last_known_leader: -1,
                 recovering: false,
                 crashed: Default::default(),
+                offline: Default::default(),
                 unclean_epoch: 0,
                 quorum: Default::default(),
                 min_in_sync_replicas: 1,

@@ -283,6 +283,7 @@ fn recover_partition(
         last_known_leader: NO_LEADER,
         recovering: false,
         crashed: Default::default(),
+        offline: Default::default(),
         unclean_epoch: 0,
         quorum: Quorum { voters: None, ..before.quorum }.with_copies(copies),
         min_in_sync_replicas: before.min_in_sync_replicas,

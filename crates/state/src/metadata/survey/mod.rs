@@ -97,13 +97,13 @@ impl Survey {
     pub fn expects_report(&self, image: &Image, log: LogId) -> bool {
         let partition = image.partition(log.topic, log.partition).filter(|partition| partition.leader == NO_LEADER);
         partition.is_some_and(|partition| {
-            self.of(image, log, partition).missing().any(|id| image.is_active(id) || is_starting(image, id))
+            self.of(image, log, partition).missing().any(|id| image.is_online(partition, id) || is_starting(image, id))
         })
     }
 
     /// Returns a replica's report of the present leader epoch and broker epoch.
     fn current(&self, image: &Image, log: LogId, partition: &Partition, id: BrokerId) -> Option<&Received> {
-        let received = self.reports.get(&log)?.get(&id)?;
+        let received = self.reports.get(&log)?.get(&id).filter(|_| !partition.offline.contains(&id))?;
         let epochs = (partition.leader_epoch, image.broker(id)?.epoch);
         let is_current = (received.report.leader_epoch, received.broker_epoch) == epochs;
         (is_current || !upheld(Rule::ReportsAreFenced)).then_some(received)
@@ -114,12 +114,15 @@ impl Survey {
         let voters = partition.voters()?;
         let replica = |&id: &BrokerId| {
             let log = self.current(image, log, partition, id).map(|received| &received.report);
-            let fitness = self.conditions.of_candidate(image, partition, id);
-            ReplicaReport { id, may_lead: image.is_active(id), fitness, log }
+            let fitness = self.conditions.of_candidate(image, log, partition, id);
+            ReplicaReport { id, may_lead: image.is_online(partition, id), fitness, log }
         };
         // A directory that an operator has given up never reports.
         let has_directory = |id: BrokerId| image.broker(id).is_some_and(|broker| broker.raft_id().is_some());
-        let replicas = partition.replicas.iter().filter(|id| voters.includes(**id) || has_directory(**id));
+        let replicas = partition
+            .replicas
+            .iter()
+            .filter(|id| voters.includes(**id) || has_directory(**id) && !partition.is_offline(**id));
         Some(voters.count(partition, &Vec::from_iter(replicas.map(replica)), is_tiered(image, log)))
     }
 
@@ -188,7 +191,7 @@ impl Controller {
 
     /// Carries out an operator's unclean election. It leaves `edit` without a leader while a report is on its way.
     pub(super) fn elect_on_request(&self, edit: &mut Edit, log: LogId, partition: &Partition, survey: &Survey) {
-        let is_active = |id: BrokerId| self.image.is_active(id);
+        let is_active = |id: BrokerId| self.image.is_online(partition, id);
         edit.elect(Policy::Clean, is_active);
         if !edit.is_leaderless() {
             return;
@@ -200,7 +203,12 @@ impl Controller {
         }
         let reports = survey.of(&self.image, log, partition);
         let running = partition.replicas.iter().filter(|id| is_active(**id)).count();
-        if !reports.missing().any(is_active) {
+        if partition.offline.len() == partition.replicas.len() {
+            // No disk has a log. The node of the elected replica starts an empty one.
+            if let Some(id) = partition.replicas.iter().find(|id| self.image.is_active(**id)) {
+                edit.elect_reported_unclean(*id);
+            }
+        } else if !reports.missing().any(is_active) {
             reports.elect(edit, true);
         } else if running == 1 || !self.compares_logs() {
             edit.elect(Policy::Unclean, is_active);
@@ -224,7 +232,7 @@ impl Controller {
 impl Reports<'_> {
     /// Returns how long the election waits after the last new report, or `None` if no time is enough.
     fn wait_ms(&self, allows_unclean: bool, waits: Waits) -> Option<i64> {
-        if self.missing().any(|id| self.image.is_active(id)) && upheld(Rule::OneReportIsNotEnough) {
+        if self.missing().any(|id| self.image.is_online(self.partition, id)) && upheld(Rule::OneReportIsNotEnough) {
             return None;
         }
         if !self.have_committed_records() {
@@ -289,8 +297,10 @@ impl Reports<'_> {
 
     fn missing(&self) -> impl Iterator<Item = BrokerId> {
         // A directory that an operator has given up never reports.
-        let is_given_up =
-            |id: BrokerId| self.image.broker(id).is_some_and(|node| node.fenced && node.raft_id().is_none());
+        let is_given_up = |id: BrokerId| {
+            self.partition.is_offline(id)
+                || self.image.broker(id).is_some_and(|node| node.fenced && node.raft_id().is_none())
+        };
         let awaited =
             self.partition.replicas.iter().filter(move |id| self.partition.is_candidate(**id) || !is_given_up(**id));
         awaited.copied().filter(|id| self.received.iter().all(|(other, _)| other != id))

@@ -69,6 +69,7 @@ impl Coordinator {
                 last_known_leader: -1,
                 recovering: false,
                 crashed: Default::default(),
+                offline: Default::default(),
                 unclean_epoch: 0,
                 quorum: Default::default(),
                 min_in_sync_replicas: 1,

@@ -36,6 +36,7 @@ fn partition(in_sync: &[BrokerId], voters: Option<(usize, LeaderEpoch)>) -> Part
         last_known_leader: -1,
         recovering: false,
         crashed: Arc::default(),
+        offline: Arc::default(),
         unclean_epoch: 0,
         quorum: Quorum { is_wanted: true, is_default: false, voters },
         min_in_sync_replicas: 1,

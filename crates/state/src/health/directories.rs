@@ -1,0 +1,55 @@
+//! The problems of single directories, on nodes that have several.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::problems::{bytes_text, some_partitions};
+use super::{Examination, Problem, Severity};
+use crate::ids::BrokerId;
+
+/// The trouble of one directory of `data_dirs`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DirectoryFault {
+    Offline {
+        reason: String,
+    },
+    /// It takes no records. The node leads so many of the partitions in it.
+    Full {
+        free_bytes: u64,
+        leaders: usize,
+    },
+}
+
+impl Examination {
+    /// A node reports a fault of one of its directories.
+    pub fn directory(&mut self, node: BrokerId, path: &str, fault: &DirectoryFault) {
+        let (severity, code, state, fix) = match fault {
+            DirectoryFault::Offline { reason } => (
+                Severity::Degraded,
+                "DISK_OFFLINE",
+                format!("is offline: {reason}"),
+                format!(
+                    "mount, repair or replace that disk, and restart node {node} (docs/operate/disks.md). Its replicas \
+                     are copied to the node's other disks meanwhile; a last copy waits for this one"
+                ),
+            ),
+            DirectoryFault::Full { free_bytes, leaders } => (
+                if *leaders > 0 { Severity::Unavailable } else { Severity::Degraded },
+                "DISK_FULL",
+                match (bytes_text(*free_bytes), some_partitions(*leaders)) {
+                    (free, Some(led)) => format!("has only {free} free: produce requests for {led} are rejected"),
+                    (free, None) => format!("has only {free} free, and accepts no records"),
+                },
+                "free space on that disk, delete topics or shorten their retention; it recovers by itself".into(),
+            ),
+        };
+        let title = format!("the directory {path} of node {node} {state}").replace(char::is_control, " ");
+        let examples = Vec::from([format!("node {node}")]);
+        self.directories.push((node, Problem { severity, code, title, fix, count: 1, examples }));
+    }
+
+    pub(super) fn has_directory_fault(&self, node: BrokerId) -> bool {
+        self.directories.iter().any(|(id, _)| *id == node)
+    }
+}

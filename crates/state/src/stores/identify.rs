@@ -1,0 +1,84 @@
+//! Decides at a start whether a directory of `data_dirs` may be used.
+
+use super::{Ledger, Stamp, StoreId};
+use crate::rule::{Rule, upheld};
+
+/// The file that makes a directory a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Label {
+    /// The directory id of the node's `data_dir`.
+    pub owner: [u8; 16],
+    pub id: StoreId,
+    pub stamp: Stamp,
+}
+
+/// The contents of a directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Contents {
+    /// It has no files, or does not exist.
+    Empty,
+    Store(Label),
+    /// It has files, and no readable label.
+    Other,
+}
+
+/// The use of a directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// It becomes a new store.
+    Format,
+    /// With `is_torn`, the node may lack writes that it has confirmed.
+    Open { id: StoreId, is_torn: bool },
+}
+
+/// The reason why the node leaves a directory untouched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Rejection {
+    #[error("it is empty or missing, so its disk is not mounted or was replaced")]
+    Empty,
+    #[error("it has files, but no readable label of a store")]
+    Unlabelled,
+    #[error("it belongs to another node, or to another data_dir of this node")]
+    Foreign,
+    #[error("it is an older copy, and lacks later records")]
+    Old,
+    #[error("another directory of data_dirs has the same store, or a copy of it")]
+    Twice,
+    /// The node must not start: it would delete the topics that its metadata lacks.
+    #[error("it is newer than data_dir, which must be an older copy")]
+    Newer,
+}
+
+impl Ledger {
+    /// Judges the directory at `path`, one of `all`. With `is_accepted`, an operator has allowed an empty or old one.
+    pub fn identify(
+        &self,
+        owner: [u8; 16],
+        path: &str,
+        contents: Contents,
+        is_accepted: bool,
+        all: &[Contents],
+    ) -> Result<Verdict, Rejection> {
+        let label = match contents {
+            // A new store in a bare mount point would fill the disk below it, and vanish at the next mount.
+            Contents::Empty if self.paths.contains(path) && !is_accepted && upheld(Rule::MountPointsStayEmpty) => {
+                return Err(Rejection::Empty);
+            }
+            Contents::Empty => return Ok(Verdict::Format),
+            Contents::Other => return Err(Rejection::Unlabelled),
+            Contents::Store(label) => label,
+        };
+        if label.owner != owner && upheld(Rule::ForeignStoresStayUntouched) {
+            return Err(Rejection::Foreign);
+        }
+        if all.iter().filter(|other| matches!(other, Contents::Store(other) if other.id == label.id)).count() > 1 {
+            return Err(Rejection::Twice);
+        }
+        let is_old = self.stores.get(&label.id).is_some_and(|known| label.stamp < known.stamp);
+        let old = (is_old && upheld(Rule::OldStoresStayOffline)).then_some(Rejection::Old);
+        match old.or((label.stamp.start > self.starts).then_some(Rejection::Newer)) {
+            Some(rejection) if !is_accepted => Err(rejection),
+            mismatch => Ok(Verdict::Open { id: label.id, is_torn: mismatch.is_some() }),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! A node with several disks: which directory is which store, and which store has which replica (ADR 0075).
+//!
+//! The node keeps both in a [`Ledger`] beside its metadata, so a disk that is missing, empty or old never passes for
+//! the logs that it had. The cluster learns only that a replica is offline (`metadata/offline.rs`).
+
+mod identify;
+mod place;
+#[cfg(test)]
+mod tests;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+
+pub use identify::{Contents, Label, Rejection, Verdict};
+pub use place::{OnlineStore, Step};
+
+use crate::ids::LogId;
+
+/// The identity of a store. It moves with the disk, whatever its path.
+pub type StoreId = [u8; 16];
+
+/// The store in `data_dir`, which has the ledger and needs no label.
+pub const FIRST_STORE_ID: StoreId = [0; 16];
+
+/// A node's record of its stores and its replicas.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Ledger {
+    /// Counts the starts of the node. It is durable before a label has it.
+    pub starts: u32,
+    /// The directories beside `data_dir` at the last start.
+    pub paths: BTreeSet<String>,
+    /// The stores beside the first.
+    pub stores: BTreeMap<StoreId, KnownStore>,
+    /// The store of each replica. An entry is durable before its replica confirms a record.
+    pub replicas: BTreeMap<LogId, StoreId>,
+}
+
+/// A store as the node last saw it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KnownStore {
+    pub path: String,
+    /// Its label has had this stamp, durably.
+    pub stamp: Stamp,
+}
+
+/// The age of a store. A running node raises it every second.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stamp {
+    /// See [`Ledger::starts`].
+    pub start: u32,
+    pub count: u32,
+}
+
+impl Ledger {
+    /// Returns whether `data_dir` lacks replicas, so that it must not be opened without the ledger.
+    pub fn is_needed(&self) -> bool {
+        self.replicas.values().any(|id| *id != FIRST_STORE_ID)
+    }
+}

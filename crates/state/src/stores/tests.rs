@@ -1,0 +1,113 @@
+use super::*;
+use crate::ids::TopicId;
+use crate::metadata::fitness::Conditions;
+use crate::metadata::offline::{ReplicaChange, ReplicaEvent};
+use crate::metadata::record::{BrokerRecord, NO_LEADER, PartitionRecord, Record, TopicRecord};
+use crate::metadata::{Controller, ElectionType, Partition};
+
+const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
+
+/// Two nodes, and a topic of six partitions that node 1 leads.
+fn cluster(replicas: &[i32], level: i16) -> Controller {
+    let mut controller = Controller::default();
+    controller.apply(&Record::of_version(level));
+    for id in [1, 2] {
+        let broker = BrokerRecord::unregistered(id, [id as u8; 16], Vec::new(), None);
+        controller.apply(&Record::Broker(BrokerRecord { epoch: 1, fenced: false, ..broker }));
+    }
+    controller.apply(&Record::Topic(TopicRecord { topic_id: LOG.topic, name: "t".into() }));
+    for partition in 0..6 {
+        let (replicas, in_sync) = (replicas.to_vec(), replicas.to_vec());
+        let record =
+            PartitionRecord { topic_id: LOG.topic, partition, replicas, in_sync, ..PartitionRecord::default() };
+        controller.apply(&Record::Partition(PartitionRecord {
+            leader: 1,
+            last_known_leader: NO_LEADER,
+            min_in_sync_replicas: 1,
+            ..record
+        }));
+    }
+    controller
+}
+
+fn partition(controller: &Controller) -> &Partition {
+    controller.image().partition(LOG.topic, 0).unwrap()
+}
+
+fn change(controller: &mut Controller, node: i32, event: ReplicaEvent) {
+    let change = ReplicaChange { log: LOG, partition_epoch: partition(controller).partition_epoch, event };
+    controller.change_replicas(node, 1, &[change]).records.iter().for_each(|record| controller.apply(record));
+}
+
+fn store(index: u8) -> OnlineStore {
+    OnlineStore { id: [index; 16], index, takes_replicas: index > 0, is_full: index == 3, free_bytes: 1000 << index }
+}
+
+#[test]
+fn a_topic_spreads_over_the_listed_stores_with_space_from_level_11() {
+    for (level, expected) in [(11, [2, 1, 2, 1, 2, 1]), (10, [0; 6])] {
+        let (mut ledger, logs) =
+            (Ledger::default(), Vec::from_iter((0..6).map(|partition| LogId { partition, ..LOG })));
+        assert!(ledger.place(cluster(&[1], level).image(), 1, &logs, &[0, 1, 2, 3].map(store)));
+        assert_eq!(Vec::from_iter(ledger.replicas.values().map(|id| id[0])), expected);
+    }
+}
+
+#[test]
+fn a_failure_begins_a_leader_epoch_and_leaves_the_last_copy_a_mere_candidate() {
+    let mut controller = cluster(&[1, 2], 11);
+    change(&mut controller, 2, ReplicaEvent::Fail);
+    assert_eq!((partition(&controller).leader, partition(&controller).leader_epoch), (1, 1));
+    let late = ReplicaChange { log: LOG, partition_epoch: 0, event: ReplicaEvent::Return };
+    assert_eq!(controller.change_replicas(2, 1, &[late]).records, []);
+    change(&mut controller, 1, ReplicaEvent::Fail);
+    change(&mut controller, 1, ReplicaEvent::Release);
+    let after = partition(&controller);
+    assert_eq!((after.leader, &*after.crashed, after.eligible_leaders.len()), (NO_LEADER, &[1][..], 0));
+}
+
+#[test]
+fn only_an_operator_starts_a_last_copy_empty() {
+    let (mut controller, mut ledger) = (cluster(&[1], 11), Ledger::default());
+    ledger.replicas.insert(LOG, [1; 16]);
+    change(&mut controller, 1, ReplicaEvent::Fail);
+    assert!(!ledger.place(controller.image(), 1, &[LOG], &[store(2)]));
+    assert_eq!(ledger.step(LOG, partition(&controller), 1, &[store(2)]), Step::Closed(None));
+    let elected = controller.elect_leaders(ElectionType::Unclean, &[("t".into(), 0)]);
+    elected.records.iter().for_each(|record| controller.apply(record));
+    assert!(ledger.place(controller.image(), 1, &[LOG], &[store(2)]));
+    change(&mut controller, 1, ReplicaEvent::Return);
+    assert_eq!(
+        (ledger.step(LOG, partition(&controller), 1, &[store(2)]), partition(&controller).leader),
+        (Step::Open(2), 1)
+    );
+}
+
+#[test]
+fn a_returned_copy_replaces_a_shorter_rebuild_only_without_a_source() {
+    let (mut controller, mut ledger) = (cluster(&[1, 2], 11), Ledger::default());
+    ledger.replicas.insert(LOG, [1; 16]);
+    let copies = [([1; 16], (Some(0), 5)), ([2; 16], (Some(0), 90))];
+    change(&mut controller, 2, ReplicaEvent::Fail);
+    assert!(!ledger.adopt(LOG, partition(&controller), 2, &copies));
+    change(&mut controller, 1, ReplicaEvent::Fail);
+    assert!(!ledger.adopt(LOG, partition(&controller), 1, &copies), "an election relies on the placed copy");
+    assert!(ledger.adopt(LOG, partition(&controller), 2, &copies));
+}
+
+#[test]
+fn a_full_disk_moves_only_its_own_leaderships() {
+    let mut conditions = Conditions::default();
+    conditions.note_full_replicas(1, [LOG].into());
+    let records = cluster(&[1, 2], 11).replace_unfit_leaders(&conditions).records;
+    assert!(matches!(&records[..], [Record::PartitionChange(change)] if (change.partition, change.leader) == (0, 2)));
+}
+
+#[test]
+fn a_store_that_is_there_twice_or_newer_than_the_ledger_is_rejected() {
+    let found = Contents::Store(Label { owner: [1; 16], id: [2; 16], stamp: Stamp { start: 1, count: 0 } });
+    let identify = |is_accepted, all: &[Contents]| Ledger::default().identify([1; 16], "/a", found, is_accepted, all);
+    assert_eq!(identify(true, &[found, found]), Err(Rejection::Twice));
+    assert_eq!(identify(false, &[found]), Err(Rejection::Newer));
+    assert_eq!(identify(true, &[found]), Ok(Verdict::Open { id: [2; 16], is_torn: true }));
+}
