@@ -21,6 +21,9 @@ const FILE_NAME: &str = "node.properties";
 const VERSION: &str = "1";
 /// The same, and the node founded its metadata's group alone.
 const VERSION_ALONE: &str = "2";
+/// These two, while other directories have replicas of the node. Earlier releases would take those for empty.
+const VERSION_LEDGER: &str = "3";
+const VERSION_ALONE_LEDGER: &str = "4";
 /// More than any such file can have.
 const BYTES_MAX: u64 = 64 * 1024;
 
@@ -109,7 +112,7 @@ impl Identity {
         if !is_empty {
             return Err(IdentityError::Missing { path });
         }
-        self.write(disk, directory, &path).map_err(|source| IdentityError::Io { path, source })
+        self.write(disk, directory, &path, false).map_err(|source| IdentityError::Io { path, source })
     }
 
     /// The directory belongs to this cluster from now on: known once a cluster of several nodes has been founded.
@@ -119,12 +122,36 @@ impl Identity {
     pub fn join(&self, disk: &dyn Disk, directory: &Path, cluster_id: &str) -> Result<(), IdentityError> {
         let path = directory.join(FILE_NAME);
         let joined = Identity { cluster_id: cluster_id.to_owned(), ..self.clone() };
-        joined.write(disk, directory, &path).map_err(|source| IdentityError::Io { path, source })
+        let needs_ledger = Identity::needs_ledger(disk, directory);
+        needs_ledger.and_then(|needs| joined.write(disk, directory, &path, needs)).map_err(|source| IdentityError::Io { path, source })
     }
 
-    fn write(&self, disk: &dyn Disk, directory: &Path, path: &Path) -> io::Result<()> {
+    /// Returns whether other directories have replicas of this node.
+    pub(crate) fn needs_ledger(disk: &dyn Disk, directory: &Path) -> io::Result<bool> {
+        let says_so = |(key, value): (&str, &str)| key.trim() == "version" && [VERSION_LEDGER, VERSION_ALONE_LEDGER].contains(&value.trim());
+        match read(disk, &directory.join(FILE_NAME)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            text => Ok(text?.lines().filter_map(|line| line.split_once('=')).any(says_so)),
+        }
+    }
+
+    /// Sets [`Identity::needs_ledger`] durably.
+    pub(crate) fn set_needs_ledger(disk: &dyn Disk, directory: &Path, needs_ledger: bool) -> io::Result<()> {
+        if Identity::needs_ledger(disk, directory)? == needs_ledger {
+            return Ok(());
+        }
+        let found = Identity::read_any(disk, directory).map_err(io::Error::other)?;
+        found.map_or(Ok(()), |found| found.write(disk, directory, &directory.join(FILE_NAME), needs_ledger))
+    }
+
+    fn write(&self, disk: &dyn Disk, directory: &Path, path: &Path, needs_ledger: bool) -> io::Result<()> {
         let Identity { cluster_id, node_id, directory_id, founded_alone } = self;
-        let version = if *founded_alone { VERSION_ALONE } else { VERSION };
+        let version = match (founded_alone, needs_ledger) {
+            (false, false) => VERSION,
+            (true, false) => VERSION_ALONE,
+            (false, true) => VERSION_LEDGER,
+            (true, true) => VERSION_ALONE_LEDGER,
+        };
         let text = format!(
             "version={version}\ncluster.id={cluster_id}\nnode.id={node_id}\ndirectory.id={directory_id}\n"
         );
@@ -143,9 +170,9 @@ impl Identity {
             values.next().map(|(_, value)| value.trim().to_owned()).ok_or(format!("it has no {name}"))
         };
         let founded_alone = match value("version")?.as_str() {
-            VERSION => false,
-            VERSION_ALONE => true,
-            other => return Err(format!("its version is {other}, but this program supports versions {VERSION} and {VERSION_ALONE}")),
+            VERSION | VERSION_LEDGER => false,
+            VERSION_ALONE | VERSION_ALONE_LEDGER => true,
+            other => return Err(format!("its version is {other}, but this program supports versions {VERSION} to {VERSION_ALONE_LEDGER}")),
         };
         let node_id = value("node.id")?.parse().map_err(|_| "node.id is not a number".to_owned())?;
         Ok(Identity { cluster_id: value("cluster.id")?, node_id, directory_id: value("directory.id")?, founded_alone })
@@ -202,7 +229,7 @@ mod tests {
     #[test]
     fn a_newer_or_broken_file_is_not_overwritten() {
         let directory = tempfile::tempdir().unwrap();
-        for text in ["version=3\n", "", "version=1\ncluster.id=x\nnode.id=one\ndirectory.id=d\n"] {
+        for text in ["version=5\n", "", "version=1\ncluster.id=x\nnode.id=one\ndirectory.id=d\n"] {
             std::fs::write(directory.path().join(FILE_NAME), text).unwrap();
             let error = of_node(directory.path(), 1).unwrap_err();
             assert!(matches!(error, IdentityError::Unreadable { .. }), "{error}");

@@ -12,6 +12,7 @@
 //! - `checkpoint`, `options`
 //! - `partition`, `wal_directory`
 //! - `storage`
+//! - `directories`
 
 pub mod batch;
 mod checkpoint;
@@ -19,6 +20,7 @@ mod chunk;
 pub mod committed;
 mod copies;
 mod damage;
+pub mod directories;
 pub mod disk;
 mod disk_probe;
 mod errors;

@@ -343,6 +343,11 @@ impl PartitionLog {
         self.state.lock().last_lsn
     }
 
+    /// Returns whether the storage of this log is durable up to `lsn`.
+    pub fn is_durable_at(&self, lsn: Lsn) -> bool {
+        lsn <= self.shared.durable_lsn()
+    }
+
     /// Updates the node's count. Rare changes, such as a truncation, leave that to the log's next row.
     fn count_producers(&self, state: &mut State) {
         let (before, now) = (state.counted_producers as usize, state.producers.len());

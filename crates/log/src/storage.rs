@@ -74,6 +74,11 @@ impl Storage {
         self.logs.read().get(&id).cloned()
     }
 
+    /// Returns whether `log` is one of this storage, and not of another directory.
+    pub fn holds(&self, log: &Arc<PartitionLog>) -> bool {
+        self.logs.read().get(&log.id()).is_some_and(|own| Arc::ptr_eq(own, log))
+    }
+
     /// Returns whether the disk may have lost confirmed writes since [`Storage::forget_torn`] ([`crate::torn`]).
     pub fn is_torn(&self) -> bool {
         let is_marked = || crate::torn::is_marked(self.disk(), &self.shared.options.data_directory).unwrap_or(true);
@@ -259,6 +264,11 @@ impl Storage {
     /// Size and free space of the file system that holds the data directory.
     pub fn disk_space(&self) -> io::Result<DiskSpace> {
         self.shared.disk.space(&self.shared.options.data_directory)
+    }
+
+    /// Returns the directory that has the logs.
+    pub fn directory(&self) -> &Path {
+        &self.shared.options.data_directory
     }
 
     /// Returns the directory of the write-ahead log, unless that is `wal` in the data directory.

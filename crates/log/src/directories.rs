@@ -1,0 +1,274 @@
+//! The directories of a node, each with a [`Storage`], and the files that tie them together (ADR 0075).
+//!
+//! `chronik_state::stores` decides. A node that has never had `data_dirs` has neither a ledger nor a label.
+
+mod codec;
+mod open;
+mod twin;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use chronik_state::ids::{BrokerId, LogId};
+use chronik_state::metadata::{Image, Partition};
+use chronik_state::stores::{FIRST_STORE_ID, KnownStore, Label, Ledger, OnlineStore, Stamp, Step, StoreId};
+use parking_lot::Mutex;
+use thiserror::Error;
+
+pub use self::open::{Opening, Prepare, check_data_dir};
+use crate::disk::{BLOCK_BYTES, Disk, DiskCalls, DiskSpace};
+use crate::identity::Identity;
+use crate::partition::PartitionLog;
+use crate::storage::{Recovered, Storage};
+
+const LABEL: &str = "label";
+const LEDGER: &str = "ledger";
+/// The ledger has room to grow on a full disk.
+const LEDGER_STEP_BYTES: usize = 16 << 10;
+
+/// An error that keeps a node from running with its directories.
+#[derive(Debug, Error)]
+pub enum DirectoryError {
+    #[error(
+        "{path} cannot be used: {reason}\n\nIts records were not changed.\n\n\
+         Fix: mount each disk at its path, or correct data_dir and data_dirs. A new directory must be empty \
+         (docs/operate/disks.md)"
+    )]
+    Unusable { path: PathBuf, reason: String },
+    #[error(
+        "the files ledger.1 and ledger.2 in {path} cannot be used: {source}\n\n\
+         They say which directory has which replica.\n\n\
+         Fix: check that disk (df, dmesg). If both files are lost, replace the node (docs/operate/disks.md)"
+    )]
+    Ledger { path: PathBuf, source: io::Error },
+}
+
+/// See the module.
+pub struct Directories {
+    /// The stores that were opened, `data_dir` first.
+    pub open: Vec<Directory>,
+    /// The directories that were not opened, each with the reason.
+    pub offline: Vec<(PathBuf, String)>,
+    first_takes_replicas: bool,
+    ledger: Option<Mutex<Ledger>>,
+    /// The paths of [`Directories::missing`] at the last save, for readers that must not wait for the next.
+    awaited: Mutex<BTreeSet<PathBuf>>,
+}
+
+/// An open store.
+pub struct Directory {
+    pub path: PathBuf,
+    pub storage: Arc<Storage>,
+    pub recovered: Recovered,
+    /// The writes of the label, which show whether an idle disk answers.
+    pub stamp_calls: DiskCalls,
+    id: StoreId,
+    stamping: Mutex<()>,
+    /// These two are never locked while the disk is called.
+    stamp: Mutex<Stamp>,
+    space: Mutex<Option<DiskSpace>>,
+}
+
+impl Directories {
+    /// Returns those of a node that has only `data_dir`.
+    pub fn single(path: PathBuf, storage: Arc<Storage>) -> Self {
+        let first = Directory::new(path, FIRST_STORE_ID, Stamp::default(), (storage, Recovered::default()));
+        Directories {
+            open: vec![first],
+            offline: Vec::new(),
+            first_takes_replicas: true,
+            ledger: None,
+            awaited: Mutex::default(),
+        }
+    }
+
+    /// Returns whether the node has, or has had, several directories.
+    pub fn has_ledger(&self) -> bool {
+        self.ledger.is_some()
+    }
+
+    /// Returns whether new replicas may go to the store with this index.
+    pub fn takes_replicas(&self, index: u8) -> bool {
+        index > 0 || self.first_takes_replicas
+    }
+
+    /// Describes the stores that have not failed, for placements. It is empty on a node without a ledger.
+    pub fn online(&self, has_failed: impl Fn(u8) -> bool) -> Vec<OnlineStore> {
+        let online = self.open.iter().zip(0..).filter(|(_, index)| self.has_ledger() && !has_failed(*index));
+        let describe = |(directory, index): (&Directory, u8)| OnlineStore {
+            id: directory.id,
+            index,
+            takes_replicas: self.takes_replicas(index),
+            is_full: directory.storage.is_full(),
+            free_bytes: directory.space().map_or(0, |space| space.usable_bytes),
+        };
+        online.map(describe).collect()
+    }
+
+    /// Makes the ledger fit a whole `image` and the logs in the `online` stores. [`Directories::keeps`] then tells which
+    /// logs are left over.
+    pub fn adopt(&self, image: &Image, own: BrokerId, online: &[OnlineStore]) -> Result<(), DirectoryError> {
+        let held = |log: &LogId| image.partition(log.topic, log.partition).filter(|held| held.replicas.contains(&own));
+        let mut copies = BTreeMap::<_, Vec<_>>::new();
+        for store in online {
+            let storage = &self.open[usize::from(store.index)].storage;
+            for log in storage.log_ids().into_iter().filter_map(|id| storage.log(id)) {
+                let end = log.log_end_offset();
+                copies.entry(log.id()).or_default().push((store.id, (log.epoch_at(end - 1), end)));
+            }
+        }
+        self.change(|ledger| {
+            ledger.replicas.retain(|log, _| held(log).is_some());
+            let mut has_changed = false;
+            for (log, copies) in &copies {
+                has_changed |= held(log).is_some_and(|partition| ledger.adopt(*log, partition, own, copies));
+            }
+            has_changed
+        })
+    }
+
+    /// Returns whether the log of an assigned replica belongs into the store with this index.
+    pub fn keeps(&self, index: u8, log: LogId) -> bool {
+        let id = &self.open[usize::from(index)].id;
+        self.ledger.as_ref().is_none_or(|ledger| ledger.lock().replicas.get(&log) == Some(id))
+    }
+
+    /// See [`Ledger::place`]. The placements are durable when this returns.
+    pub fn place(
+        &self,
+        image: &Image,
+        own: BrokerId,
+        logs: &[LogId],
+        online: &[OnlineStore],
+    ) -> Result<(), DirectoryError> {
+        self.change(|ledger| ledger.place(image, own, logs, online))
+    }
+
+    /// See [`Ledger::step`].
+    pub fn step(&self, log: LogId, partition: &Partition, own: BrokerId, online: &[OnlineStore]) -> Step {
+        match &self.ledger {
+            Some(ledger) => ledger.lock().step(log, partition, own, online),
+            None => Step::of(log, partition, own, Some(0), true),
+        }
+    }
+
+    /// Forgets a replica that was removed from this node.
+    pub fn forget(&self, log: LogId) {
+        self.ledger.iter().for_each(|ledger| _ = ledger.lock().replicas.remove(&log));
+    }
+
+    /// Returns the last path of each store that has replicas and is not open, with these replicas.
+    pub fn missing(&self) -> Vec<(PathBuf, Vec<LogId>)> {
+        self.ledger.as_ref().map(|ledger| self.missing_in(&ledger.lock())).unwrap_or_default()
+    }
+
+    /// Returns the disks that the node runs without since its start, each with the reason. No two have one name.
+    pub fn unavailable(&self) -> Vec<(String, String)> {
+        let awaited = self.awaited.lock();
+        let unlisted = awaited.iter().filter(|path| self.offline.iter().all(|(listed, _)| listed != *path));
+        let unlisted = unlisted.map(|path| {
+            let suffix = if self.open.iter().any(|open| open.path == *path) { " (replaced)" } else { "" };
+            (
+                format!("{}{suffix}", path.display()),
+                "its disk is gone, and has replicas that are not rebuilt".to_owned(),
+            )
+        });
+        self.offline.iter().map(|(path, reason)| (path.display().to_string(), reason.clone())).chain(unlisted).collect()
+    }
+
+    fn note_awaited(&self, ledger: &Ledger) {
+        *self.awaited.lock() = self.missing_in(ledger).into_iter().map(|(path, _)| path).collect();
+    }
+
+    fn missing_in(&self, ledger: &Ledger) -> Vec<(PathBuf, Vec<LogId>)> {
+        let missing = ledger.stores.iter().filter(|(id, _)| self.open.iter().all(|open| open.id != **id));
+        let logs = |id| Vec::from_iter(ledger.replicas.iter().filter(|(_, store)| *store == id).map(|(log, _)| *log));
+        missing.map(|(id, store)| (PathBuf::from(&store.path), logs(id))).filter(|(_, logs)| !logs.is_empty()).collect()
+    }
+
+    /// Returns the log of each replica that an open store has, without left-over copies.
+    pub fn logs(&self) -> BTreeMap<LogId, Arc<PartitionLog>> {
+        let (ledger, mut logs) = (self.ledger.as_ref().map(Mutex::lock), BTreeMap::new());
+        for Directory { id, storage, .. } in &self.open {
+            let is_here =
+                |log: &LogId| ledger.as_ref().and_then(|ledger| ledger.replicas.get(log)).is_none_or(|at| at == id);
+            let ids = storage.log_ids().into_iter().filter(|log| *log != LogId::METADATA).filter(is_here);
+            logs.extend(ids.filter_map(|log| Some((log, storage.log(log)?))));
+        }
+        logs
+    }
+
+    /// Saves the ledger with the present stamps. From then on, a start recognises each earlier copy of a store.
+    pub fn save(&self) -> Result<(), DirectoryError> {
+        self.change(|_| true)
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Ledger) -> bool) -> Result<(), DirectoryError> {
+        let Some(mut ledger) = self.ledger.as_ref().map(Mutex::lock) else { return Ok(()) };
+        if !change(&mut ledger) {
+            return Ok(());
+        }
+        for Directory { id, path, stamp, .. } in &self.open[1..] {
+            ledger.stores.insert(*id, KnownStore { path: path.to_string_lossy().into_owned(), stamp: *stamp.lock() });
+        }
+        self.note_awaited(&ledger);
+        self.open[0].write_ledger(&ledger)
+    }
+}
+
+impl Directory {
+    fn new(path: PathBuf, id: StoreId, stamp: Stamp, (storage, recovered): (Arc<Storage>, Recovered)) -> Self {
+        let (stamp, space) = (Mutex::new(stamp), Mutex::new(storage.disk_space().ok()));
+        Directory {
+            path,
+            storage,
+            recovered,
+            stamp_calls: DiskCalls::default(),
+            id,
+            stamping: Mutex::new(()),
+            stamp,
+            space,
+        }
+    }
+
+    /// Returns the size and the free space of the disk. Beside `data_dir`, they are those at the last stamp.
+    pub fn space(&self) -> Option<DiskSpace> {
+        if self.id == FIRST_STORE_ID { self.storage.disk_space().ok() } else { *self.space.lock() }
+    }
+
+    /// Raises the stamp in the label of a further store.
+    ///
+    /// # Errors
+    /// The disk has failed, or is not at its path any more.
+    pub fn stamp(&self) -> io::Result<()> {
+        let (_stamping, disk) = (self.stamping.lock(), self.storage.disk());
+        self.stamp_calls.during(|| {
+            let (space, last) = (self.storage.disk_space().ok(), *self.stamp.lock());
+            *self.space.lock() = space;
+            let label = read_label(disk, &self.path)?.filter(|label| label.id == self.id && label.stamp >= last);
+            let label =
+                label.ok_or_else(|| io::Error::other("the label is gone, so the disk has failed or was unmounted"))?;
+            let stamp = Stamp { count: last.count.saturating_add(1), ..last };
+            write_label(disk, &self.path, &Label { stamp, ..label })?;
+            *self.stamp.lock() = stamp;
+            Ok(())
+        })
+    }
+
+    fn write_ledger(&self, ledger: &Ledger) -> Result<(), DirectoryError> {
+        let (disk, root) = (self.storage.disk(), &self.path);
+        twin::write(disk, &root.join(LEDGER), &codec::encode_ledger(ledger), LEDGER_STEP_BYTES)
+            .and_then(|()| Identity::set_needs_ledger(disk, root, ledger.is_needed()))
+            .map_err(|source| DirectoryError::Ledger { path: root.clone(), source })
+    }
+}
+
+fn read_label(disk: &dyn Disk, directory: &Path) -> io::Result<Option<Label>> {
+    Ok(twin::read(disk, &directory.join(LABEL))?.and_then(|bytes| codec::decode_label(&bytes)))
+}
+
+fn write_label(disk: &dyn Disk, directory: &Path, label: &Label) -> io::Result<()> {
+    twin::write(disk, &directory.join(LABEL), &codec::encode_label(label), BLOCK_BYTES)
+}

@@ -1,0 +1,117 @@
+//! The bytes of a label and of the ledger (`docs/format.md`).
+
+use bytes::{Buf, BufMut};
+use chronik_state::ids::{LogId, TopicId};
+use chronik_state::stores::{KnownStore, Label, Ledger, Stamp};
+
+const LABEL_MAGIC: &[u8] = b"CHKLABL1";
+const LEDGER_MAGIC: &[u8] = b"CHKLEDG1";
+
+pub(super) fn encode_label(label: &Label) -> Vec<u8> {
+    let mut bytes = [LABEL_MAGIC, &label.owner, &label.id].concat();
+    put_stamp(&mut bytes, label.stamp);
+    bytes
+}
+
+pub(super) fn decode_label(bytes: &[u8]) -> Option<Label> {
+    let bytes = &mut bytes.strip_prefix(LABEL_MAGIC)?;
+    Some(Label { owner: id(bytes)?, id: id(bytes)?, stamp: stamp(bytes)? })
+}
+
+pub(super) fn encode_ledger(ledger: &Ledger) -> Vec<u8> {
+    let mut bytes = LEDGER_MAGIC.to_vec();
+    bytes.put_u32(ledger.starts);
+    bytes.put_u32(ledger.paths.len() as u32);
+    ledger.paths.iter().for_each(|path| put_text(&mut bytes, path));
+    bytes.put_u32(ledger.stores.len() as u32);
+    for (id, store) in &ledger.stores {
+        bytes.put_slice(id);
+        put_text(&mut bytes, &store.path);
+        put_stamp(&mut bytes, store.stamp);
+    }
+    let mut replicas = Vec::from_iter(ledger.replicas.iter().map(|(log, store)| ((log.topic, store), log.partition)));
+    replicas.sort_unstable();
+    for group in replicas.chunk_by(|one, next| one.0 == next.0) {
+        let (topic, store) = group[0].0;
+        bytes.put_slice(&topic.0);
+        bytes.put_slice(store);
+        bytes.put_u32(group.len() as u32);
+        group.iter().for_each(|(_, partition)| bytes.put_i32(*partition));
+    }
+    bytes
+}
+
+pub(super) fn decode_ledger(bytes: &[u8]) -> Option<Ledger> {
+    let bytes = &mut bytes.strip_prefix(LEDGER_MAGIC)?;
+    let mut ledger = Ledger { starts: number(bytes)?, ..Ledger::default() };
+    for _ in 0..number(bytes)? {
+        ledger.paths.insert(text(bytes)?);
+    }
+    for _ in 0..number(bytes)? {
+        ledger.stores.insert(id(bytes)?, KnownStore { path: text(bytes)?, stamp: stamp(bytes)? });
+    }
+    while !bytes.is_empty() {
+        let (topic, store) = (TopicId(id(bytes)?), id(bytes)?);
+        for _ in 0..number(bytes)? {
+            ledger.replicas.insert(LogId { topic, partition: number(bytes)?.cast_signed() }, store);
+        }
+    }
+    Some(ledger)
+}
+
+fn put_stamp(bytes: &mut Vec<u8>, stamp: Stamp) {
+    bytes.put_u32(stamp.start);
+    bytes.put_u32(stamp.count);
+}
+
+fn put_text(bytes: &mut Vec<u8>, text: &str) {
+    bytes.put_u32(text.len() as u32);
+    bytes.put_slice(text.as_bytes());
+}
+
+fn number(bytes: &mut &[u8]) -> Option<u32> {
+    bytes.try_get_u32().ok()
+}
+
+fn id(bytes: &mut &[u8]) -> Option<[u8; 16]> {
+    bytes.split_off(..16)?.try_into().ok()
+}
+
+fn stamp(bytes: &mut &[u8]) -> Option<Stamp> {
+    Some(Stamp { start: number(bytes)?, count: number(bytes)? })
+}
+
+fn text(bytes: &mut &[u8]) -> Option<String> {
+    let length = number(bytes)? as usize;
+    String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_changed_or_cut_ledger_is_refused_or_decodes_to_a_stable_one() {
+        let stamp = Stamp { start: 3, count: 9 };
+        let replica = |n: u8| (LogId { topic: TopicId([n % 2; 16]), partition: n.into() }, [n % 3; 16]);
+        let ledger = Ledger {
+            starts: 3,
+            paths: ["/a".to_owned(), "/ü".to_owned()].into(),
+            stores: [([1; 16], KnownStore { path: "/a".to_owned(), stamp })].into(),
+            replicas: (0..9).map(replica).collect(),
+        };
+        let bytes = encode_ledger(&ledger);
+        assert_eq!(decode_ledger(&bytes), Some(ledger));
+        for (at, mask) in (0..bytes.len()).flat_map(|at| [1, 0x80, 0xff].map(|mask| (at, mask))) {
+            let mut changed = bytes.clone();
+            changed[at] ^= mask;
+            for found in [&changed[..], &bytes[..at]].into_iter().filter_map(decode_ledger) {
+                assert_eq!(decode_ledger(&encode_ledger(&found)), Some(found));
+            }
+        }
+        let label = Label { owner: [1; 16], id: [2; 16], stamp };
+        let bytes = encode_label(&label);
+        assert_eq!(decode_label(&bytes), Some(label));
+        assert!((0..bytes.len()).all(|end| decode_label(&bytes[..end]).is_none()));
+    }
+}

@@ -1,0 +1,243 @@
+//! Opens the directories beside `data_dir`: reads their labels, raises their stamps, and recovers their logs.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use chronik_state::ids::TimestampMs;
+use chronik_state::stores::{Contents, Label, Ledger, Rejection, Stamp, StoreId, Verdict};
+use parking_lot::Mutex;
+
+use super::{Directories, Directory, DirectoryError, LABEL, LEDGER, codec, read_label, twin, write_label};
+use crate::disk::{Disk, create_durably, sync_ancestors};
+use crate::identity::Identity;
+use crate::options::StorageOptions;
+use crate::storage::Storage;
+
+/// With this file in a directory, an operator lets the node use it although it is empty or old.
+const ACCEPT: &str = "accept-disk";
+
+/// Returns the disk and the options for a directory.
+pub type Prepare<'a> = dyn Fn(&Path) -> (Arc<dyn Disk>, StorageOptions) + 'a;
+
+/// The input of [`Directories::open`].
+pub struct Opening<'a> {
+    /// The directory id of `data_dir`.
+    pub owner: [u8; 16],
+    /// `data_dirs`, as absolute paths.
+    pub paths: &'a [PathBuf],
+    pub prepare: &'a Prepare<'a>,
+    /// Draws the id of a new store. `None` for a command on a stopped node, which formats and stamps nothing, and
+    /// without `paths` uses those of the last start.
+    pub new_id: Option<&'a dyn Fn() -> StoreId>,
+    /// How long a disk may take for its label. With `None`, all is done on the calling thread.
+    pub timeout: Option<Duration>,
+    pub now_ms: TimestampMs,
+}
+
+/// A directory on its way through the steps.
+struct Candidate {
+    disk: Arc<dyn Disk>,
+    options: StorageOptions,
+    contents: Contents,
+    is_accepted: bool,
+}
+
+/// Each path with its progress, or the reason why it is offline.
+type Progress<T> = Vec<(PathBuf, Result<T, String>)>;
+
+/// Fails if `data_dir` is a further store, as after its disk was swapped with another one.
+pub fn check_data_dir(disk: &dyn Disk, path: &Path) -> Result<(), DirectoryError> {
+    let reason = "it is a further directory of a node, and not its data_dir".to_owned();
+    // Opening the storage reports a directory that cannot be read.
+    read_label(disk, path)
+        .ok()
+        .flatten()
+        .map_or(Ok(()), |_| Err(DirectoryError::Unusable { path: path.to_owned(), reason }))
+}
+
+impl Directories {
+    /// Opens the further stores of the node whose `first` one is at `root`. One that has worked before and does not now
+    /// becomes offline.
+    ///
+    /// # Errors
+    /// The ledger is lost or older than a store, or a new directory cannot be used.
+    pub fn open(root: PathBuf, first: Arc<Storage>, opening: &Opening<'_>) -> Result<Self, DirectoryError> {
+        let failed = |source| DirectoryError::Ledger { path: root.clone(), source };
+        let mut directories = Directories::single(root.clone(), Arc::clone(&first));
+        let mut paths = Vec::from_iter(opening.paths.iter().filter(|path| **path != root).cloned());
+        let ledger = read_ledger(first.disk(), &root).map_err(failed)?;
+        let Some(mut ledger) = ledger.or_else(|| (!paths.is_empty()).then(Ledger::default)) else {
+            return Ok(directories);
+        };
+        let starts = opening.new_id.is_some();
+        if !starts && paths.is_empty() {
+            paths.extend(ledger.paths.iter().map(PathBuf::from));
+        }
+        let prepared = paths.iter().map(|path| (path.clone(), Ok((opening.prepare)(path)))).collect();
+        let (mut judged, is_torn) = opening.judge(&ledger, each(prepared, opening.timeout, examine))?;
+        if starts {
+            if is_torn {
+                crate::torn::mark(first.disk(), &root).map_err(failed)?;
+            }
+            let mut labels =
+                Vec::from_iter(judged.iter_mut().filter_map(|(_, found)| Some(&mut found.as_mut().ok()?.1)));
+            ledger.starts =
+                labels.iter().map(|label| label.stamp.start).fold(ledger.starts, u32::max).saturating_add(1);
+            labels.iter_mut().for_each(|label| label.stamp = Stamp { start: ledger.starts, count: 0 });
+            directories.open[0].write_ledger(&ledger)?;
+            first.disk().sync_directory(&root).map_err(failed)?;
+            judged = each(judged, opening.timeout, claim);
+        }
+        let now_ms = opening.now_ms;
+        for (path, opened) in each(judged, opening.timeout.map(|_| Duration::MAX), move |found| recover(found, now_ms))
+        {
+            match opened {
+                Ok(directory) => directories.open.push(directory),
+                Err(reason) if starts && is_new(&ledger, &path) => {
+                    return Err(DirectoryError::Unusable { path, reason });
+                }
+                Err(reason) => directories.offline.push((path, reason)),
+            }
+        }
+        directories.pass_on_torn_marks().map_err(failed)?;
+        ledger.paths = paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
+        directories.first_takes_replicas = opening.paths.is_empty() || opening.paths.contains(&root);
+        directories.note_awaited(&ledger);
+        directories.ledger = Some(Mutex::new(ledger));
+        directories.change(|_| starts)?;
+        Ok(directories)
+    }
+
+    /// The registration of the node reads the mark of `data_dir`.
+    fn pass_on_torn_marks(&self) -> io::Result<()> {
+        let first = &self.open[0];
+        for torn in self.open[1..].iter().filter(|directory| directory.storage.is_torn()) {
+            crate::torn::mark(first.storage.disk(), &first.path)?;
+            if !first.storage.is_torn() {
+                return Err(ErrorKind::StorageFull.into());
+            }
+            // A mark that stays only makes the next start careful too.
+            let _ = torn.storage.forget_torn();
+        }
+        Ok(())
+    }
+}
+
+impl Opening<'_> {
+    /// Returns the label for each directory that is to be opened, and whether an operator has accepted an old one.
+    fn judge(
+        &self,
+        ledger: &Ledger,
+        found: Progress<Candidate>,
+    ) -> Result<(Progress<(Candidate, Label)>, bool), DirectoryError> {
+        let all = Vec::from_iter(found.iter().filter_map(|(_, found)| Some(found.as_ref().ok()?.contents)));
+        let (mut judged, mut has_torn, starts) = (Vec::new(), false, self.new_id.is_some());
+        for (path, found) in found {
+            let mut is_fatal = is_new(ledger, &path);
+            let result = found.and_then(|mut found| {
+                let verdict =
+                    ledger.identify(self.owner, &path.to_string_lossy(), found.contents, found.is_accepted, &all);
+                is_fatal |= verdict == Err(Rejection::Newer);
+                let id = match verdict.map_err(|rejection| rejection.to_string())? {
+                    Verdict::Format => self.new_id.ok_or_else(|| Rejection::Empty.to_string())?(),
+                    Verdict::Open { id, is_torn } => {
+                        has_torn |= is_torn;
+                        id
+                    }
+                };
+                let stamp = if let Contents::Store(label) = found.contents { label.stamp } else { Stamp::default() };
+                found.options.must_exist = ledger.stores.contains_key(&id);
+                Ok((found, Label { owner: self.owner, id, stamp }))
+            });
+            match result {
+                Err(reason) if is_fatal && starts => return Err(DirectoryError::Unusable { path, reason }),
+                result => judged.push((path, result)),
+            }
+        }
+        Ok((judged, has_torn))
+    }
+}
+
+/// A fault of a path that the last start did not have is an error of the configuration.
+fn is_new(ledger: &Ledger, path: &Path) -> bool {
+    !ledger.paths.contains(&*path.to_string_lossy())
+}
+
+fn read_ledger(disk: &dyn Disk, root: &Path) -> io::Result<Option<Ledger>> {
+    match twin::read(disk, &root.join(LEDGER))?.and_then(|bytes| codec::decode_ledger(&bytes)) {
+        None if Identity::needs_ledger(disk, root)? => Err(io::Error::other("both are missing or damaged")),
+        ledger => Ok(ledger),
+    }
+}
+
+fn examine((disk, options): (Arc<dyn Disk>, StorageOptions)) -> io::Result<Candidate> {
+    let path = &options.data_directory;
+    let names = disk
+        .list(path)
+        .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(Vec::new()) } else { Err(error) })?;
+    // File systems and an interrupted formatting leave such names.
+    let is_ignored =
+        |name: &String| ["", "lost+found", "lock", ACCEPT, LABEL].contains(&name.split('.').next().unwrap_or_default());
+    let contents = match read_label(disk.as_ref(), path)? {
+        Some(label) => Contents::Store(label),
+        None if names.iter().all(is_ignored) => Contents::Empty,
+        None => Contents::Other,
+    };
+    Ok(Candidate { is_accepted: names.iter().any(|name| name == ACCEPT), disk, options, contents })
+}
+
+fn claim((found, label): (Candidate, Label)) -> io::Result<(Candidate, Label)> {
+    let (disk, path) = (found.disk.as_ref(), &found.options.data_directory);
+    if found.contents == Contents::Empty {
+        create_durably(disk, path)?;
+        sync_ancestors(disk, path)?;
+    }
+    let in_use = |error: io::Error| match error.kind() {
+        ErrorKind::WouldBlock => io::Error::other("another process uses it, or data_dirs has it under two names"),
+        _ => error,
+    };
+    let _lock = disk.lock(&path.join("lock")).map_err(in_use)?;
+    write_label(disk, path, &label)?;
+    disk.sync_directory(path)?;
+    if found.is_accepted {
+        disk.remove(&path.join(ACCEPT))?;
+        disk.sync_directory(path)?;
+    }
+    Ok((found, label))
+}
+
+fn recover((found, label): (Candidate, Label), now_ms: TimestampMs) -> io::Result<Directory> {
+    let path = found.options.data_directory.clone();
+    let opened = Storage::open(found.disk, found.options, now_ms).map_err(io::Error::other)?;
+    opened.0.load_damaged_segments();
+    Ok(Directory::new(path, label.id, label.stamp, opened))
+}
+
+/// Takes one step on all disks side by side. The thread of a disk that exceeds the `timeout` is left behind.
+fn each<T: Send + 'static, U: Send + 'static>(
+    progress: Progress<T>,
+    timeout: Option<Duration>,
+    step: impl Fn(T) -> io::Result<U> + Copy + Send + 'static,
+) -> Progress<U> {
+    let began = Instant::now();
+    let begin = |item: T| {
+        let (sender, receiver) = mpsc::channel();
+        let run = move || _ = sender.send(step(item));
+        match timeout {
+            Some(_) => drop(
+                std::thread::Builder::new().name("open".to_owned()).spawn(run).map_err(|error| error.to_string())?,
+            ),
+            None => run(),
+        }
+        Ok(receiver)
+    };
+    let end = |receiver: mpsc::Receiver<io::Result<U>>| {
+        let result = receiver.recv_timeout(timeout.unwrap_or_default().saturating_sub(began.elapsed()));
+        let result = result.map_err(|_| "its disk has not answered within disk_timeout".to_owned())?;
+        result.map_err(|error| error.to_string().lines().next().unwrap_or_default().to_owned())
+    };
+    let running = Vec::from_iter(progress.into_iter().map(|(path, item)| (path, item.and_then(begin))));
+    running.into_iter().map(|(path, receiver)| (path, receiver.and_then(end))).collect()
+}
