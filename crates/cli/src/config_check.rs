@@ -20,7 +20,9 @@ pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
         Ok(found) => found,
         Err(exit) => return exit,
     };
-    let directories = || [&loaded.node.data_dir].into_iter().chain(&loaded.node.wal_dir);
+    let data_dir = loaded.node.absolute_data_dir();
+    let further = || loaded.node.data_dirs.iter().filter(|path| **path != data_dir);
+    let directories = || [&loaded.node.data_dir].into_iter().chain(further()).chain(&loaded.node.wal_dir);
     let obstacles: Vec<Problem> = directories().filter_map(|directory| obstacle(directory)).collect();
     if !obstacles.is_empty() {
         print::problems(&obstacles);
@@ -49,7 +51,7 @@ fn try_services(loaded: &LoadedConfig, sources: Vec<Settings>) -> Exit {
 fn obstacle(directory: &Path) -> Option<Problem> {
     let file = directory.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir())?;
     let what = format!("{} cannot be a directory of the node: {} is a file", directory.display(), file.display());
-    Some(Problem::error(Code::Disk, what).fix("correct `data_dir` or `wal_dir`, or move the file"))
+    Some(Problem::error(Code::Disk, what).fix("correct `data_dirs`, `data_dir` or `wal_dir`, or move the file"))
 }
 
 fn untried(loaded: &LoadedConfig, online: bool) -> Option<String> {

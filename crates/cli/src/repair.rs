@@ -83,7 +83,7 @@ fn first_line(error: &str) -> &str {
 }
 
 fn tell(examined: &Examined, output: Output) {
-    let Examined { damaged: found, failures, wal_loss, tiered_topics } = examined;
+    let Examined { damaged: found, failures, wal_losses, tiered_topics } = examined;
     if output != Output::Table {
         let segment = |Damage { directory, offset, cause, discarded }: &Damage| {
             let discarded: Vec<_> = discarded
@@ -92,19 +92,22 @@ fn tell(examined: &Examined, output: Output) {
                 .collect();
             json!({ "directory": directory.to_string_lossy(), "offset": offset, "cause": cause, "discarded": discarded })
         };
-        let cut =
-            wal_loss.as_ref().map(|loss| json!({ "file": loss.path.to_string_lossy(), "position": loss.position }));
+        let cuts = Vec::from_iter(
+            wal_losses.iter().map(|loss| json!({ "file": loss.path.to_string_lossy(), "position": loss.position })),
+        );
         let document = json!({
             "damaged": found.iter().map(segment).collect::<Vec<_>>(),
             "failures": failures.iter().map(|failure| first_line(failure)).collect::<Vec<_>>(),
-            "wal_discarded_from": cut,
+            "wal_discarded_from": cuts.first(),
+            "wals_discarded_from": cuts,
             "unexamined_tiered_topics": tiered_topics,
         });
         return print::document(&document, output);
     }
-    if let Some(loss) = wal_loss {
+    for loss in wal_losses {
         print::out(&format!("gave up the write-ahead log from byte {} of {} on\n", loss.position, loss.path.display()));
-    } else if found.is_empty() && failures.is_empty() {
+    }
+    if wal_losses.is_empty() && found.is_empty() && failures.is_empty() {
         let scope = if *tiered_topics > 0 { "local " } else { "" };
         print::out(&format!("all {scope}records are intact, and so are the metadata\n"));
     }

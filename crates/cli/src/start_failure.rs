@@ -32,6 +32,7 @@ fn code(error: &RunError) -> Code {
         StartError::Identity(IdentityError::OtherNode { .. }) => Code::OtherDirectory,
         StartError::Storage(StorageError::Io { .. })
         | StartError::Identity(IdentityError::Io { .. })
+        | StartError::Directories(_)
         | StartError::Mark(_) => Code::Disk,
         StartError::Storage(StorageError::Damaged { .. } | StorageError::Lost { .. })
         | StartError::Identity(IdentityError::Unreadable { .. } | IdentityError::Missing { .. }) => Code::Damaged,

@@ -89,7 +89,7 @@ fn a_kafka_name_that_is_called_otherwise_here_is_translated() {
         ("host.name", "set `kafka` in [node.addresses]"),
         ("port", "set `kafka` in [node.addresses]"),
         ("log.dir", "set `data_dir` at the top of the file"),
-        ("log.dirs", "set `data_dir` at the top of the file; a node has one data directory"),
+        ("log.dirs", "set `data_dirs` at the top of the file"),
         ("max.connections", "set `max_connections` in [limits]"),
         ("queued.max.request.bytes", "set `request_memory` in [limits]"),
         ("num.network.threads", "set `threads` in [limits]"),

@@ -49,8 +49,8 @@ mod stream;
 
 pub use chronik_wire::{
     Activity, ActivityQuery, ApiKey, ErrorCode, Uuid, Versions, consumer_assignment, decode_response, disk_silence,
-    has_offline_coordinators, leader_silence, links, members, message, messages, stored_users, tier_status,
-    transaction_age,
+    has_offline_coordinators, leader_silence, links, members, message, messages, offline_reason, stored_users,
+    tier_status, transaction_age,
 };
 pub use cluster::{Broker, Cluster, ListedOffset, Metadata, OffsetQuery, Partition, To, Topic, Topics};
 pub use connection::Connection;

@@ -15,7 +15,7 @@
 //! - `discovery`, `http`, `one_leader`, `peers`, `security`
 //! - `datacenters`, `links`, `listeners`, `raft_peers`
 //! - `layer`, `shared`
-//! - `old_names`, `own_id`
+//! - `data_dirs`, `old_names`, `own_id`
 //! - `own_addresses`
 //! - `cluster`
 //! - `file`, `flags`, `kafka`, `node`
@@ -28,6 +28,7 @@ mod added_node;
 mod addresses;
 mod cluster;
 mod consequences;
+mod data_dirs;
 mod datacenters;
 mod discovery;
 mod environment;

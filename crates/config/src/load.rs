@@ -137,6 +137,8 @@ fn layers(flags: &Flags, variables: &[(String, String)]) -> (Vec<Layer>, Option<
     let properties = file.as_deref().filter(|path| kafka::is_properties(path));
     let from_file = file.as_deref().filter(|_| properties.is_none()).map(file::read).unwrap_or_default();
     let mut layers = vec![from_file, environment, from_flags];
+    let implied = crate::data_dirs::implied_data_dir(&layers);
+    layers[0].assignments.extend(implied);
     let of_kafka = kafka::read(properties, variables, &layers, kafka::Purpose::Run { strict: flags.strict });
     layers.insert(0, of_kafka);
     (layers, file)

@@ -34,6 +34,8 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         new_cluster_id: settings.translated.cluster_id.as_ref().map(|id| id.value.clone()),
         data_dir: PathBuf::from(settings.text(&schema::DATA_DIR)),
         wal_dir: wal_dir(settings, problems),
+        data_dirs: crate::data_dirs::config(settings, problems),
+        disk_timeout_ms: settings.duration_ms(&schema::DISK_TIMEOUT),
         listen,
         advertise,
         security: security::config(settings, problems),

@@ -94,6 +94,8 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("replication.receiver", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),
     ("storage.sync", (KEYS_TESTS, "sync_is_what_topics_inherit")),
     ("storage.sync_interval", (KEYS_TESTS, "sync_is_what_topics_inherit")),
+    ("data_dirs", ("tests/e2e/cases/disks.py", "replicas_spread_over_the_disks_and_follow_them")),
+    ("storage.disk_timeout", ("tests/e2e/cases/disks.py", "a_disk_that_hangs_stops_only_its_partitions")),
     ("storage.wal_dir", ("tests/e2e/cases/wal_directory.py", "the_log_moves_with_wal_dir_and_is_required")),
     ("storage.wal_file_size", (KEYS_TESTS, "files_of_the_write_ahead_log_have_the_size_that_was_set")),
     ("storage.checkpoint_distance", (KEYS_TESTS, "files_of_the_write_ahead_log_have_the_size_that_was_set")),

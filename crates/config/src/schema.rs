@@ -67,6 +67,13 @@ pub(crate) const DATA_DIR: Key = Key {
     about: "Directory for all data of the node, created if it does not exist. Only one process can use it at a time.",
     ..key("", "data_dir")
 };
+pub(crate) const DATA_DIRS: Key = Key {
+    kind: Kind::Texts,
+    unset: "all replicas are in `data_dir`",
+    about: "Directories for the replicas, one on each disk. `data_dir` keeps the metadata, and is the first of them unless \
+            it is set. The node survives the loss of any other one.",
+    ..key("", "data_dirs")
+};
 /// The key `log_level`.
 pub const LOG_LEVEL: Key = Key {
     kind: Kind::Choice(&["error", "warn", "info", "debug", "trace"]),
@@ -421,6 +428,12 @@ pub(crate) const WAL_DIR: Key = Key {
             does not exist. After the key is set, changed or removed, the next start moves the log.",
     ..key("storage", "wal_dir")
 };
+pub(crate) const DISK_TIMEOUT: Key = Key {
+    kind: Kind::Duration { min_ms: 1_000, max_ms: 3_600_000 },
+    default: Some("10s"),
+    about: "A directory of `data_dirs` other than `data_dir` goes offline when its disk has not answered a write for so long.",
+    ..key("storage", "disk_timeout")
+};
 pub(crate) const WAL_FILE_SIZE: Key = Key {
     kind: Kind::Bytes { min: 4 * MIB, max: GIB },
     default: Some("64MiB"),
@@ -436,7 +449,7 @@ pub(crate) const CHECKPOINT_DISTANCE: Key = Key {
 pub(crate) const DISK_RESERVE: Key = Key {
     kind: Kind::Bytes { min: 0, max: 1024 * 1024 * GIB },
     default: Some("256MiB"),
-    about: "Minimum free space on the file system of the data directory, and on that of `wal_dir`. With less, produce \
+    about: "Minimum free space on the file system of each data directory, and on that of `wal_dir`. With less, produce \
             requests fail with a retriable error. With less than half of it, all other requests that need space fail \
             as well.",
     ..key("storage", "disk_reserve")
@@ -479,6 +492,7 @@ pub(crate) const THREADS: Key = Key {
 pub static KEYS: &[&Key] = &[
     &NODE_ID,
     &DATA_DIR,
+    &DATA_DIRS,
     &LOG_LEVEL,
     &LOG_FORMAT,
     &REPLICATION_FACTOR,
@@ -542,6 +556,7 @@ pub static KEYS: &[&Key] = &[
     &WAL_FILE_SIZE,
     &CHECKPOINT_DISTANCE,
     &DISK_RESERVE,
+    &DISK_TIMEOUT,
     &SCRUB_RATE,
     &tables::URL,
     &tables::MEMORY,

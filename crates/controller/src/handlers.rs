@@ -6,6 +6,7 @@ use bytes::Bytes;
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
+use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::survey::LogReport;
 use chronik_state::partition::leader::{Outcome, Proposal};
 use chronik_wire::members::UnreachableNode;
@@ -68,6 +69,9 @@ pub trait LocalReplicas {
 
     /// Returns the log of a replica whose partition has no leader, for an election.
     fn report_log(&self, log: LogId) -> Option<LogReport>;
+
+    /// Returns the next requests for replicas whose disk is or was offline.
+    fn changes(&self) -> Vec<ReplicaChange>;
 
     /// Returns the leaders whose records do not arrive here, and the number of those whose records do.
     fn hearing(&self) -> Hearing;

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use chronik_consensus::Message;
+use chronik_log::directories::Directories;
 use chronik_log::disk::RealDisk;
 use chronik_log::{Identity, Storage, StorageOptions};
 use chronik_runtime::clock::now_ms;
@@ -127,7 +128,7 @@ impl MetadataFixture {
             Arc::clone(&maintenance),
         );
         Ok(MetadataFixture {
-            stores: Stores::new(config.absolute_data_dir(), &commit, Vec::new()),
+            stores: Stores::new(Directories::single(config.absolute_data_dir(), Arc::clone(&storage)), &commit),
             commit,
             live: Arc::new(LiveConfig::new(&config)),
             dynamic: Arc::new(DynamicBrokerConfig::new(&config)),

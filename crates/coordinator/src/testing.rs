@@ -80,7 +80,6 @@ impl CoordinatorFixture {
         let group_coordinator = Arc::new(GroupCoordinator::new(
             runtime.clone(),
             Arc::clone(&base.settings),
-            Arc::clone(&base.storage),
             Arc::clone(&base.dynamic),
             Arc::clone(&group_configs),
             Arc::clone(&transaction_coordinator),

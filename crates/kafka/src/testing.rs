@@ -140,7 +140,6 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
             partitions: PartitionApis {
                 links: None,
                 config: Arc::clone(config),
-                storage: Arc::clone(&base.storage),
                 shutdown: Arc::clone(&base.shutdown),
                 metadata: Arc::clone(metadata),
                 cluster_client: Arc::clone(&base.cluster_client),

@@ -25,7 +25,7 @@ fn by_kafka_names(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static st
         ("broker.id", config.node_id.to_string()),
         ("chronik.program", config.program.clone()),
         ("listeners", listeners.join(",")),
-        ("log.dirs", config.absolute_data_dir().to_string_lossy().into_owned()),
+        ("log.dirs", log_dirs(config)),
         ("max.connections", config.connections_max.to_string()),
         ("node.id", config.node_id.to_string()),
         ("process.roles", "broker,controller".to_owned()),
@@ -50,4 +50,9 @@ fn by_kafka_names(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static st
     let advertised = advertised.collect::<Vec<_>>().join(",");
     told.extend((!advertised.is_empty()).then_some(("advertised.listeners", advertised)));
     told
+}
+
+fn log_dirs(config: &Config) -> String {
+    let only = config.data_dirs.is_empty().then(|| config.absolute_data_dir());
+    Vec::from_iter(config.data_dirs.iter().chain(&only).map(|path| path.to_string_lossy())).join(",")
 }

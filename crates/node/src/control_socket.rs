@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chronik_controller::metadata::Metadata;
-use chronik_log::Storage;
 use chronik_platform::platform;
 use chronik_replica::cleaner::{LogCleaner, TopicsCompacted};
 use chronik_replica::upkeep::LogMaintenance;
 use chronik_replica::upkeep::compact::{Compaction, WalUse};
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::Stores;
 use rustix::process::geteuid;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -47,10 +47,10 @@ fn path_in(data_dir: &Path) -> PathBuf {
 /// Serves the socket of a running node.
 pub(crate) struct ControlSocket {
     pub(crate) config: Arc<Config>,
-    pub(crate) storage: Arc<Storage>,
+    pub(crate) stores: Arc<Stores>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) metadata: Arc<Metadata>,
-    pub(crate) log_maintenance: Arc<LogMaintenance>,
+    pub(crate) log_maintenance: Vec<Arc<LogMaintenance>>,
     pub(crate) cleaner: Arc<LogCleaner>,
 }
 
@@ -59,7 +59,7 @@ impl ControlSocket {
     pub(crate) async fn serve(self) {
         let path = path_in(&self.config.data_dir);
         // Left by a process that was killed: the directory's lock says that it is gone.
-        let _ = self.storage.disk().remove(&path);
+        let _ = self.stores.first().storage.disk().remove(&path);
         let address = platform().socket_path(&self.config.data_dir, FILE_NAME);
         let listener = match address.and_then(|address| UnixListener::bind(address.as_path())) {
             Ok(listener) => listener,
@@ -70,7 +70,7 @@ impl ControlSocket {
             () = self.answer_all(&listener) => {}
             _ = stopping.wait_for(|stopping| *stopping) => {}
         }
-        let _ = self.storage.disk().remove(&path);
+        let _ = self.stores.first().storage.disk().remove(&path);
     }
 
     async fn answer_all(&self, listener: &UnixListener) {
@@ -95,8 +95,8 @@ impl ControlSocket {
         } else if question.trim_end() != COMPACT {
             "error=the node does not know this command\n".to_owned()
         } else {
-            match self.log_maintenance.compact_wal().await {
-                Ok(Ok(done)) => {
+            match self.compact_wals().await {
+                Ok(done) => {
                     info!(
                         wal_bytes = done.after.file_bytes,
                         wal_bytes_before = done.before.file_bytes,
@@ -104,11 +104,32 @@ impl ControlSocket {
                     );
                     encode(&self.compact_topics(done, &mut stream).await?)
                 }
-                Ok(Err(error)) => format!("error={}\n", error.to_string().replace('\n', " ")),
-                Err(_) => "error=the node is stopping\n".to_owned(),
+                Err(error) => format!("error={}\n", error.replace('\n', " ")),
             }
         };
         timeout(PATIENCE, stream.write_all(answer.as_bytes())).await?
+    }
+
+    /// Compacts the write-ahead log of each store that is online. One that is not makes the result an error.
+    async fn compact_wals(&self) -> Result<Compaction, String> {
+        let (began, mut before, mut after) = (Instant::now(), WalUse::default(), WalUse::default());
+        for store in self.stores.online() {
+            tokio::select! {
+                biased;
+                done = self.log_maintenance[usize::from(store.index)].compact_wal() => {
+                    let done = done.map_err(|_| "the node is stopping")?.map_err(|error| error.to_string())?;
+                    before += done.before;
+                    after += done.after;
+                }
+                () = store.shutdown.failed() => return Err(format!("{} has failed", store.path.display())),
+            }
+        }
+        match self.stores.states().into_iter().find(|state| state.store.is_err()) {
+            Some(state) => Err(format!("the directory {} is offline", state.name)),
+            None => {
+                Ok(Compaction { node_id: self.config.node_id, before, after, topics: None, duration: began.elapsed() })
+            }
+        }
     }
 
     /// Sends an empty line from time to time, because this can take longer than the command waits for a silent node.
@@ -116,10 +137,21 @@ impl ControlSocket {
         if !self.metadata.image().allows_compaction() {
             return Ok(done);
         }
-        let (began, mut result) = (Instant::now(), self.cleaner.compact_now());
+        let (began, results) =
+            (Instant::now(), Vec::from_iter(self.cleaner.all().map(|cleaner| cleaner.compact_now())));
+        let mut result = std::pin::pin!(async {
+            let mut sum = TopicsCompacted::default();
+            for (store, result) in self.stores.iter().zip(results) {
+                tokio::select! {
+                    topics = result => sum += topics.ok()?,
+                    () = store.shutdown.failed() => return None,
+                }
+            }
+            Some(sum)
+        });
         loop {
             if let Ok(topics) = timeout(ANSWER_WITHIN / 2, &mut result).await {
-                let topics = Some(topics.map_err(io::Error::other)?);
+                let topics = Some(topics.ok_or(ErrorKind::Interrupted)?);
                 return Ok(Compaction { topics, duration: done.duration + began.elapsed(), ..done });
             }
             timeout(PATIENCE, stream.write_all(b"\n")).await??;

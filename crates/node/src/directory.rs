@@ -1,11 +1,14 @@
 //! Opens the data directory, and gives a new one its identity.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use chronik_controller::control::Contradicted;
 use chronik_controller::metadata;
-use chronik_log::disk::{Disk, OpenMode};
+use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir};
+use chronik_log::disk::{Disk, OpenMode, ScheduledDisk};
 use chronik_log::{
     CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark,
 };
@@ -23,20 +26,14 @@ pub(crate) fn open_directory(
     disk: Arc<dyn Disk>,
     config: &Config,
 ) -> Result<(Identity, Arc<Storage>, Recovered), StartError> {
+    check_data_dir(disk.as_ref(), &config.data_dir)?;
     let found = match Identity::read_any(disk.as_ref(), &config.data_dir)? {
         Some(found) if found.node_id == UNNUMBERED => Some(Identity { node_id: config.node_id, ..found }),
         _ => Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?,
     };
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
     let (storage, recovered) = Storage::open(disk, options, now_ms())?;
-    if let Some(WalLoss { path, position }) = &recovered.wal_loss {
-        error!(
-            file = %path.display(),
-            position,
-            "the disk cannot read the sector at the end of the write-ahead log. If it held the last commit before \
-             the crash, this node has lost those records, and fetches them if another replica has them. Check the disk"
-        );
-    }
+    report_loss(&recovered);
     if let Some(WalMove { from, to, bytes }) = &recovered.moved_wal {
         info!(from = %from.display(), to = %to.display(), bytes, "moved the write-ahead log, because wal_dir has changed");
     }
@@ -78,6 +75,44 @@ pub(crate) fn open_directory(
     Ok((identity, storage, recovered))
 }
 
+/// Opens the directories of `data_dirs` beside the `first`, each with its own scheduler, and logs those that are offline.
+pub(crate) fn open_stores(
+    disk: &Arc<dyn Disk>,
+    config: &Config,
+    identity: &Identity,
+    first: &Arc<Storage>,
+) -> Result<Directories, StartError> {
+    let prepare = |path: &Path| {
+        let disk: Arc<dyn Disk> = Arc::new(ScheduledDisk::new(with_copies(Arc::clone(disk), path)));
+        (disk, StorageOptions { data_directory: path.to_owned(), wal_directory: None, ..storage_options(config) })
+    };
+    let opening = Opening { new_id: Some(&random_id), ..opening(config, identity, &prepare) };
+    let directories = Directories::open(config.absolute_data_dir(), Arc::clone(first), &opening)?;
+    directories.open.iter().for_each(|directory| report_loss(&directory.recovered));
+    for (path, reason) in directories.unavailable() {
+        error!("the directory {path} is offline until the node restarts: {reason}. See docs/operate/disks.md");
+    }
+    Ok(directories)
+}
+
+/// Returns the input for the stores of a stopped node.
+pub(crate) fn opening<'a>(config: &'a Config, identity: &Identity, prepare: &'a Prepare<'a>) -> Opening<'a> {
+    let (owner, timeout) =
+        (metadata::directory_id(&identity.directory_id), Some(Duration::from_millis(config.disk_timeout_ms)));
+    Opening { owner, paths: &config.data_dirs, prepare, new_id: None, timeout, now_ms: now_ms() }
+}
+
+fn report_loss(recovered: &Recovered) {
+    if let Some(WalLoss { path, position }) = &recovered.wal_loss {
+        error!(
+            file = %path.display(),
+            position,
+            "the disk cannot read the sector at the end of the write-ahead log. If it held the last commit before \
+             the crash, this node has lost those records, and fetches them if another replica has them. Check the disk"
+        );
+    }
+}
+
 /// Records that Kafka's variables apply to later starts too.
 fn accept_kafka_variables(disk: &dyn Disk, config: &Config) -> Result<(), IdentityError> {
     let path = config.data_dir.join(KAFKA_VARIABLES_FILE);
@@ -102,10 +137,10 @@ pub(crate) fn check_marks(storage: &Storage, config: &Config, identity: &Identit
 }
 
 /// Returns a disk that keeps a second copy of the files that a start needs.
-pub(crate) fn with_copies(disk: Arc<dyn Disk>, config: &Config) -> Arc<dyn Disk> {
+pub(crate) fn with_copies(disk: Arc<dyn Disk>, directory: &Path) -> Arc<dyn Disk> {
     // A full disk affects all files alike.
     let is_told = AtomicBool::new(false);
-    Arc::new(CopyingDisk::new(disk, &config.data_dir, move |event| match event {
+    Arc::new(CopyingDisk::new(disk, directory, move |event| match event {
         CopyEvent::Used(path) => {
             warn!(file = %path.display(), "the disk cannot read a sector; the node uses the second copy of the file");
         }
@@ -127,18 +162,19 @@ pub(crate) fn drawn_node_id() -> i32 {
 
 pub(crate) fn storage_options(config: &Config) -> StorageOptions {
     let shares = config.memory.shares();
+    let stores = 1 + config.data_dirs.iter().filter(|path| **path != config.absolute_data_dir()).count();
     let defaults = StorageOptions::new(&config.data_dir);
     StorageOptions {
         // Appends must not wait for a checkpoint that is not due yet.
         wal_bytes_max: defaults.wal_bytes_max.max(config.checkpoint_distance_bytes.saturating_mul(2)),
         wal_directory: config.wal_dir.clone(),
-        writer_threads: config.reactor_count().div_ceil(2),
+        writer_threads: config.reactor_count().div_ceil(2 * stores),
         wal_file_bytes: config.wal_file_bytes,
         checkpoint_distance_bytes: config.checkpoint_distance_bytes,
         disk_reserve_bytes: config.disk_reserve_bytes,
-        open_files_max: config.segment_descriptors_max,
+        open_files_max: config.segment_descriptors_max.div_ceil(stores),
         seed: u64::from_le_bytes(*random_id().first_chunk().expect("an id has 16 bytes")),
         ..defaults
     }
-    .with_memory(shares.log_bytes, shares.producer_bytes)
+    .with_memory(shares.log_bytes / stores, shares.producer_bytes / stores)
 }

@@ -26,6 +26,9 @@ pub enum StartError {
     /// The data directory cannot be read, or is damaged.
     #[error("{0}")]
     Storage(#[from] chronik_log::StorageError),
+    /// The directories of `data_dirs` do not fit `data_dir`.
+    #[error("{0}")]
+    Directories(#[from] chronik_log::directories::DirectoryError),
     /// The clean-shutdown marker could not be read or removed.
     #[error("the file that records how the last run ended cannot be read or removed: {0}")]
     Mark(io::Error),

@@ -105,6 +105,6 @@ async fn talk(node: &Node, dealt: &UnboundedSender<AcceptedConnection>, requests
 /// What upkeep does from time to time.
 fn tidy_up(node: &Node) -> Result<(), String> {
     let now_ms = chronik_runtime::clock::now_ms();
-    node.replica.log_maintenance.apply_retention(now_ms).map_err(|error| error.to_string())?;
+    node.replica.log_maintenance[0].apply_retention(now_ms).map_err(|error| error.to_string())?;
     node.runtime.storage.upkeep(now_ms, true).map_err(|error| error.to_string())
 }

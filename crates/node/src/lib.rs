@@ -5,7 +5,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `broker_configs`, `discovery`, `error`, `memory`, `report`, `wiring`
-//! - `control_socket`, `directory`, `metrics`
+//! - `control_socket`, `directory`, `metrics`, `store_watch`
 //! - `observe`, `offline`, `prepare`
 //! - `gateway`, `node`
 //! - `leave`
@@ -30,6 +30,7 @@ mod offline;
 mod prepare;
 mod report;
 mod run;
+mod store_watch;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -38,7 +39,7 @@ mod wiring;
 
 pub use chronik_controller::messages::{Origin, RelayError};
 pub use chronik_controller::metadata::LoadError;
-pub use chronik_controller::recover::{PreparedRecovery, RecoverError};
+pub use chronik_controller::recover::{OtherDirectories, PreparedRecovery, RecoverError};
 pub use chronik_kafka::audit::{AUDIT_TARGET, HttpChange};
 pub use chronik_kafka::authentication::http::{
     CredentialKind, HttpClient, HttpIdentity, HttpLogin, HttpRefusal, is_accepted_kind,

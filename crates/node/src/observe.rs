@@ -159,7 +159,11 @@ impl Observer {
         let Some(node) = self.node() else { return Vec::new() };
         let silence = node.config.follows().then(|| node.replication.leader_silence()).flatten();
         let behind = node.config.cluster.as_ref().and_then(|_| node.metadata.image().catch_up(node.config.node_id));
-        let shortage = chronik_runtime::commit::disk_shortage(&node.reporter.storage, node.config.disk_reserve_bytes);
+        let stores = &node.reporter.stores;
+        let lacks_disk = stores.iter().any(|store| store.is_offline()) || !stores.directories.unavailable().is_empty();
+        let offline =
+            lacks_disk.then(|| reason("DISK_OFFLINE", "a directory of data_dirs is offline: the others work"));
+        let shortage = stores.online().find(|store| store.storage.is_full());
         let full = shortage.map(|_| reason("DISK_FULL", "the disk is too full for records: reads and deletions work"));
         let warning = |silence: Duration| Reason {
             code: "LEADER_UNREACHABLE",
@@ -168,7 +172,7 @@ impl Observer {
                 silence.as_secs()
             ),
         };
-        silence.map(warning).into_iter().chain(behind.map(catching_up)).chain(full).collect()
+        silence.map(warning).into_iter().chain(behind.map(catching_up)).chain(full).chain(offline).collect()
     }
 
     /// Probes every serving thread, and returns the names of those that do not answer within `patience`. Empty if no

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_controller::metadata::{note_possible_loss, read_stored};
+use chronik_log::directories::{Directories, Directory};
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
@@ -26,8 +27,8 @@ pub struct Examined {
     pub damaged: Vec<Damage>,
     /// The errors of the parts that could not be read or repaired.
     pub failures: Vec<String>,
-    /// The damage at which the write-ahead log ends now.
-    pub wal_loss: Option<WalLoss>,
+    /// The damage at which each such write-ahead log ends now.
+    pub wal_losses: Vec<WalLoss>,
     /// The topics with records in the object store, which is not read.
     pub tiered_topics: usize,
 }
@@ -57,16 +58,26 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     // Its error explains a missing directory, so it comes first.
     let (storage, recovered) = open_stopped(disk, config, AcceptedLoss::Nothing)?;
     let file_bytes = file_bytes.map_err(|error| failed(&error))?;
-    // Opening a log completes a swap of segments that a crash has interrupted, which an earlier version could not do.
-    let logs = storage.log_ids().into_iter().filter_map(|id| storage.log(id));
-    let unopened: Vec<_> = logs.filter_map(|log| log.segments(now_ms()).err()).collect();
-    storage.close(now_ms()).map_err(|error| failed(&error))?;
-    storage.remove_spares().map_err(|error| failed(&error))?;
+    let stores = open_stores(config, &identity, &storage, AcceptedLoss::Nothing)?;
+    let (mut before, mut after) = (WalUse { file_bytes, replay_bytes: recovered.bytes }, WalUse::default());
+    for Directory { storage, recovered, .. } in &stores.open[1..] {
+        before += WalUse { replay_bytes: recovered.bytes, ..wal_use(storage) };
+    }
+    let mut unopened = Vec::new();
+    for Directory { storage, .. } in &stores.open {
+        // Opening a log completes a swap of segments that a crash has interrupted, which an earlier version could not do.
+        let logs = storage.log_ids().into_iter().filter_map(|id| storage.log(id));
+        unopened.extend(logs.filter_map(|log| log.segments(now_ms()).err()));
+        storage.close(now_ms()).map_err(|error| failed(&error))?;
+        storage.remove_spares().map_err(|error| failed(&error))?;
+        after += wal_use(storage);
+    }
     if let Some(first) = unopened.first() {
         return Err(CompactError::Failed(format!("{} of the partitions could not be opened: {first}", unopened.len())));
     }
-    let after = wal_use(&storage, data_dir);
-    let before = WalUse { file_bytes, replay_bytes: recovered.bytes };
+    if let Some(failure) = unread(&stores).next() {
+        return Err(CompactError::Failed(failure));
+    }
     Ok(Compaction { node_id: identity.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
@@ -86,20 +97,62 @@ pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, Compa
         }
         opened => opened?,
     };
-    let (damaged, mut failures) = find_damage(&storage, &config.data_dir, discards);
+    let mut stores = open_stores(config, &identity, &storage, AcceptedLoss::Nothing)?;
+    if discards && !stores.offline.is_empty() {
+        drop(stores);
+        chronik_log::torn::mark(storage.disk(), &config.data_dir).map_err(StartError::Mark)?;
+        stores = open_stores(config, &identity, &storage, AcceptedLoss::AllAfterDamage)?;
+    }
+    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards);
+    let mut wal_losses = Vec::from_iter(recovered.wal_loss);
+    for Directory { path, storage, recovered, .. } in &stores.open[1..] {
+        let (found, failed) = find_damage(storage, path, discards);
+        damaged.extend(found);
+        failures.extend(failed.into_iter().chain(storage.close(now_ms()).err().map(|error| error.to_string())));
+        wal_losses.extend(recovered.wal_loss.clone());
+    }
+    failures.extend(unread(&stores));
     let image = read_stored(&storage, &config.data_dir, &identity);
     let tiered_topics = image.as_ref().map_or(0, |image| image.tier().topic_count());
     failures.extend(image.err().map(|error| error.to_string()));
     failures.extend(directory::check_marks(&storage, config, &identity).err().map(|error| error.to_string()));
     failures.extend(storage.close(now_ms()).err().map(|error| error.to_string()));
-    Ok(Examined { damaged, failures, wal_loss: recovered.wal_loss, tiered_topics })
+    Ok(Examined { damaged, failures, wal_losses, tiered_topics })
 }
 
 /// Returns the disk of the data directory, and its identity.
 fn identify(config: &Config) -> Result<(Arc<dyn Disk>, Identity), CompactError> {
-    let disk = directory::with_copies(Arc::new(RealDisk), config);
+    let disk = directory::with_copies(Arc::new(RealDisk), &config.data_dir);
     let found = Identity::read_any(disk.as_ref(), &config.data_dir).map_err(StartError::Identity)?;
     Ok((disk, found.ok_or_else(|| CompactError::NotFound(config.data_dir.clone()))?))
+}
+
+/// Opens the further stores of a node that does not run.
+fn open_stores(
+    config: &Config,
+    identity: &Identity,
+    first: &Arc<Storage>,
+    accepted_loss: AcceptedLoss,
+) -> Result<Directories, StartError> {
+    let prepare = |path: &Path| {
+        let options = StorageOptions {
+            data_directory: path.to_owned(),
+            wal_directory: None,
+            accepted_loss,
+            logs_at_stop_max: usize::MAX,
+            ..directory::storage_options(config)
+        };
+        (directory::with_copies(Arc::new(RealDisk), path), options)
+    };
+    Ok(Directories::open(
+        config.absolute_data_dir(),
+        Arc::clone(first),
+        &directory::opening(config, identity, &prepare),
+    )?)
+}
+
+fn unread(stores: &Directories) -> impl Iterator<Item = String> {
+    stores.unavailable().into_iter().map(|(path, reason)| format!("the directory {path} cannot be read: {reason}"))
 }
 
 /// Opens the storage of a node that does not run.

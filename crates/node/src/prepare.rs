@@ -9,6 +9,7 @@ use chronik_controller::bootstrap::{self, Bootstrapped};
 use chronik_controller::metadata;
 use chronik_kafka::authentication::CredentialFiles;
 use chronik_kafka::listeners::ClientListeners;
+use chronik_log::directories::Directories;
 use chronik_log::disk::{Disk, ScheduledDisk};
 use chronik_log::{Identity, Recovered, Storage};
 use chronik_replica::replication::{ListenError, Replication};
@@ -18,7 +19,7 @@ use chronik_security::nodes::Transport;
 use chronik_state::discovery::UNNUMBERED;
 use tracing::info;
 
-use crate::directory::{drawn_node_id, open_directory, with_copies};
+use crate::directory::{drawn_node_id, open_directory, open_stores, with_copies};
 use crate::discovery;
 use crate::error::{ListenerKind, StartError};
 
@@ -28,6 +29,7 @@ pub(crate) type Listeners = Vec<(usize, TcpListener)>;
 /// A node with its ports and its log, which does not know yet of which cluster it is.
 pub(crate) struct Prepared {
     pub(crate) storage: Arc<Storage>,
+    pub(crate) directories: Directories,
     pub(crate) recovered: Recovered,
     pub(crate) config: Config,
     pub(crate) settings: Settings,
@@ -43,8 +45,8 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    pub(crate) fn open(disk: Arc<dyn Disk>, config: Config) -> Result<Self, StartError> {
-        let (disk, mut config) = (with_copies(disk, &config), config);
+    pub(crate) fn open(disks: Arc<dyn Disk>, config: Config) -> Result<Self, StartError> {
+        let (disk, mut config) = (with_copies(Arc::clone(&disks), &config.data_dir), config);
         let settings = Settings::parse(&config.kafka).map_err(StartError::Settings)?;
         // Ports first: one that is taken must not leave a half-made data directory behind.
         let bind = |address: SocketAddr, listener| {
@@ -78,6 +80,7 @@ impl Prepared {
         }
         let (identity, storage, recovered) = open_directory(Arc::new(ScheduledDisk::new(disk)), &config)?;
         Ok(Prepared {
+            directories: open_stores(&disks, &config, &identity, &storage)?,
             storage,
             recovered,
             config,

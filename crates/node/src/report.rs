@@ -10,14 +10,14 @@ use chronik_controller::control::members::report;
 use chronik_controller::metadata::Metadata;
 use chronik_controller::versions::Versions;
 use chronik_link::Links;
-use chronik_log::Storage;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::replication::Replication;
 use chronik_replica::tier::TierManager;
 use chronik_runtime::config::{Config, HostPort};
 use chronik_runtime::metrics::Metrics;
+use chronik_runtime::stores::Stores;
 use chronik_schema_store::SchemaStore;
-use chronik_state::health::{Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts, RaftRole, Stage};
+use chronik_state::health::{DirectoryFault, Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts, RaftRole, Stage};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::{BrokerRecord, NO_LEADER};
@@ -27,7 +27,7 @@ use chronik_wire::members;
 /// The parts that a node's view of its cluster is read from.
 pub(crate) struct ClusterReporter {
     pub(crate) config: Arc<Config>,
-    pub(crate) storage: Arc<Storage>,
+    pub(crate) stores: Arc<Stores>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) cluster_id: String,
     pub(crate) directory_id: [u8; 16],
@@ -90,7 +90,7 @@ pub struct NodeReport {
 pub struct OwnReport {
     /// The time since it opened its log.
     pub uptime_ms: u64,
-    /// The total and free bytes of the data directory's file system, if that reports them.
+    /// The total and free bytes of the file systems for its replicas, if they report them.
     pub disk: Option<(u64, u64)>,
 }
 
@@ -172,7 +172,10 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
         }
     }
     // Of other nodes' disks this one knows nothing.
-    for segment in reporter.storage.damaged_segments() {
+    for (path, fault) in directory_faults(reporter) {
+        examination.directory(reporter.config.node_id, &path, &fault);
+    }
+    for segment in reporter.stores.damaged_segments() {
         if let Some(topic) = image.topics().find(|topic| topic.id == segment.log.topic) {
             examination.damaged(&topic.name, segment.log.partition, reporter.config.node_id);
         }
@@ -194,6 +197,20 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     let mut health = examination.finish();
     health.note_unlinked_sites(reporter.config.unlinked_sites.iter().cloned().collect());
     health
+}
+
+/// Returns the offline and full directories of this node, if it has several.
+fn directory_faults(reporter: &ClusterReporter) -> Vec<(String, DirectoryFault)> {
+    let leads = |id: &_| reporter.partitions.partition(*id).is_some_and(|partition| partition.epoch_as_leader().is_some());
+    let states = if reporter.stores.directories.has_ledger() { reporter.stores.states() } else { Vec::new() };
+    let faults = states.into_iter().filter_map(|state| match state.store {
+        Err(reason) => Some((state.name, DirectoryFault::Offline { reason })),
+        Ok(store) => store.storage.is_full().then(|| {
+            let leaders = store.storage.log_ids().into_iter().filter(leads).count();
+            (state.name, DirectoryFault::Full { free_bytes: state.space.map_or(0, |space| space.usable_bytes), leaders })
+        }),
+    });
+    faults.collect()
 }
 
 /// A node knows only its own connections.
@@ -230,7 +247,7 @@ fn nodes(reporter: &ClusterReporter, image: &Image) -> Vec<NodeFacts> {
         let mut facts = NodeFacts { silent_ms: heard_ms(broker.id), ..NodeFacts::new(broker.id, state(broker)) };
         (facts.stage, facts.raft_role) = (Stage::of(broker.transition), raft_role(reporter, broker));
         if broker.id == reporter.config.node_id {
-            (facts.runs, facts.shortage) = (Some(true), chronik_runtime::commit::disk_shortage(&reporter.storage, reporter.config.disk_reserve_bytes));
+            (facts.runs, facts.shortage) = (Some(true), reporter.stores.shortage(reporter.config.disk_reserve_bytes));
             facts.state = if facts.state == NodeState::Down { NodeState::Fenced } else { facts.state };
         } else if let Some(cluster) = &reporter.cluster {
             facts.shortage = cluster.shortage(broker.id);
@@ -325,14 +342,14 @@ pub(crate) fn report(reporter: &ClusterReporter) -> ClusterReport {
 }
 
 fn not_examined(image: &Image) -> Vec<&'static str> {
-    let others = "damaged records, connections, tiering, links and schema registries of other nodes";
+    let others = "damaged records, offline disks, connections, tiering, links and schema registries of other nodes";
     (image.brokers().count() > 1).then_some(others).into_iter().collect()
 }
 
 fn own(reporter: &ClusterReporter) -> OwnReport {
     OwnReport {
         uptime_ms: whole_ms(reporter.metrics.began.elapsed()),
-        disk: reporter.storage.disk_space().ok().map(|space| (space.total_bytes, space.usable_bytes)),
+        disk: reporter.stores.spaces().map(|space| (space.total_bytes, space.usable_bytes)).reduce(|sum, next| (sum.0 + next.0, sum.1 + next.1)),
     }
 }
 

@@ -19,6 +19,7 @@ use crate::error::{RunError, StartError};
 use crate::node::{Node, Ready};
 use crate::observe::{Observer, Phase};
 use crate::prepare::Prepared;
+use crate::store_watch::StoreWatch;
 
 /// Runs a node until SIGTERM, SIGINT or a failure. `on_ready` is called once, when clients can connect; `observer` sees the node from
 /// the first moment on. `sources` has the client settings of each link in `config`.
@@ -66,6 +67,8 @@ fn run_node(
     if let Some(levels) = observer.log_levels() {
         node.serve_log_levels(levels);
     }
+    // First, because a reactor never commits for these stores itself.
+    let stores = node.spawn_stores(&runtime).map_err(StartError::System)?;
     let (mut threads, dealt) = node.spawn_reactors().map_err(StartError::System)?;
     let writers = node.runtime.commit.spawn_writers().map_err(StartError::System)?;
     threads.extend(node.spawn_background_threads().map_err(StartError::System)?);
@@ -128,7 +131,7 @@ fn run_node(
     });
     let threads_failed = runtime.block_on(async {
         tokio::select! {
-            failed = close(&node, threads, writers) => failed,
+            failed = close(&node, threads, writers, stores) => failed,
             _ = terminate.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
             _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
         }
@@ -151,25 +154,29 @@ async fn close(
     node: &Arc<Node>,
     threads: Vec<JoinHandle<()>>,
     committers: Vec<JoinHandle<()>>,
+    stores: StoreWatch,
 ) -> Result<bool, RunError> {
     let node = Arc::clone(node);
     let (tell, told) = oneshot::channel();
     // A thread of its own, so that signals are heard meanwhile.
     let closer = std::thread::Builder::new().name("stop".to_owned()).spawn(move || {
-        let failed = threads.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0;
-        node.search.join();
+        let failed = stores.join(threads);
+        if !failed {
+            node.search.join();
+        }
         // Only now: reactors end when nobody waits for a commit any more.
         node.runtime.commit.stop_writers();
         let failed = committers.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0 || failed;
         if !failed && !node.runtime.shutdown.has_failed() {
             node.controller.metadata.snapshot_if_due(&node.runtime.metrics.snapshots);
             // Nobody appends any more: what is left goes to segments, so that the next start replays nothing.
+            let are_stores_whole = stores.close();
             let closed = node.runtime.storage.close(now_ms());
             if let Err(error @ (UpkeepError::Full | UpkeepError::NoDescriptor)) = &closed {
                 warn!("{error}: the next start replays the rest of the write-ahead log");
             } else if let Err(error) = closed {
                 node.runtime.shutdown.fail(&error);
-            } else if let Err(error) = node.controller.mark_clean_shutdown(&node.runtime) {
+            } else if are_stores_whole && let Err(error) = node.controller.mark_clean_shutdown(&node.runtime) {
                 warn!("the next start will treat this shutdown as a crash: {error}");
             }
         }

@@ -1,18 +1,23 @@
 //! Opens, configures and removes this node's replicas as the metadata says, and gives each its role.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_controller::metadata::LoadError;
-use chronik_log::Storage;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
+use chronik_runtime::stores::{StoreIndex, Stores};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LeaderEpoch, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::configs::{ConfigMap, TopicSettings};
+use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, NO_LEADER, Record};
 use chronik_state::metadata::{self as state, Image, Topic, topic_name};
 use chronik_state::partition::leader::AgreedPartition;
+use chronik_state::stores::{OnlineStore, Step};
 use chronik_state::tier::TierRecord;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tracing::{error, info};
 
 use crate::partition::append::log_config;
@@ -21,6 +26,7 @@ use crate::partition::{Assignment, Partition};
 use crate::replication::Replication;
 use crate::tier_cache::{TierCache, Tiered};
 
+mod stores;
 #[cfg(test)]
 mod tests;
 
@@ -28,11 +34,14 @@ mod tests;
 pub struct ReplicaManager {
     config: Arc<Config>,
     live: Arc<LiveConfig>,
-    storage: Arc<Storage>,
+    stores: Arc<Stores>,
     partitions: Arc<PartitionRegistry>,
     replication: Arc<Replication>,
     /// `None` on a node without an object store.
     tier_cache: Option<Arc<TierCache>>,
+    /// The requests for replicas that are assigned to this node and closed.
+    changes: Mutex<BTreeMap<LogId, ReplicaChange>>,
+    has_changes: Notify,
 }
 
 /// Is called after a replica of an internal topic has got its role, and after any replica was retired. Coordinators load and
@@ -44,12 +53,21 @@ impl ReplicaManager {
     pub fn new(
         config: Arc<Config>,
         live: Arc<LiveConfig>,
-        storage: Arc<Storage>,
+        stores: Arc<Stores>,
         partitions: Arc<PartitionRegistry>,
         replication: Arc<Replication>,
         tier_cache: Option<Arc<TierCache>>,
     ) -> Self {
-        ReplicaManager { config, live, storage, partitions, replication, tier_cache }
+        ReplicaManager {
+            config,
+            live,
+            stores,
+            partitions,
+            replication,
+            tier_cache,
+            changes: Mutex::default(),
+            has_changes: Notify::new(),
+        }
     }
 
     /// Gives replication the brokers and the throttle of `image`. It precedes [`ReplicaManager::load`].
@@ -71,7 +89,7 @@ impl ReplicaManager {
             .filter(|id| !is_held(id))
             .for_each(|id| self.remove_partition(id.topic, id.partition, on_role));
         // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
-        self.storage.retain(|id| id == LogId::METADATA || is_held(&id))?;
+        let online = self.load_stores(image, is_held)?;
         for topic in image.topics() {
             let settings = Arc::new(self.topic_settings(image, &topic.configs));
             for (index, partition) in topic.partitions.iter() {
@@ -82,7 +100,7 @@ impl ReplicaManager {
                         .partition(id)
                         .into_iter()
                         .for_each(|held| self.reconfigure(image, &held, &settings));
-                    self.assign(image, id, partition, &settings)?;
+                    self.update(image, id, partition, &settings, &online)?;
                     if topic_name::is_internal(&topic.name) {
                         on_role(id);
                     }
@@ -101,8 +119,9 @@ impl ReplicaManager {
         on_role: RoleListener<'_>,
     ) -> Result<(), LoadError> {
         let mut settings = LastSettings::default();
+        let online = self.place(image, records)?;
         for record in records {
-            self.replica_changed(image, record, &mut settings, on_role)?;
+            self.replica_changed(image, record, &mut settings, &online, on_role)?;
             turns.step().await;
         }
         Ok(())
@@ -118,6 +137,7 @@ impl ReplicaManager {
         image: &Image,
         record: &Record,
         last: &mut LastSettings,
+        online: &[OnlineStore],
         on_role: RoleListener<'_>,
     ) -> Result<(), LoadError> {
         let (topic_id, index) = match record {
@@ -153,12 +173,14 @@ impl ReplicaManager {
         if partition.replicas.contains(&self.config.node_id) {
             let settings = last.of(topic, || self.topic_settings(image, &topic.configs));
             let id = LogId { topic: topic_id, partition: index };
-            self.assign(image, id, partition, settings)?;
+            self.update(image, id, partition, settings, online)?;
             if topic_name::is_internal(&topic.name) {
                 on_role(id);
             }
-        } else if self.partitions.partition(LogId { topic: topic_id, partition: index }).is_some() {
-            info!(topic = %topic.name, partition = index, "replica removed from this node: the partition was reassigned");
+        } else {
+            if self.partitions.partition(LogId { topic: topic_id, partition: index }).is_some() {
+                info!(topic = %topic.name, partition = index, "replica removed from this node: the partition was reassigned");
+            }
             self.remove_partition(topic_id, index, on_role);
         }
         Ok(())
@@ -181,25 +203,67 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes the role that the metadata says, or goes on in it by what is agreed now.
-    fn assign(
+    /// Opens or closes a replica as its store and the metadata demand, and gives an open one its role.
+    fn update(
         &self,
         image: &Image,
         id: LogId,
         partition: &state::Partition,
         settings: &Arc<TopicSettings>,
+        online: &[OnlineStore],
     ) -> Result<(), LoadError> {
-        let held = match self.partitions.partition(id) {
-            Some(held) => held,
-            None => {
-                let log = self.storage.create(id, log_config(settings))?;
-                let held = Partition::open(id, chronik_runtime::stores::FIRST_STORE, log, Arc::clone(settings));
-                self.partitions.insert(Arc::clone(&held));
-                held
+        match self.stores.directories.step(id, partition, self.config.node_id, online) {
+            Step::Open(store) => {
+                self.changes.lock().remove(&id);
+                if let Some(held) = self.open(id, store, settings)? {
+                    self.assign(image, &held, partition, settings);
+                }
+                Ok(())
             }
-        };
+            Step::Closed(change) => {
+                self.close(id);
+                self.request(image, id, change)
+            }
+        }
+    }
+
+    /// Returns `None` if the store has just failed, which [`ReplicaManager::load`] follows up.
+    fn open(
+        &self,
+        id: LogId,
+        index: StoreIndex,
+        settings: &Arc<TopicSettings>,
+    ) -> Result<Option<Arc<Partition>>, LoadError> {
+        if let Some(held) = self.partitions.partition(id) {
+            return Ok(Some(held));
+        }
+        let store = self.stores.at(index);
+        let log = stores::survive(store, store.storage.create(id, log_config(settings)))?;
+        let held = log.map(|log| Partition::open(id, index, log, Arc::clone(settings)));
+        Ok(held.inspect(|held| self.partitions.insert(Arc::clone(held))))
+    }
+
+    /// Ends the role of a replica, and keeps its log. Returns whether it was open.
+    fn close(&self, id: LogId) -> bool {
+        let Some(partition) = self.partitions.remove(id) else { return false };
+        self.replication.remove(id);
+        if !self.stores.at(partition.store).is_offline() || !partition.is_stuck() {
+            partition.retire();
+        }
+        true
+    }
+
+    /// Takes the role that the metadata says, or goes on in it by what is agreed now.
+    fn assign(
+        &self,
+        image: &Image,
+        held: &Arc<Partition>,
+        partition: &state::Partition,
+        settings: &Arc<TopicSettings>,
+    ) {
+        let id = held.id;
         if partition.replicas.len() > 1 {
-            self.replication.add(&held);
+            self.replication.add(held);
         }
         let broker_id = self.config.node_id;
         // What it led itself before it began to follow: nobody leads it until the new leader is heard of.
@@ -227,7 +291,6 @@ impl ReplicaManager {
             // How long a follower may lag is known only now.
             held.configure(Arc::clone(settings));
         }
-        Ok(())
     }
 
     /// What a broker's configs say holds for every topic that does not say otherwise.
@@ -255,14 +318,16 @@ impl ReplicaManager {
 
     /// A mirror that opens gets its new leader epoch first: a producer's record in the old one would count as copied.
     fn reconfigure(&self, image: &Image, held: &Arc<Partition>, settings: &Arc<TopicSettings>) {
+        if self.stores.at(held.store).is_offline() {
+            return;
+        }
         let opens = held.settings().mirror_link.is_some() && settings.mirror_link.is_none();
         let agreed = image.partition(held.id.topic, held.id.partition);
         if let Some(agreed) = agreed.filter(|_| opens) {
-            // Only the creation of a replica fails.
-            if !agreed.replicas.contains(&self.config.node_id) || self.assign(image, held.id, agreed, settings).is_err()
-            {
+            if !agreed.replicas.contains(&self.config.node_id) {
                 return;
             }
+            self.assign(image, held, agreed, settings);
         }
         held.configure(Arc::clone(settings));
     }
@@ -277,12 +342,16 @@ impl ReplicaManager {
 
     /// This node holds no replica of the partition any more.
     fn remove_partition(&self, topic: TopicId, partition: PartitionIndex, on_role: RoleListener<'_>) {
-        let Some(partition) = self.partitions.remove(LogId { topic, partition }) else { return };
-        self.replication.remove(partition.id);
-        partition.retire();
-        on_role(partition.id);
-        if let Err(error) = self.storage.delete(partition.id) {
-            error!(partition = %partition.id, "the files of a removed replica could not be deleted: {error}");
+        let id = LogId { topic, partition };
+        if self.close(id) {
+            on_role(id);
+        }
+        self.changes.lock().remove(&id);
+        self.stores.directories.forget(id);
+        for store in self.stores.online().filter(|store| store.storage.log(id).is_some()) {
+            if let Err(error) = store.storage.delete(id) {
+                error!(partition = %id, "the files of a removed replica could not be deleted: {error}");
+            }
         }
     }
 

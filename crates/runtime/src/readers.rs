@@ -53,6 +53,11 @@ pub async fn on_reader_thread<T: Send + 'static>(class: IoClass, read: impl FnOn
     .await
 }
 
+/// Stops counting this thread's present reads. Those of a disk that hangs would keep their places for ever.
+pub(crate) fn renew_limits() {
+    LIMITS.take().into_iter().for_each(|(_, limit)| limit.close());
+}
+
 fn limit(class: IoClass) -> Arc<Semaphore> {
     LIMITS.with_borrow_mut(|limits| {
         let index = limits.iter().position(|(known, _)| *known == class).unwrap_or_else(|| {

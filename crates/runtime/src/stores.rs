@@ -3,9 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use chronik_log::Storage;
+use chronik_log::directories::{Directories, Directory};
+use chronik_log::disk::DiskSpace;
+use chronik_log::{DamagedSegment, Storage};
+use chronik_state::health::Shortage;
 
-use crate::commit::GroupCommit;
+use crate::commit::{GroupCommit, disk_shortage};
 use crate::maintenance::MaintenanceWaker;
 use crate::shutdown::Shutdown;
 
@@ -27,17 +30,30 @@ pub struct Store {
 }
 
 /// The stores that the start of the node has opened.
-pub struct Stores(Vec<Arc<Store>>);
+pub struct Stores {
+    /// Their labels and the ledger. Its field `open` has the stores by index.
+    pub directories: Directories,
+    stores: Vec<Arc<Store>>,
+}
+
+/// One directory, as operators see it.
+pub struct DirectoryState<'a> {
+    pub name: String,
+    /// The reason, if it is offline.
+    pub store: Result<&'a Store, String>,
+    pub space: Option<DiskSpace>,
+}
 
 impl Stores {
-    /// Creates the first store from its group commit, and one for each of the `others`.
-    pub fn new(data_dir: PathBuf, first: &Arc<GroupCommit>, others: Vec<(PathBuf, Arc<Storage>)>) -> Arc<Self> {
-        let others = others.into_iter().map(|(path, storage)| {
+    /// Creates a store for each open directory. `first` is the group commit of `data_dir`.
+    pub fn new(directories: Directories, first: &Arc<GroupCommit>) -> Arc<Self> {
+        let others = directories.open[1..].iter().map(|Directory { path, storage, .. }| {
             let maintenance = Arc::<MaintenanceWaker>::default();
             let shutdown = first.shutdown.for_store(path.clone(), Arc::clone(&maintenance));
-            (path, GroupCommit::new(storage, shutdown, Arc::clone(&first.metrics), maintenance))
+            GroupCommit::new(Arc::clone(storage), shutdown, Arc::clone(&first.metrics), maintenance)
         });
-        let all = [(data_dir, Arc::clone(first))].into_iter().chain(others);
+        let paths = directories.open.iter().map(|directory| directory.path.clone());
+        let all = paths.zip([Arc::clone(first)].into_iter().chain(others));
         let stores = all.zip(FIRST_STORE..).map(|((path, commit), index)| Store {
             index,
             path,
@@ -46,7 +62,39 @@ impl Stores {
             shutdown: Arc::clone(&commit.shutdown),
             commit,
         });
-        Arc::new(Stores(stores.map(Arc::new).collect()))
+        let stores = stores.map(Arc::new).collect();
+        Arc::new(Stores { directories, stores })
+    }
+
+    /// Describes all directories, the offline ones too. It calls no disk but that of `data_dir`.
+    pub fn states(&self) -> Vec<DirectoryState<'_>> {
+        let opened = self.iter().zip(&self.directories.open).map(|(store, directory)| {
+            let failure = store.shutdown.failure().filter(|_| store.is_offline());
+            let space = directory.space().filter(|_| failure.is_none());
+            let store = failure.map_or(Ok(&**store), |why| Err(why.lines().next().unwrap_or_default().to_owned()));
+            DirectoryState { name: directory.path.display().to_string(), store, space }
+        });
+        let unavailable = self.directories.unavailable().into_iter();
+        opened
+            .chain(unavailable.map(|(name, reason)| DirectoryState { name, store: Err(reason), space: None }))
+            .collect()
+    }
+
+    /// Returns the space of each online store that takes replicas.
+    pub fn spaces(&self) -> impl Iterator<Item = DiskSpace> {
+        let taking = self.online().filter(|store| self.directories.takes_replicas(store.index));
+        taking.filter_map(|store| self.directories.open[usize::from(store.index)].space())
+    }
+
+    /// Returns the free space of `data_dir` if no store takes records.
+    pub fn shortage(&self, reserve_bytes: u64) -> Option<Shortage> {
+        let are_full = self.online().all(|store| store.storage.is_full());
+        disk_shortage(&self.first().storage, reserve_bytes).filter(|_| are_full)
+    }
+
+    /// Returns the damaged segments of all online stores, those of one log together.
+    pub fn damaged_segments(&self) -> Vec<DamagedSegment> {
+        self.online().flat_map(|store| store.storage.damaged_segments()).collect()
     }
 
     /// Returns the store in `data_dir`.
@@ -56,18 +104,18 @@ impl Stores {
 
     /// Returns all stores but the first.
     pub fn others(&self) -> &[Arc<Store>] {
-        &self.0[1..]
+        &self.stores[1..]
     }
 
     /// Returns the store of a partition or a position.
     #[inline]
     pub fn at(&self, index: StoreIndex) -> &Arc<Store> {
-        &self.0[usize::from(index)]
+        &self.stores[usize::from(index)]
     }
 
     /// Returns all stores by index, also those that have failed.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Store>> {
-        self.0.iter()
+        self.stores.iter()
     }
 
     /// Returns the stores whose disks may be used.

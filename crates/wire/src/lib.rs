@@ -7,7 +7,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `activity`, `api`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `reader`, `tier_status`, `writer`
+//! - `activity`, `api`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `offline_reason`, `reader`, `tier_status`, `writer`
 //! - `decode`, `leader_silence`, `links`, `offline_coordinators`, `stored_users`, `transaction_age`
 //! - `assignment`, `frame`
 //! - `api_versions`, `consumer_protocol`, `produce`, `throttle`
@@ -30,6 +30,7 @@ pub mod links;
 pub mod members;
 pub mod messages;
 mod offline_coordinators;
+pub mod offline_reason;
 pub mod produce;
 mod reader;
 pub mod stored_users;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chronik_client::messages::ElectLeadersRequest;
 use chronik_client::messages::elect_leaders_request::TopicPartitions;
-use chronik_client::{Cluster, ErrorCode, Partition, To, Versions, message};
+use chronik_client::{Cluster, ErrorCode, Partition, To, Topics, Versions, message};
 use chronik_config::{Code, Problem};
 use clap::{ArgGroup, Args};
 use serde_json::json;
@@ -74,6 +74,11 @@ async fn elect(arguments: &ElectArguments, cluster: &Cluster) -> Result<Exit, Fa
         return Ok(evidence);
     }
     before.retain(|_, partition| arguments.is_needed(partition));
+    let emptied = if arguments.unclean { without_disks(cluster, &before).await? } else { Vec::new() };
+    if !emptied.is_empty() {
+        let named = partitions::named(emptied.iter().copied());
+        print::remark(&format!("warning: all replicas of {named} are offline: an election gives up all their records"));
+    }
     let (mut refused, mut after) = (BTreeMap::new(), Partitions::new());
     if before.is_empty() {
         let leader = if arguments.unclean { "a leader" } else { "its preferred leader" };
@@ -92,6 +97,7 @@ async fn elect(arguments: &ElectArguments, cluster: &Cluster) -> Result<Exit, Fa
         let result = match (refused.remove(id), now) {
             (Some(failure), _) => Err(failure),
             (None, Some(_)) => Ok("elected"),
+            (None, None) if arguments.dry_run && emptied.contains(&id) => Ok("would start empty"),
             (None, None) if arguments.dry_run => foresee(arguments, id, partition).map(|()| "would be elected"),
             (None, None) => Err(not_finished(id)),
         };
@@ -106,6 +112,16 @@ async fn elect(arguments: &ElectArguments, cluster: &Cluster) -> Result<Exit, Fa
         ("AFTER", "after"),
     ];
     Ok(listing::finish(&columns, rows.collect(), arguments.output.output))
+}
+
+/// Returns the partitions whose replicas are all offline, one of them on a node that runs.
+async fn without_disks<'a>(cluster: &Cluster, partitions: &'a Partitions) -> Result<Vec<&'a PartitionId>, Failure> {
+    let metadata = cluster.metadata(Topics::None).await?;
+    let has_no_disk = |partition: &Partition| {
+        partition.offline.len() == partition.replicas.len()
+            && partition.offline.iter().any(|id| metadata.brokers.contains_key(id))
+    };
+    Ok(partitions.iter().filter(|(_, partition)| has_no_disk(partition)).map(|(id, _)| id).collect())
 }
 
 /// Returns the partitions whose election was refused.

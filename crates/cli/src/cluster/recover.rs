@@ -5,7 +5,7 @@ mod report;
 use std::path::PathBuf;
 
 use chronik_config::{Code, Problem};
-use chronik_node::{PreparedRecovery, RecoverError};
+use chronik_node::{OtherDirectories, PreparedRecovery, RecoverError};
 use clap::Args;
 
 use crate::arguments::{Output, OutputArgument};
@@ -26,6 +26,12 @@ pub(crate) struct RecoverArguments {
     /// The wal_dir of such a node, if it is at another path than when the node last ran. Repeat it, in any order
     #[arg(long, value_name = "DIR")]
     wal_dir: Vec<PathBuf>,
+    /// A further directory from the data_dirs of such a node. If one has moved since its node ran, give those of all nodes
+    #[arg(long, value_name = "DIR")]
+    store_dir: Vec<PathBuf>,
+    /// Go on without the directories of data_dirs that cannot be read
+    #[arg(long)]
+    without_lost_disks: bool,
     /// Show the surviving copies of each partition, and stop
     #[arg(long)]
     dry_run: bool,
@@ -45,7 +51,12 @@ pub(crate) fn run(arguments: &RecoverArguments) -> Exit {
 fn recover(arguments: &RecoverArguments) -> Result<(), Failure> {
     check_owners(&arguments.data_dir)?;
     let unreadable = |error| explain(error, "repair this directory, or leave it out and give up its records");
-    let recovery = PreparedRecovery::open(&arguments.data_dir, &arguments.wal_dir).map_err(unreadable)?;
+    let others = OtherDirectories {
+        wal: &arguments.wal_dir,
+        stores: &arguments.store_dir,
+        may_miss_stores: arguments.without_lost_disks,
+    };
+    let recovery = PreparedRecovery::open(&arguments.data_dir, others).map_err(unreadable)?;
     let (output, writes) = (arguments.output.output, !arguments.dry_run);
     let asks = writes && !arguments.accept_data_loss;
     if output == Output::Table {

@@ -1,7 +1,9 @@
 //! Names the data directory, the `wal_dir` and a directory store of a starting node if they are open to all users.
 
 use std::path::Path;
+use std::sync::mpsc;
 use std::thread;
+use std::time::Duration;
 
 use chronik_node::Config;
 use chronik_tier::Location;
@@ -12,6 +14,15 @@ use crate::file_modes;
 pub(super) fn check(config: &Config) {
     check_one(&config.data_dir);
     config.wal_dir.iter().for_each(|directory| check_one(directory));
+    for directory in config.data_dirs.iter().filter(|path| **path != config.absolute_data_dir()).cloned() {
+        // The node starts without a disk that hangs.
+        let (sender, checked) = mpsc::channel::<()>();
+        let _ = thread::Builder::new().name("permissions".to_owned()).spawn(move || {
+            check_one(&directory);
+            drop(sender);
+        });
+        let _ = checked.recv_timeout(Duration::from_secs(1));
+    }
     if let Some(Location::Directory(store)) = config.tier.store.as_ref().map(|store| store.location.clone()) {
         // A network file system that hangs must not hold up the start.
         let _ = thread::Builder::new().name("permissions".to_owned()).spawn(move || check_one(&store));

@@ -9,10 +9,11 @@ use chronik_units::suggest::{closest, distance};
 use super::names;
 use super::quorum::Role;
 use super::translation::{Property, Translation};
+use crate::layer::given;
 use crate::problem::{Code, Problem, Severity};
 use crate::schema::{self, Key, acl};
 use crate::settings::Origin;
-use crate::{foreign, identity, kafka_directory};
+use crate::{data_dirs, foreign, identity, kafka_directory};
 
 /// Properties whose key has another name, and the same unit.
 const RENAMED: [(&str, &Key); 8] = [
@@ -93,18 +94,30 @@ fn data_directory(translation: &mut Translation<'_>) {
     let has_node = |directory: &str| matches!(identity::read(Path::new(directory)), Ok(Some(_)));
     let directories: Vec<&str> = list.items().collect();
     let default = schema::DATA_DIR.default.unwrap_or_default();
-    if translation.is_own(&schema::DATA_DIR) {
+    let first = data_dirs::with_metadata(&directories).unwrap_or_default();
+    // The image sets `data_dir` to the first of the list. The others may lack a volume, and earlier releases ignored them.
+    let own = given(translation.own, &schema::DATA_DIR).pop().map(ToString::to_string);
+    let are_mounted =
+        || Path::new(first).join("ledger.1").exists() || directories.iter().all(|it| Path::new(it).is_dir());
+    if translation.is_own(&schema::DATA_DIRS) {
+        translation.ignore(&list, "the node's own `data_dirs` applies");
+    } else if directories.len() > 1 && own.is_some_and(|own| directories.contains(&own.as_str())) && are_mounted() {
+        translation.set(&schema::DATA_DIRS, &list);
+    } else if translation.is_own(&schema::DATA_DIR) {
         translation.ignore(&list, "the node's own `data_dir` applies");
         let of_kafka = directories.iter().filter_map(|directory| kafka_directory::check(Path::new(directory)));
         translation.layer.problems.extend(of_kafka.map(|problem| Problem { severity: Severity::Warning, ..problem }));
-    } else if directories.len() != 1 {
-        translation.refuse(&list, "a node has one data directory", "list one directory, or give --data-dir");
-    } else if matches!(list.origin, Origin::Variable(_)) && has_node(default) && !has_node(directories[0]) {
+    } else if directories.is_empty() {
+        translation.refuse(&list, "it names no directory", "list a directory, or give --data-dir");
+    } else if matches!(list.origin, Origin::Variable(_)) && has_node(default) && !has_node(first) {
         // Earlier releases did not read the variable. The node must not come back empty.
         let what = format!("the node keeps its data in {default}, where it has run before");
         translation.warn(&list, &what, "remove the variable, or choose the directory with --data-dir");
     } else {
-        translation.set(&schema::DATA_DIR, &list.with(directories[0]));
+        translation.set(&schema::DATA_DIR, &list.with(first));
+        if directories.len() > 1 {
+            translation.set(&schema::DATA_DIRS, &list);
+        }
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) fn earlier_directory(own: &[Layer], properties: &Properties) -> Optio
         return Some(PathBuf::from(directory.to_string())).filter(is_earlier);
     }
     let of_kafka = properties.get("log.dirs").or(properties.get("log.dir"));
-    if of_kafka.is_some_and(|directory| is_marked(Path::new(&directory.value))) {
+    if of_kafka.is_some_and(|list| list.items().any(|directory| is_marked(Path::new(directory)))) {
         return None;
     }
     let default = PathBuf::from(schema::DATA_DIR.default.unwrap_or_default());

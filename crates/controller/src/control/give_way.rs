@@ -8,7 +8,7 @@ use chronik_state::metadata::hearing::Hearing;
 use tracing::{debug, warn};
 
 use crate::control::Control;
-use crate::messages::{ConnectedPeers, HearingReport, HeartbeatRequest};
+use crate::messages::{ConnectedPeers, HearingReport, HeartbeatRequest, StoredReplica};
 
 /// How often all partitions are examined while a node reports a fault.
 const REPLACE_EVERY: Duration = Duration::from_secs(1);
@@ -36,6 +36,8 @@ pub(super) fn note_reports(control: &Control, heartbeat: &HeartbeatRequest) {
     }
     let mut sessions = control.cluster.sessions.lock();
     sessions.survey.conditions.note(heartbeat.node_id, hearing, heartbeat.shortage.is_some());
+    let full_replicas = heartbeat.full_replicas.iter().filter_map(StoredReplica::log).collect();
+    sessions.survey.conditions.note_full_replicas(heartbeat.node_id, full_replicas);
     sessions.connectivity.note(heartbeat.node_id, heartbeat.connected.clone().map(|peers| peers.node_ids));
 }
 

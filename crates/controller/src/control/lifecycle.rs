@@ -5,9 +5,10 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use chronik_log::{Lsn, Storage, mark};
+use chronik_log::{Lsn, mark};
 use chronik_runtime::config::SyncPolicy;
 use chronik_runtime::metrics::Rpc;
+use chronik_runtime::stores::Stores;
 use chronik_state::health::Shortage;
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::ProducerIdBlock;
@@ -31,6 +32,8 @@ use crate::waiting::Waiting;
 const HANDOVER: Duration = Duration::from_millis(500);
 /// Between attempts while nobody leads, or the leader does not answer.
 const PAUSE: Duration = Duration::from_millis(50);
+/// So many replicas on full disks take about 1 MiB of a heartbeat.
+const FULL_REPLICAS_MAX: usize = 40_000;
 /// How soon after news of the metadata a heartbeat tells of it: what is applied at once is told together.
 const NEWS_AFTER: Duration = Duration::from_millis(5);
 
@@ -98,19 +101,21 @@ pub(super) async fn live(control: Rc<Control>) {
 struct Synced {
     /// All is on its disk that it had confirmed when it was asked for this place of the metadata log.
     offset: Offset,
-    /// The place that it was asked for, and where its log ended.
-    asked: Option<(Offset, Lsn)>,
+    /// The place that it was asked for, and where the log of each store ended.
+    asked: Option<(Offset, Vec<Lsn>)>,
 }
 
 impl Synced {
-    fn ask(&mut self, offset: Offset, appended: Lsn) {
-        if offset > self.offset && self.asked.is_none_or(|(asked, _)| offset > asked) {
-            self.asked = Some((offset, appended));
+    fn ask(&mut self, offset: Offset, appended: impl IntoIterator<Item = Lsn>) {
+        if offset > self.offset && self.asked.as_ref().is_none_or(|(asked, _)| offset > *asked) {
+            self.asked = Some((offset, Vec::from_iter(appended)));
         }
     }
 
-    fn answer(&mut self, durable: Lsn) -> Offset {
-        if let Some((offset, _)) = self.asked.take_if(|(_, end)| durable >= *end) {
+    fn answer(&mut self, durable: impl IntoIterator<Item = Lsn>) -> Offset {
+        if let Some((offset, _)) =
+            self.asked.take_if(|(_, ends)| durable.into_iter().zip(ends).all(|(durable, end)| durable >= *end))
+        {
             self.offset = offset;
         }
         self.offset
@@ -204,6 +209,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         return None;
     }
     control.leaves.set(control.leaves.get() || shuts_down);
+    let stores = control.reactor.stores();
     let request = HeartbeatRequest {
         version: VERSION,
         node_id: control.node_config.node_id,
@@ -211,20 +217,22 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         applied_index: control.metadata.applied_index(),
         shuts_down,
         cluster_id: Some(control.cluster.cluster_id.clone()),
-        synced_offset: synced.answer(control.storage.durable_lsn()),
+        synced_offset: synced.answer(stores.iter().map(|store| store.storage.durable_lsn())),
         levels: Some(Levels::of_node(&control.node_config)),
         program: control.node_config.program.clone(),
         disk_silence: None,
         stays: !control.leaves.get(),
         hearing: Some(hearing(control)),
         connected: Some(super::give_way::connected_peers(control)),
-        damaged: damaged_replicas(&control.storage),
+        damaged: damaged_replicas(stores),
+        replica_changes: control.replicas.changes().into_iter().map(StoredReplica::of_change).collect(),
+        full_replicas: full_replicas(stores),
         directory_id: control.cluster.directory_id.to_vec(),
         sites: Some(SiteSettings::of(control.config.site.as_ref())),
         logs: control
             .reporter
             .next_page(&control.metadata.image(), control.node_config.node_id, |log| control.replicas.report_log(log)),
-        shortage: chronik_runtime::commit::disk_shortage(&control.storage, control.node_config.disk_reserve_bytes).map(
+        shortage: stores.shortage(control.node_config.disk_reserve_bytes).map(
             |Shortage { free_bytes, reserve_bytes, is_wal_disk }| DiskShortage {
                 node_id: control.node_config.node_id,
                 free_bytes,
@@ -273,7 +281,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         });
         *control.cluster.shortages.lock() = shortages.collect();
     }
-    synced.ask(response.sync_offset, control.storage.appended_lsn());
+    synced.ask(response.sync_offset, stores.iter().map(|store| store.storage.appended_lsn()));
     Some(response)
 }
 
@@ -282,8 +290,14 @@ fn hearing(control: &Control) -> HearingReport {
     HearingReport { unheard, heard: heard as u32 }
 }
 
-fn damaged_replicas(storage: &Storage) -> Vec<DamagedReplica> {
-    let mut segments = storage.damaged_segments();
+/// On a node with one store, its shortage says the same.
+fn full_replicas(stores: &Stores) -> Vec<StoredReplica> {
+    let full = stores.online().filter(|store| !stores.others().is_empty() && store.storage.is_full());
+    full.flat_map(|store| store.storage.log_ids()).take(FULL_REPLICAS_MAX).map(StoredReplica::of_log).collect()
+}
+
+fn damaged_replicas(stores: &Stores) -> Vec<DamagedReplica> {
+    let mut segments = stores.damaged_segments();
     segments.retain(|segment| !segment.is_lost);
     let replica = |of_log: &[chronik_log::DamagedSegment]| {
         let (LogId { topic, partition }, is_unreplicated) =
@@ -450,14 +464,14 @@ mod tests {
     #[test]
     fn it_has_synced_when_all_is_on_the_disk_that_had_been_appended_when_it_was_asked() {
         let mut synced = Synced::default();
-        assert_eq!(synced.answer(90), 0);
-        synced.ask(7, 100);
-        synced.ask(7, 120);
-        assert_eq!(synced.answer(99), 0);
-        assert_eq!(synced.answer(100), 7);
-        synced.ask(7, 130);
-        synced.ask(9, 140);
-        assert_eq!(synced.answer(139), 7);
-        assert_eq!(synced.answer(140), 9);
+        assert_eq!(synced.answer([90]), 0);
+        synced.ask(7, [100]);
+        synced.ask(7, [120]);
+        assert_eq!(synced.answer([99]), 0);
+        assert_eq!(synced.answer([100]), 7);
+        synced.ask(7, [130]);
+        synced.ask(9, [140]);
+        assert_eq!(synced.answer([139]), 7);
+        assert_eq!(synced.answer([140]), 9);
     }
 }

@@ -132,6 +132,7 @@ mod tests {
                 last_known_leader: 1,
                 recovering: false,
                 crashed: Vec::new(),
+                offline: Vec::new(),
                 unclean_epoch: 0,
                 quorum: Default::default(),
                 min_in_sync_replicas: 1,

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use chronik_metadata_raft::index_at;
 use chronik_state::ids::{BrokerId, LogId, Offset, TopicId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
+use chronik_state::metadata::offline::ReplicaEvent;
 use chronik_state::metadata::{
     BrokerRegistration, ClusterStart, Decision, Image, LastRun, MetadataError, Partition, Restart, SupportedFeature,
     members,
@@ -154,10 +155,19 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
             return refuse(refusal(&error));
         }
     }
+    let changes = Vec::from_iter(request.replica_changes.iter().filter_map(StoredReplica::change));
+    if !changes.is_empty()
+        && let Err(error) =
+            metadata.submit(&control.reactor, |controller| controller.change_replicas(id, epoch, &changes)).await
+    {
+        return refuse(refusal(&error));
+    }
+    // Until the metadata knows them all, an election could choose a replica without a disk.
+    let has_failed_replicas = changes.iter().any(|change| change.event == ReplicaEvent::Fail);
     let done = if request.shuts_down && !broker.shutting_down {
         info!(node = id, "broker is shutting down: its leaderships move to other replicas");
         metadata.submit(&control.reactor, |controller| controller.shut_down_broker(id, epoch)).await
-    } else if broker.fenced && !request.shuts_down {
+    } else if broker.fenced && !request.shuts_down && !has_failed_replicas {
         let_in(control, &request).await
     } else if broker.shutting_down && request.stays && !request.shuts_down {
         info!(node = id, "the disk of the node answers again: the node can lead partitions");
@@ -506,6 +516,7 @@ mod tests {
                 last_known_leader: -1,
                 recovering: false,
                 crashed: Default::default(),
+                offline: Default::default(),
                 unclean_epoch: 0,
                 quorum: Default::default(),
                 min_in_sync_replicas: 1,

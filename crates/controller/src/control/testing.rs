@@ -15,6 +15,7 @@ use chronik_runtime::thread::event_loop;
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
+use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::survey::LogReport;
 use chronik_wire::members::UnreachableNode;
 use futures_util::future::LocalBoxFuture;
@@ -119,6 +120,10 @@ struct Absent;
 
 impl LocalReplicas for Absent {
     fn ids(&self) -> Vec<LogId> {
+        Vec::new()
+    }
+
+    fn changes(&self) -> Vec<ReplicaChange> {
         Vec::new()
     }
 

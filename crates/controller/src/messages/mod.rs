@@ -12,6 +12,7 @@ mod origin;
 mod search;
 mod share_state;
 mod site;
+mod stores;
 mod tier;
 mod voters;
 
@@ -25,6 +26,7 @@ pub use self::origin::{Origin, RelayError};
 pub use self::search::{SearchRequest, SearchResponse};
 pub use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
 pub use self::site::SiteSettings;
+pub(crate) use self::stores::StoredReplica;
 pub use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};
 pub(crate) use voters::ProposedVoters;
 
@@ -336,6 +338,12 @@ pub(crate) struct HeartbeatRequest {
     /// Its logs of partitions without a leader.
     #[prost(message, repeated, tag = "40")]
     pub logs: Vec<ReportedLog>,
+    /// Its requests for replicas whose disk is or was offline.
+    #[prost(message, repeated, tag = "60")]
+    pub(crate) replica_changes: Vec<StoredReplica>,
+    /// Its replicas on full disks, while other disks take records.
+    #[prost(message, repeated, tag = "61")]
+    pub(crate) full_replicas: Vec<StoredReplica>,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub cluster_id: Option<String>,

@@ -77,6 +77,12 @@ pub enum LoadError {
     /// The first records of this start could not be written.
     #[error("{0}")]
     Append(#[from] AppendError),
+    /// The store of a replica could not be recorded.
+    #[error("{0}")]
+    Directories(#[from] chronik_log::directories::DirectoryError),
+    /// Replicas have no disk, and the metadata cannot take that in.
+    #[error("a disk with replicas is offline\n\nA node runs without one of its disks only at chronik.version 11 or later, and neither as a configured leader nor as its follower.\n\nFix: bring back the disk that the lines above name, or replace the node (docs/operate/disks.md)")]
+    OfflineDisk,
     /// The disk failed.
     #[error("{0}")]
     Fatal(#[from] Fatal),

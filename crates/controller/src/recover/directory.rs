@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_consensus::{Payload, SavedSnapshot};
-use chronik_log::disk::RealDisk;
+use chronik_log::directories::{Directories, Opening};
+use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::vote::{self, Vote};
 use chronik_log::{
     AcceptedLoss, CopyingDisk, Identity, PartitionLog, Storage, StorageError, StorageOptions, WalDirectoryError,
@@ -18,8 +19,11 @@ use chronik_state::metadata::Image;
 use chronik_state::metadata::members::Refusal;
 use chronik_state::metadata::members::recover::{LogEnd, Survivor};
 
-use super::RecoverError;
+use super::{OtherDirectories, RecoverError};
 use crate::metadata::{directory_id, log_config};
+
+/// Ranks a replica on a missing disk behind every log.
+const WORST_END: LogEnd = LogEnd { last_epoch: Some(-1), offset: 0 };
 
 /// A data directory, locked until this is dropped.
 pub(super) struct Directory {
@@ -27,6 +31,7 @@ pub(super) struct Directory {
     identity: Identity,
     storage: Arc<Storage>,
     journal: Journal,
+    stores: Directories,
     pub(super) snapshot: SavedSnapshot,
     pub(super) survivor: Survivor,
     /// The index of the snapshot of an interrupted recovery.
@@ -34,7 +39,8 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    pub(super) fn open(path: &Path, wal_directories: &[PathBuf]) -> Result<Self, RecoverError> {
+    pub(super) fn open(path: &Path, others: OtherDirectories<'_>) -> Result<Self, RecoverError> {
+        let wal_directories = others.wal;
         let disk = Arc::new(CopyingDisk::new(Arc::new(RealDisk), path, drop));
         let identity = Identity::read_any(disk.as_ref(), path).map_err(failed(path))?;
         let identity = identity.ok_or_else(|| RecoverError::NotFound(path.to_owned()))?;
@@ -77,7 +83,9 @@ impl Directory {
         };
         let journal = Journal::new(storage.create(LogId::METADATA, log_config()).map_err(failed(path))?);
         let (image, last_entry) = replay(&snapshot, &journal, path)?;
-        let logs = storage.log_ids().into_iter().filter(|id| *id != LogId::METADATA).filter_map(|id| storage.log(id));
+        let stores = open_stores(path, &storage, &identity, others)?;
+        let missing = Vec::from_iter(stores.missing().into_iter().flat_map(|(_, logs)| logs));
+        let logs = stores.logs().into_iter().map(|(id, log)| (id, end_of(&log)));
         let survivor = Survivor {
             id: identity.node_id,
             directory_id: directory_id(&identity.directory_id),
@@ -85,18 +93,20 @@ impl Directory {
             image,
             last_entry,
             voters: snapshot.membership.voters.clone(),
-            logs: logs.map(|log| (log.id(), end_of(&log))).collect(),
-            is_torn: storage.is_torn(),
+            logs: logs.chain(missing.iter().map(|log| (*log, WORST_END))).collect(),
+            is_torn: storage.is_torn() || !missing.is_empty(),
             lost_entry: lost_entry::read(storage.disk(), path).map_err(failed(path))?,
             is_contradicted: mark::CONTRADICTED.peek(storage.disk(), path).map_err(failed(path))?.is_some(),
         };
         let mark = mark::RECOVERS.peek(storage.disk(), path).map_err(failed(path))?.map(|index| index as u64);
-        Ok(Directory { path: path.to_owned(), identity, storage, journal, snapshot, survivor, mark })
+        Ok(Directory { path: path.to_owned(), identity, storage, journal, stores, snapshot, survivor, mark })
     }
 
     /// Makes the logs durable on which the decision rests, and keeps the node from starting.
     pub(super) fn begin(&self, snapshot: &SavedSnapshot) -> Result<(), RecoverError> {
-        self.storage.sync_written().map_err(failed(&self.path))?;
+        for store in &self.stores.open {
+            store.storage.sync_written().map_err(failed(&store.path))?;
+        }
         mark::RECOVERS.leave(self.storage.disk(), &self.path, snapshot.index as i64).map_err(failed(&self.path))
     }
 
@@ -110,9 +120,12 @@ impl Directory {
         let (disk, path, id) = (self.storage.disk(), &self.path, self.survivor.id);
         // A leader below min.insync.replicas does not advance its high watermark by itself.
         let led = image.partitions().filter(|(_, partition)| partition.eligible_leaders.contains(&id));
-        led.filter_map(|(log, _)| self.storage.log(log)).for_each(|log| log.note_high_watermark(log.log_end_offset()));
+        let logs = self.stores.logs();
+        led.filter_map(|(log, _)| logs.get(&log)).for_each(|log| log.note_high_watermark(log.log_end_offset()));
         self.journal.begin_behind(snapshot.index).map_err(failed(path))?;
-        self.storage.close(now_ms()).map_err(failed(path))?;
+        for store in &self.stores.open {
+            store.storage.close(now_ms()).map_err(failed(&store.path))?;
+        }
         vote::write(disk, path, Vote { term: snapshot.term, voted_for: 0 }).map_err(failed(path))?;
         // A node that waited for the lost majority has left this mark, and would be refused as a stale directory.
         mark::REGISTERS.take(disk, path).map_err(failed(path))?;
@@ -131,6 +144,38 @@ impl Directory {
     pub(super) fn finish(&self) -> Result<(), RecoverError> {
         mark::RECOVERS.take(self.storage.disk(), &self.path).map(drop).map_err(failed(&self.path))
     }
+}
+
+/// Opens the node's further stores. The given ones of other nodes are left alone.
+fn open_stores(
+    path: &Path,
+    first: &Arc<Storage>,
+    identity: &Identity,
+    others: OtherDirectories<'_>,
+) -> Result<Directories, RecoverError> {
+    let prepare = |path: &Path| {
+        let disk: Arc<dyn Disk> = Arc::new(CopyingDisk::new(Arc::new(RealDisk), path, drop));
+        (
+            disk,
+            StorageOptions {
+                accepted_loss: AcceptedLoss::Nothing,
+                logs_at_stop_max: usize::MAX,
+                ..StorageOptions::new(path)
+            },
+        )
+    };
+    let owner = directory_id(&identity.directory_id);
+    let opening =
+        Opening { owner, paths: others.stores, prepare: &prepare, new_id: None, timeout: None, now_ms: now_ms() };
+    let stores = Directories::open(path.to_owned(), Arc::clone(first), &opening).map_err(failed(path))?;
+    let Some((missing, logs)) = stores.missing().pop().filter(|_| !others.may_miss_stores) else { return Ok(stores) };
+    let reason =
+        stores.offline.iter().find(|(path, _)| *path == missing).map_or("it was not given", |(_, reason)| reason);
+    let what =
+        format!("{} has {} replicas of node {}, and cannot be read", missing.display(), logs.len(), identity.node_id);
+    let fix =
+        "mount that disk, or give all further directories as --store-dir. If it is lost, add --without-lost-disks";
+    Err(Refusal::new(what, reason, fix).into())
 }
 
 /// Applies all entries after the snapshot. Returns the image, with the term and the index of the last entry.

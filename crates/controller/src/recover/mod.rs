@@ -33,6 +33,17 @@ pub enum RecoverError {
     Disk { path: PathBuf, reason: String },
 }
 
+/// The directories of the surviving nodes beside their `data_dir`, in any order.
+#[derive(Clone, Copy)]
+pub struct OtherDirectories<'a> {
+    /// These are searched for the write-ahead logs before the paths that the nodes used last.
+    pub wal: &'a [PathBuf],
+    /// The further directories of `data_dirs`; empty for the paths that the nodes used last.
+    pub stores: &'a [PathBuf],
+    /// The recovery goes on without stores that cannot be read.
+    pub may_miss_stores: bool,
+}
+
 /// Locked data directories, and the cluster that they are to become.
 pub struct PreparedRecovery {
     directories: Vec<Directory>,
@@ -45,13 +56,11 @@ pub struct PreparedRecovery {
 
 impl PreparedRecovery {
     /// Locks and reads the directories. That replays their write-ahead logs, and changes no record and no metadata.
-    /// `wal_directories` are searched for their write-ahead logs before the paths that the nodes used last.
     ///
     /// # Errors
     /// A directory cannot be read, or a safety check fails.
-    pub fn open(paths: &[PathBuf], wal_directories: &[PathBuf]) -> Result<Self, RecoverError> {
-        let mut directories =
-            paths.iter().map(|path| Directory::open(path, wal_directories)).collect::<Result<Vec<_>, _>>()?;
+    pub fn open(paths: &[PathBuf], others: OtherDirectories<'_>) -> Result<Self, RecoverError> {
+        let mut directories = paths.iter().map(|path| Directory::open(path, others)).collect::<Result<Vec<_>, _>>()?;
         directories.sort_by_key(|directory| directory.survivor.id);
         if let Some(begun) = directories.iter().find(|directory| directory.mark == Some(directory.snapshot.index)) {
             let (snapshot, image) = (begun.snapshot.clone(), begun.survivor.image.clone());

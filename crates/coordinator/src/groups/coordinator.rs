@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_controller::metadata::Metadata;
-use chronik_log::Storage;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::settings::Settings;
@@ -60,14 +59,12 @@ impl GroupCoordinator {
     pub fn new(
         handles: RuntimeHandles,
         settings: Arc<Settings>,
-        storage: Arc<Storage>,
         dynamic: Arc<DynamicBrokerConfig>,
         configs: Arc<GroupConfigManager>,
         transactions: Arc<TransactionCoordinator>,
     ) -> Self {
         let (metadata, partitions) = (Arc::clone(&handles.metadata), Arc::clone(&handles.partitions));
-        let context =
-            GroupContext { settings, storage, metadata: Arc::clone(&metadata), configs: Arc::clone(&configs) };
+        let context = GroupContext { settings, metadata: Arc::clone(&metadata), configs: Arc::clone(&configs) };
         GroupCoordinator {
             runtime: CoordinatorRuntime::new(handles, context),
             partitions,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chronik_controller::metadata::Metadata;
 use chronik_log::records::{self, BatchBuilder};
-use chronik_log::{AppendError, Storage, batch};
+use chronik_log::{AppendError, batch};
 use chronik_replica::partition::append::ProduceError;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::settings::Settings;
@@ -23,7 +23,6 @@ use crate::thread::ThreadContext;
 /// The handles of the group machines.
 pub struct GroupContext {
     pub(super) settings: Arc<Settings>,
-    pub(super) storage: Arc<Storage>,
     pub(super) metadata: Arc<Metadata>,
     pub(super) configs: Arc<GroupConfigManager>,
 }
@@ -103,7 +102,7 @@ fn append(output: &mut Output<'_, Groups>, append: &Append) -> Result<Offset, Gr
         tracing::warn!(bytes, bytes_max, "the group has too many members or too much metadata to be stored");
         return Err(GroupError::UnknownServerError);
     }
-    let is_scarce = context.storage.is_scarce();
+    let is_scarce = partition.log.space_is_scarce();
     let privileged = !append.records.iter().any(|record| is_commit(record) || (is_scarce && !record.is_tombstone()));
     let batch = build(&append.records, &context.metadata.image(), now_ms()).build();
     let base_offset = output.append(batch.as_valid(), privileged).map_err(|error| {

@@ -684,6 +684,23 @@ pub(crate) const DISK_FULL_ETA: Metric = Metric {
            shrinking.",
     ..gauge("chronik_disk_full_eta_seconds")
 };
+pub(crate) const DATA_DIR_OFFLINE: Metric = Metric {
+    labels: &["directory"],
+    help: "1 if this directory is offline, else 0; only with `data_dirs`.",
+    ..gauge("chronik_data_dir_offline")
+};
+pub(crate) const DATA_DIR_FREE: Metric = Metric {
+    labels: &["directory"],
+    unit: BYTES,
+    help: "Space that this process can still use on the file system of this directory; only with `data_dirs`.",
+    ..gauge("chronik_data_dir_free_bytes")
+};
+pub(crate) const DATA_DIR_TOTAL: Metric = Metric {
+    labels: &["directory"],
+    unit: BYTES,
+    help: "Size of the file system of this directory; only with `data_dirs`.",
+    ..gauge("chronik_data_dir_total_bytes")
+};
 pub(crate) const DAMAGED_SEGMENTS: Metric = Metric {
     help: "Number of segments with damaged records on the disk of this node that are not yet repaired.",
     ..gauge("chronik_damaged_segments")
@@ -924,6 +941,9 @@ pub static METRICS: &[&Metric] = &[
     &DISK_FULL_ETA,
     &WAL_DISK_FREE,
     &WAL_DISK_TOTAL,
+    &DATA_DIR_OFFLINE,
+    &DATA_DIR_FREE,
+    &DATA_DIR_TOTAL,
     &DAMAGED_SEGMENTS,
     &BUILD_INFO,
     &MEMORY_BUDGET,

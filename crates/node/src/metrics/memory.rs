@@ -11,8 +11,12 @@ pub(super) fn write(text: &mut Text, exporter: &Exporter) {
     let parts = [
         ("requests", shares.request_bytes, Some(requests.held_bytes)),
         ("responses", shares.response_bytes, Some(responses.held_bytes)),
-        ("log", shares.log_bytes, Some(exporter.storage.memory_bytes())),
-        ("producers", shares.producer_bytes, Some(exporter.storage.producer_bytes() as usize)),
+        ("log", shares.log_bytes, Some(exporter.stores.iter().map(|store| store.storage.memory_bytes()).sum())),
+        (
+            "producers",
+            shares.producer_bytes,
+            Some(exporter.stores.iter().map(|store| store.storage.producer_bytes() as usize).sum()),
+        ),
         ("searches", shares.search_bytes, Some(exporter.search.memory_bytes())),
         ("journal", shares.journal_bytes, None),
         ("tables", shares.table_bytes, None),

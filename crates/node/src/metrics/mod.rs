@@ -33,7 +33,6 @@ use chronik_kafka::authorizer::Authorizer;
 use chronik_kafka::listeners::ClientListeners;
 use chronik_kafka::net::server::SocketServer;
 use chronik_kafka::quota::QuotaManager;
-use chronik_log::Storage;
 use chronik_replica::cleaner::LogCleaner;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::replication::Replication;
@@ -41,6 +40,7 @@ use chronik_replica::tier::TierManager;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::metrics::Metrics;
+use chronik_runtime::stores::Stores;
 use chronik_schema_store::SchemaStore;
 use chronik_search::Search;
 use chronik_security::nodes::Transport;
@@ -56,7 +56,7 @@ pub(crate) struct Exporter {
     pub(crate) links: Arc<chronik_link::Links>,
     pub(crate) config: Arc<Config>,
     pub(crate) live: Arc<LiveConfig>,
-    pub(crate) storage: Arc<Storage>,
+    pub(crate) stores: Arc<Stores>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) transport: Arc<Transport>,
     pub(crate) metadata: Arc<Metadata>,

@@ -40,7 +40,7 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
     health(&mut text, exporter, &image);
     kafka(&mut text, exporter);
     super::quotas::quotas(&mut text, &exporter.quotas);
-    super::disk::write(&mut text, &exporter.storage);
+    super::disk::write(&mut text, &exporter.stores);
     super::store::write(&mut text, &exporter.config);
     super::acls::write(&mut text, &exporter.metadata, &exporter.authorizer);
     super::shares::shares(&mut text, &exporter.share_partitions);
@@ -184,13 +184,13 @@ fn rpcs(text: &mut Text, metrics: &Metrics) {
 
 fn own(text: &mut Text, exporter: &Exporter) {
     // A file system that does not tell is no reason to tell nothing else.
-    if let Ok(space) = exporter.storage.disk_space() {
+    if let Ok(space) = exporter.stores.first().storage.disk_space() {
         text.one(&DISK_FREE, space.usable_bytes as f64);
         text.one(&DISK_TOTAL, space.total_bytes as f64);
         let left = space.usable_bytes.saturating_sub(exporter.config.disk_reserve_bytes);
         text.one(&DISK_FULL_ETA, exporter.metrics.disk.full_in_s(Instant::now(), left));
     }
-    let wal_space = exporter.storage.wal_disk_space();
+    let wal_space = exporter.stores.first().storage.wal_disk_space();
     for (metric, bytes) in [
         (&WAL_DISK_FREE, wal_space.map(|space| space.usable_bytes)),
         (&WAL_DISK_TOTAL, wal_space.map(|space| space.total_bytes)),
@@ -198,7 +198,7 @@ fn own(text: &mut Text, exporter: &Exporter) {
         let mut family = text.family(metric);
         bytes.into_iter().for_each(|bytes| family.sample(&[], bytes as f64));
     }
-    text.one(&DAMAGED_SEGMENTS, exporter.storage.damaged_segments().len() as f64);
+    text.one(&DAMAGED_SEGMENTS, exporter.stores.damaged_segments().len() as f64);
     text.family(&BUILD_INFO).sample(&[env!("CARGO_PKG_VERSION")], 1.0);
     text.one(&UPTIME, exporter.metrics.began.elapsed().as_secs_f64());
 }

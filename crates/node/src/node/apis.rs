@@ -116,7 +116,6 @@ fn families(
         partitions: PartitionApis {
             links: Some(links.clone()),
             config: Arc::clone(&runtime.config),
-            storage: Arc::clone(&runtime.storage),
             shutdown: Arc::clone(&runtime.shutdown),
             metadata: Arc::clone(&controller.metadata),
             cluster_client: Arc::clone(&controller.cluster_client),

@@ -51,7 +51,6 @@ impl CoordinatorLayer {
         let group_coordinator = Arc::new(GroupCoordinator::new(
             handles.clone(),
             Arc::clone(&runtime.settings),
-            Arc::clone(&runtime.storage),
             Arc::clone(&runtime.dynamic),
             Arc::clone(&group_configs),
             Arc::clone(&transaction_coordinator),

@@ -86,7 +86,7 @@ impl Node {
         let Prepared { mut config, recovered, listening, .. } = prepared;
         broker_configs::add_own(&mut config, &listening);
         let reactors = ReactorIndexes::new(&config, prepared.replication.thread_count());
-        let runtime = RuntimeLayer::new(config, prepared.settings, prepared.storage, reactors.count());
+        let runtime = RuntimeLayer::new(config, prepared.settings, prepared.directories, reactors.count());
         let controller =
             ControllerLayer::new(&runtime, &prepared.identity, bootstrapped, prepared.transport, prepared.peers)?;
         let replica = ReplicaLayer::new(&runtime, &controller, prepared.replication);
@@ -135,7 +135,7 @@ impl Node {
             links: Arc::clone(&links),
             schemas: schemas.clone(),
             config: Arc::clone(&runtime.config),
-            storage: Arc::clone(&runtime.storage),
+            stores: Arc::clone(&runtime.stores),
             metrics: Arc::clone(&runtime.metrics),
             cluster_id: controller.cluster_id.clone(),
             directory_id: controller.directory_id,
@@ -151,7 +151,7 @@ impl Node {
             links: Arc::clone(&links),
             config: Arc::clone(&runtime.config),
             live: Arc::clone(&runtime.live),
-            storage: Arc::clone(&runtime.storage),
+            stores: Arc::clone(&runtime.stores),
             metrics: Arc::clone(&runtime.metrics),
             transport: Arc::clone(&controller.transport),
             metadata: Arc::clone(&controller.metadata),
@@ -195,13 +195,14 @@ impl Node {
             reporter,
             exporter,
         });
+        let recovered = || runtime.stores.directories.open.iter().map(|open| &open.recovered).chain([&recovered]);
         let ready = Ready {
             listening,
             wal_listening: replica.replication.listening(),
             cluster_id: controller.cluster_id.clone(),
             node_id: runtime.config.node_id,
-            recovered_entries: recovered.entries,
-            torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
+            recovered_entries: recovered().map(|store| store.entries).sum(),
+            torn_tail: recovered().any(|store| store.torn_tail || store.torn_logs > 0),
         };
         let dispatcher_handles =
             Arc::new(apis::create(&runtime, &controller, &replica, &coordinator, &kafka, &schemas, &links));

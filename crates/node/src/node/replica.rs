@@ -17,7 +17,8 @@ pub(crate) struct ReplicaLayer {
     pub(crate) partitions: Arc<PartitionRegistry>,
     pub(crate) replication: Arc<Replication>,
     pub(crate) cleaner: Arc<LogCleaner>,
-    pub(crate) log_maintenance: Arc<LogMaintenance>,
+    /// By the index of the store.
+    pub(crate) log_maintenance: Vec<Arc<LogMaintenance>>,
     pub(crate) tier: Arc<TierManager>,
     pub(crate) replicas: Arc<ReplicaManager>,
 }
@@ -26,7 +27,7 @@ impl ReplicaLayer {
     pub(super) fn new(runtime: &RuntimeLayer, controller: &ControllerLayer, replication: Replication) -> Self {
         let (partitions, replication) =
             (Arc::new(PartitionRegistry::new(runtime.config.follows())), Arc::new(replication));
-        let cleaner = Arc::new(LogCleaner::new(CleanerHandles {
+        let handles = CleanerHandles {
             config: Arc::clone(&runtime.config),
             settings: Arc::clone(&runtime.settings),
             dynamic: Arc::clone(&runtime.dynamic),
@@ -36,20 +37,24 @@ impl ReplicaLayer {
             metadata: Arc::clone(&controller.metadata),
             cluster_client: Arc::clone(&controller.cluster_client),
             partitions: Arc::clone(&partitions),
-        }));
-        let log_maintenance = Arc::new(LogMaintenance::new(MaintenanceHandles {
-            config: Arc::clone(&runtime.config),
-            settings: Arc::clone(&runtime.settings),
-            dynamic: Arc::clone(&runtime.dynamic),
-            storage: Arc::clone(&runtime.storage),
-            commit: Arc::clone(&runtime.commit),
-            shutdown: Arc::clone(&runtime.shutdown),
-            metrics: Arc::clone(&runtime.metrics),
-            maintenance: Arc::clone(&runtime.maintenance),
-            metadata: Arc::clone(&controller.metadata),
-            partitions: Arc::clone(&partitions),
-            cleaner: Arc::clone(&cleaner),
-        }));
+        };
+        let cleaner = Arc::new(LogCleaner::with_others(handles, runtime.stores.others()));
+        let log_maintenance = runtime.stores.iter().zip(cleaner.all()).map(|(store, cleaner)| {
+            Arc::new(LogMaintenance::new(MaintenanceHandles {
+                config: Arc::clone(&runtime.config),
+                settings: Arc::clone(&runtime.settings),
+                dynamic: Arc::clone(&runtime.dynamic),
+                storage: Arc::clone(&store.storage),
+                commit: Arc::clone(&store.commit),
+                shutdown: Arc::clone(&store.shutdown),
+                metrics: Arc::clone(&runtime.metrics),
+                maintenance: Arc::clone(&store.maintenance),
+                metadata: Arc::clone(&controller.metadata),
+                partitions: Arc::clone(&partitions),
+                cleaner: Arc::clone(cleaner),
+            }))
+        });
+        let log_maintenance = log_maintenance.collect();
         let tier = Arc::new(TierManager::new(TierHandles {
             config: Arc::clone(&runtime.config),
             settings: Arc::clone(&runtime.settings),
@@ -67,7 +72,7 @@ impl ReplicaLayer {
         let replicas = Arc::new(ReplicaManager::new(
             Arc::clone(&runtime.config),
             Arc::clone(&runtime.live),
-            Arc::clone(&runtime.storage),
+            Arc::clone(&runtime.stores),
             Arc::clone(&partitions),
             Arc::clone(&replication),
             tier.cache(),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use chronik_log::Storage;
+use chronik_log::directories::Directories;
 use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
@@ -30,7 +31,8 @@ pub(crate) struct RuntimeLayer {
 }
 
 impl RuntimeLayer {
-    pub(super) fn new(config: Config, settings: Settings, storage: Arc<Storage>, reactors: usize) -> Self {
+    pub(super) fn new(config: Config, settings: Settings, directories: Directories, reactors: usize) -> Self {
+        let storage = Arc::clone(&directories.open[0].storage);
         let (live, dynamic) = (Arc::new(LiveConfig::new(&config)), Arc::new(DynamicBrokerConfig::new(&config)));
         let (config, settings, blocking) = (Arc::new(config), Arc::new(settings), Arc::default());
         let (maintenance, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(reactors)));
@@ -41,7 +43,7 @@ impl RuntimeLayer {
             Arc::clone(&metrics),
             Arc::clone(&maintenance),
         );
-        let stores = Stores::new(config.absolute_data_dir(), &commit, Vec::new());
+        let stores = Stores::new(directories, &commit);
         RuntimeLayer {
             config,
             settings,

@@ -16,6 +16,7 @@ use chronik_replica::repair::{self, RepairHandles};
 use chronik_replica::replication::requests::CreateRequestHandler;
 use chronik_replica::replication::{self, ReplicationHandles};
 use chronik_runtime::config::Config;
+use chronik_runtime::stores::Store;
 use chronik_runtime::task::{boxed, spawn_local};
 use chronik_runtime::thread::spawn_event_loop;
 use tokio::runtime::LocalRuntime;
@@ -24,6 +25,7 @@ use tokio::sync::oneshot;
 
 use super::Node;
 use crate::control_socket::ControlSocket;
+use crate::store_watch::StoreWatch;
 use crate::wiring::callers::LoginCheck;
 use crate::wiring::control::{Replicas, Searches, ShareState, Snapshots};
 use crate::wiring::replica_requests::ReplicaRequests;
@@ -107,17 +109,40 @@ impl Node {
             spawn_local(Arc::clone(&self.coordinator.coordinators).run(dispatcher.thread().clone()));
             spawn_local(self.observed.schemas.clone().serve_log(Rc::clone(dispatcher.thread().appender())));
         }
-        Processor::new(Arc::clone(&self.kafka.socket_server), dispatcher).run(accepted)
+        let is_alone = self.controller.cluster.is_none() && self.runtime.stores.directories.has_ledger();
+        let changes = (is_alone && dispatcher.thread().index() == 0).then(|| {
+            let (replicas, metadata) = (Arc::clone(&self.replica.replicas), Arc::clone(&self.controller.metadata));
+            let reactor = Rc::clone(dispatcher.thread().reactor());
+            spawn_local(async move { replicas.commit_changes_alone(&metadata, &reactor).await })
+        });
+        let serving = Processor::new(Arc::clone(&self.kafka.socket_server), dispatcher).run(accepted);
+        async move {
+            serving.await;
+            if let Some(changes) = changes {
+                // A decision that is dropped half way would fail the node.
+                let _ = changes.await;
+            }
+        }
     }
 
     /// Starts all threads that serve no clients, except the writers of the log.
     pub(crate) fn spawn_background_threads(self: &Arc<Self>) -> io::Result<Threads> {
-        let mut threads = vec![self.replica.log_maintenance.spawn()?];
+        let mut threads = vec![self.replica.log_maintenance[0].spawn()?];
         threads.extend(self.spawn_replication()?);
         threads.extend(self.replica.tier.spawn(self.reactors.tier)?);
         threads.extend(self.spawn_control()?);
-        threads.extend([self.spawn_disk_monitor()?, self.spawn_repair()?]);
+        threads.extend([self.spawn_disk_monitor()?, self.spawn_repair(self.runtime.stores.first())?]);
         Ok(threads)
+    }
+
+    /// Starts the threads of the further stores, and their watch on the main thread.
+    pub(crate) fn spawn_stores(&self, main: &LocalRuntime) -> io::Result<StoreWatch> {
+        let mut watch = StoreWatch::new(Arc::clone(&self.runtime.stores), Arc::clone(&self.observed.publisher));
+        for (store, upkeep) in self.runtime.stores.iter().zip(&self.replica.log_maintenance).skip(1) {
+            let writers = store.commit.spawn_writers()?;
+            watch.add(main, store, vec![upkeep.spawn()?, self.spawn_repair(store)?], writers)?;
+        }
+        Ok(watch)
     }
 
     /// Starts the tasks of the main thread. They end with its event loop.
@@ -127,10 +152,10 @@ impl Node {
         main.spawn_local(boxed(async move { authenticator.close_revoked_connections(&sockets, stopping).await }));
         let socket = ControlSocket {
             config: Arc::clone(&self.runtime.config),
-            storage: Arc::clone(&self.runtime.storage),
+            stores: Arc::clone(&self.runtime.stores),
             shutdown: Arc::clone(&self.runtime.shutdown),
             metadata: Arc::clone(&self.controller.metadata),
-            log_maintenance: Arc::clone(&self.replica.log_maintenance),
+            log_maintenance: self.replica.log_maintenance.clone(),
             cleaner: Arc::clone(&self.replica.cleaner),
         };
         main.spawn_local(boxed(socket.serve()));
@@ -196,11 +221,11 @@ impl Node {
     }
 
     /// Starts the thread that repairs damaged records.
-    pub(crate) fn spawn_repair(&self) -> io::Result<JoinHandle<()>> {
+    pub(crate) fn spawn_repair(&self, store: &Store) -> io::Result<JoinHandle<()>> {
         repair::spawn(RepairHandles {
             config: Arc::clone(&self.runtime.config),
-            storage: Arc::clone(&self.runtime.storage),
-            shutdown: Arc::clone(&self.runtime.shutdown),
+            storage: Arc::clone(&store.storage),
+            shutdown: Arc::clone(&store.shutdown),
             transport: Arc::clone(&self.controller.transport),
             metadata: Arc::clone(&self.controller.metadata),
             cluster: self.controller.cluster.clone(),
@@ -233,6 +258,7 @@ impl Node {
             ControlHandlers {
                 reactor: Rc::clone(thread.appender().reactor()),
                 replicas: Box::new(Replicas {
+                    manager: Arc::clone(&node.replica.replicas),
                     node_id: node.runtime.config.node_id,
                     partitions: Arc::clone(&node.replica.partitions),
                     replication: Arc::clone(&node.replica.replication),

@@ -11,11 +11,13 @@ use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::thread::ThreadContext;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::replication::Replication;
+use chronik_replica::roles::ReplicaManager;
 use chronik_replica::tier::{self, TierManager};
 use chronik_search::Search;
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
+use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::survey::LogReport;
 use chronik_state::partition::leader::Drained;
 use chronik_wire::members::UnreachableNode;
@@ -23,6 +25,7 @@ use futures_util::future::LocalBoxFuture;
 
 /// Tells the control thread about this node's replicas.
 pub(crate) struct Replicas {
+    pub(crate) manager: Arc<ReplicaManager>,
     pub(crate) node_id: i32,
     pub(crate) partitions: Arc<PartitionRegistry>,
     pub(crate) replication: Arc<Replication>,
@@ -50,6 +53,10 @@ impl LocalReplicas for Replicas {
 
     fn report_log(&self, log: LogId) -> Option<LogReport> {
         self.partitions.partition(log)?.report_log()
+    }
+
+    fn changes(&self) -> Vec<ReplicaChange> {
+        self.manager.changes()
     }
 
     fn hearing(&self) -> Hearing {

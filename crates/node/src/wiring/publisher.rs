@@ -41,6 +41,16 @@ impl Publisher {
         }
     }
 
+    /// Closes the replicas of the stores that have gone offline, while no change of the metadata is under way.
+    pub(crate) async fn on_offline_store(&self) -> Result<(), LoadError> {
+        let _no_change = self.metadata.lock_raft().await;
+        // A member has no replica before its first image, and an empty image would delete all logs.
+        if self.config.cluster.is_some() && !self.metadata.is_current() {
+            return Ok(());
+        }
+        self.replicas.load(&self.metadata.image(), &|id| self.coordinators.on_role(id))
+    }
+
     fn apply_broker_configs(&self, image: &Image) {
         self.dynamic.replace(self.live.load().layers(image, &self.config.node_id.to_string()));
     }

@@ -46,6 +46,7 @@ pub fn examine(found: &Found) -> Health {
     for (id, own) in found.own.iter().filter_map(|(id, own)| Some((*id, own.as_ref().ok()?))) {
         own.damaged.iter().for_each(|(topic, partition)| examination.damaged(topic, *partition, id));
         own.tiered.iter().for_each(|((topic, partition), status)| examination.tiered(topic, *partition, status));
+        own.directory_faults.iter().for_each(|(path, fault)| examination.directory(id, path, fault));
         own.schema_failure.iter().for_each(|cause| examination.invalid_schema_record(id, cause));
         own.table_troubles.lines().for_each(|line| examination.table_trouble(line));
         own.tier_failure.iter().for_each(|error| examination.tier_deletion_fails(error));

@@ -111,6 +111,8 @@ pub struct Own {
     /// None for a node before 0.13.
     pub memory_budget_bytes: Option<u64>,
     pub memory_used_bytes: Option<u64>,
+    /// Its offline and full directories, if it has several.
+    pub directory_faults: Vec<(String, chronik_state::health::DirectoryFault)>,
     /// All partitions together.
     pub log_bytes: u64,
     /// None if it did not answer that question.
@@ -518,12 +520,12 @@ async fn ask_own(
     } else {
         own.unexamined.insert("connections to other nodes");
     }
-    let request = message!(DescribeLogDirsRequest { topics: None });
-    if let Ok(response) = speaker.ask(4, &request).await {
+    let directories = speaker.ask(4, &message!(DescribeLogDirsRequest { topics: None })).await.ok();
+    if let Some(response) = &directories {
         let known = |bytes: i64| u64::try_from(bytes).ok();
-        let first = response.results.iter().find(|result| result.error_code == 0);
-        own.disk_total_bytes = first.and_then(|first| known(first.total_bytes));
-        own.disk_free_bytes = first.and_then(|first| known(first.usable_bytes));
+        let online = || response.results.iter().filter(|result| result.error_code == 0);
+        own.disk_total_bytes = online().filter_map(|result| known(result.total_bytes)).reduce(u64::saturating_add);
+        own.disk_free_bytes = online().filter_map(|result| known(result.usable_bytes)).reduce(u64::saturating_add);
         let partitions = response.results.iter().flat_map(|result| &result.topics).flat_map(|topic| &topic.partitions);
         own.log_bytes = partitions.filter_map(|partition| known(partition.partition_size)).fold(0, u64::saturating_add);
     }
@@ -542,6 +544,9 @@ async fn ask_own(
             own.table_troubles = table_troubles.unwrap_or_default();
         }
         None => own.unexamined.extend(["disk space", "object store", "schema registry"]),
+    }
+    if let Some(response) = &directories {
+        own.directory_faults = super::directories::faults(response, own.disk_reserve_bytes, &led);
     }
     own.take_ends(&mut speaker, led).await;
     // A request of its own: an older node wants a further right for names that it does not know.

@@ -1,6 +1,7 @@
 //! The status of a cluster: asks every node, and derives the verdict from their answers.
 
 mod broker_config;
+mod directories;
 pub mod document;
 pub mod examine;
 pub mod gather;

@@ -24,6 +24,7 @@ use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::Store;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
 use parking_lot::{Mutex, MutexGuard};
@@ -41,6 +42,8 @@ pub(crate) use reports::is_report;
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 /// Compacts this node's replicas of compacted topics, as Kafka's `LogCleaner` does.
+///
+/// Each store has one. That of the first store stands for all of them.
 pub struct LogCleaner {
     config: Arc<Config>,
     settings: Arc<Settings>,
@@ -52,7 +55,8 @@ pub struct LogCleaner {
     cluster_client: Arc<ClusterClient>,
     partitions: Arc<PartitionRegistry>,
     status: Mutex<CleanerStatus>,
-    reports: Reports,
+    reports: Arc<Reports>,
+    others: Vec<Arc<LogCleaner>>,
     /// `compact` commands that wait for the next round.
     commands: Mutex<Vec<oneshot::Sender<TopicsCompacted>>>,
     is_running: AtomicBool,
@@ -61,6 +65,7 @@ pub struct LogCleaner {
 }
 
 /// The parts that a [`LogCleaner`] uses.
+#[derive(Clone)]
 pub struct CleanerHandles {
     pub config: Arc<Config>,
     pub settings: Arc<Settings>,
@@ -86,6 +91,16 @@ pub struct TopicsCompacted {
     pub bytes: u64,
     /// The part of it that is too new, or belongs to an open transaction.
     pub dirty_bytes: u64,
+}
+
+impl std::ops::AddAssign for TopicsCompacted {
+    fn add_assign(&mut self, other: TopicsCompacted) {
+        self.partitions += other.partitions;
+        self.failed_partitions += other.failed_partitions;
+        self.removed_bytes += other.removed_bytes;
+        self.bytes += other.bytes;
+        self.dirty_bytes += other.dirty_bytes;
+    }
 }
 
 /// The totals since the start, and the result of the last round.
@@ -131,11 +146,33 @@ impl LogCleaner {
             cluster_client,
             partitions,
             status: Mutex::default(),
-            reports: Reports::default(),
+            reports: Arc::default(),
+            others: Vec::new(),
             commands: Mutex::default(),
             is_running: AtomicBool::new(false),
             has_changed: AtomicBool::new(false),
         }
+    }
+
+    /// Creates the cleaner of the first store, and one for each of the `others`.
+    pub fn with_others(handles: CleanerHandles, others: &[Arc<Store>]) -> Self {
+        let reports = Arc::default();
+        let other = |store: &Arc<Store>| {
+            let handles = CleanerHandles {
+                storage: Arc::clone(&store.storage),
+                shutdown: Arc::clone(&store.shutdown),
+                maintenance: Arc::clone(&store.maintenance),
+                ..handles.clone()
+            };
+            Arc::new(LogCleaner { reports: Arc::clone(&reports), ..LogCleaner::new(handles) })
+        };
+        let others = others.iter().map(other).collect();
+        LogCleaner { reports, others, ..LogCleaner::new(handles) }
+    }
+
+    /// Returns the cleaners of all stores, by the index of the store.
+    pub fn all(self: &Arc<Self>) -> impl Iterator<Item = &Arc<Self>> {
+        [self].into_iter().chain(&self.others)
     }
 
     /// Returns the status, for the metrics. A round waits while the caller holds it.
@@ -145,11 +182,12 @@ impl LogCleaner {
 
     /// Wakes upkeep after partitions or their settings have changed.
     pub fn on_metadata_change(&self) {
+        self.others.iter().for_each(|other| other.on_metadata_change());
         self.has_changed.store(true, Ordering::Release);
         self.maintenance.wake();
     }
 
-    /// Compacts all partitions now. The receiver gets the result, unless the node stops first.
+    /// Compacts all partitions of its store now. The receiver gets the result, unless the node stops first.
     pub fn compact_now(&self) -> oneshot::Receiver<TopicsCompacted> {
         let (sender, receiver) = oneshot::channel();
         self.commands.lock().push(sender);
@@ -231,6 +269,6 @@ fn compacted_partitions(cleaner: &LogCleaner, image: &Image) -> Vec<Arc<Partitio
     let ids = if image.allows_compaction() { cleaner.partitions.ids() } else { Vec::new() };
     ids.into_iter()
         .filter_map(|id| cleaner.partitions.partition(id))
-        .filter(|partition| partition.settings().compact)
+        .filter(|partition| partition.settings().compact && cleaner.storage.holds(&partition.log))
         .collect()
 }

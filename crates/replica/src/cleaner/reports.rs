@@ -41,9 +41,11 @@ impl LogCleaner {
     /// Returns the report for `receiver`; `None` if this node has compacted nothing.
     pub(crate) fn encode_report(&self, receiver: BrokerId) -> Option<Vec<u8>> {
         let image = Some(self.metadata.image()).filter(|image| image.allows_compaction())?;
-        let ids: Vec<_> = self.status.lock().partitions.keys().copied().collect();
+        let mut ids: Vec<_> = self.status.lock().partitions.keys().copied().collect();
+        self.others.iter().for_each(|other| ids.extend(other.status.lock().partitions.keys()));
         let entry = |id: LogId| {
-            let (partition, log) = (image.partition(id.topic, id.partition)?, self.storage.log(id)?);
+            let (partition, log) =
+                (image.partition(id.topic, id.partition)?, self.partitions.partition(id)?.log.clone());
             let own =
                 Some(log).filter(|log| log.log_end_offset() > 0)?.clean_offset().ok().filter(|offset| *offset > 0)?;
             let offset = own.min(self.lowest_reported(id, partition, Some(receiver)));

@@ -99,7 +99,8 @@ impl Round<'_> {
             end_offset,
             shared_offset: self.replicas.shared_offset(partition.id).min(held_from),
             delete_retention_ms: partition.settings().compaction.delete_retention_ms,
-            index_bytes_max: self.cleaner.dynamic.load().cleaner_buffer_bytes as usize,
+            index_bytes_max: self.cleaner.dynamic.load().cleaner_buffer_bytes as usize
+                / cleaner.config.data_dirs.len().max(1),
             now_ms: now_ms(),
         };
         // The log may have been truncated while the other replicas were asked.

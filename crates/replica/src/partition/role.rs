@@ -127,6 +127,11 @@ impl Partition {
         self.finish(Aftermath { wake: true, ready: true, propose: None });
     }
 
+    /// Returns whether a call to the disk holds the role, as a truncation does on a disk that hangs.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.role.try_lock_for(std::time::Duration::from_secs(1)).is_none()
+    }
+
     /// Describes the log for an election, if the partition has no leader here. The log does not change until it has one.
     pub fn report_log(&self) -> Option<LogReport> {
         let role = self.role.lock();

@@ -122,7 +122,7 @@ impl ReplicaFixture {
         let replicas = Arc::new(ReplicaManager::new(
             Arc::clone(&base.config),
             Arc::clone(&base.live),
-            Arc::clone(&base.storage),
+            Arc::clone(&base.stores),
             Arc::clone(&partitions),
             Arc::clone(&replication),
             tier.cache(),

@@ -33,19 +33,26 @@ pub struct WalUse {
     pub replay_bytes: u64,
 }
 
+impl std::ops::AddAssign for WalUse {
+    fn add_assign(&mut self, other: WalUse) {
+        self.file_bytes += other.file_bytes;
+        self.replay_bytes += other.replay_bytes;
+    }
+}
+
 /// Moves all records of a running node from its write-ahead log to segments.
 pub(super) fn compact(storage: &Storage, config: &Config) -> Result<Compaction, UpkeepError> {
     let began = Instant::now();
-    let before = wal_use(storage, &config.data_dir);
+    let before = wal_use(storage);
     storage.compact(now_ms())?;
-    let after = wal_use(storage, &config.data_dir);
+    let after = wal_use(storage);
     Ok(Compaction { node_id: config.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
-/// Returns the size of the write-ahead log of the node in `data_dir`.
-pub fn wal_use(storage: &Storage, data_dir: &Path) -> WalUse {
+/// Returns the size of the write-ahead log of one store.
+pub fn wal_use(storage: &Storage) -> WalUse {
     // Numbers to be told: a disk that does not tell them says so where it matters.
-    let directory = storage.wal_directory().map_or_else(|| data_dir.join("wal"), Path::to_owned);
+    let directory = storage.wal_directory().map_or_else(|| storage.directory().join("wal"), Path::to_owned);
     let file_bytes = wal_file_bytes(storage.disk(), &directory).unwrap_or(0);
     WalUse { file_bytes, replay_bytes: storage.replay_bytes() }
 }

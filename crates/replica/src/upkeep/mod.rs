@@ -309,8 +309,10 @@ impl Schedule {
 /// Why records are not taken: a disk of which much is free may have less than is to be kept.
 fn reason(upkeep: &LogMaintenance) -> String {
     let wal_dir = upkeep.storage.wal_directory();
+    let has_several = !upkeep.config.data_dirs.is_empty();
     let directory = |is_wal_disk| match wal_dir {
         Some(path) if is_wal_disk => format!("wal_dir {}", path.display()),
+        _ if has_several => upkeep.storage.directory().display().to_string(),
         _ => "the data directory".to_owned(),
     };
     match chronik_runtime::commit::disk_shortage(&upkeep.storage, upkeep.config.disk_reserve_bytes) {
@@ -320,7 +322,7 @@ fn reason(upkeep: &LogMaintenance) -> String {
             free_bytes >> 20,
             reserve_bytes >> 20
         ),
-        Some(Shortage { is_wal_disk, .. }) if wal_dir.is_some() => format!("the disk of {} is full", directory(is_wal_disk)),
+        Some(Shortage { is_wal_disk, .. }) if wal_dir.is_some() || has_several => format!("the disk of {} is full", directory(is_wal_disk)),
         _ => "the disk is full".to_owned(),
     }
 }

@@ -68,6 +68,7 @@ fn run(upkeep: &LogMaintenance, waker: &MaintenanceWaker) {
 fn retain(upkeep: &LogMaintenance) {
     // Compaction waits for a rebuild too, also where no consumer starts one.
     let partitions = upkeep.partitions.ids().into_iter().filter_map(|id| upkeep.partitions.partition(id));
+    let partitions = partitions.filter(|partition| upkeep.storage.holds(&partition.log));
     partitions.for_each(|partition| _ = partition.rebuilds_transactions());
     if let Err(error) = upkeep.apply_retention(now_ms()) {
         warn!("retention: {error}");

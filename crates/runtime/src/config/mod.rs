@@ -42,6 +42,10 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// The directory of the write-ahead log, if that is not `wal` in `data_dir`.
     pub wal_dir: Option<PathBuf>,
+    /// The directories for replicas, as absolute paths; empty for only `data_dir`.
+    pub data_dirs: Vec<PathBuf>,
+    /// One of them beside `data_dir` goes offline when its disk has not answered a write for so long.
+    pub disk_timeout_ms: u64,
     /// The addresses to listen on for Kafka clients; port 0 lets the system choose.
     pub listen: Vec<SocketAddr>,
     /// The address that clients get in metadata responses.
@@ -395,6 +399,8 @@ impl Default for Config {
             accepts_kafka_variables: false,
             data_dir: PathBuf::from("./data"),
             wal_dir: None,
+            data_dirs: Vec::new(),
+            disk_timeout_ms: 10_000,
             listen: vec![(Ipv6Addr::UNSPECIFIED, 9092).into()],
             advertise: Advertise::FollowConnection,
             security: SecurityConfig::default(),

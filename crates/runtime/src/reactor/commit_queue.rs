@@ -104,6 +104,7 @@ impl<P: Confirm> CommitQueue<P> {
                 () = self.signal().wake.notified() => self.hand_over(),
             }
         }
+        crate::readers::renew_limits();
         loop {
             self.partitions.clear(drop);
             self.waiters.clear(|waiter| waiter.notify_one());

@@ -5,7 +5,7 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chronik_log::{Lsn, Storage};
+use chronik_log::Lsn;
 use chronik_query::{Batch, Decoder, Item, Run, RunBuilder, RunError, RunOptions, merge_runs, runs_to_merge};
 use chronik_replica::partition::Partition;
 use chronik_runtime::shutdown::Shutdown;
@@ -28,7 +28,6 @@ const SHRINK_BYTES_MIN: u64 = 1 << 20;
 
 /// The parts that building a run needs.
 pub(super) struct Tools<'a> {
-    pub(super) storage: &'a Storage,
     pub(super) shutdown: &'a Shutdown,
     pub(super) decoder: Option<&'a dyn Decoder>,
 }
@@ -89,7 +88,7 @@ impl Builder {
 
     /// Returns whether further offsets wait.
     fn extend(&mut self, tools: &Tools<'_>) -> Result<bool, RunError> {
-        let (now, end) = (Instant::now(), self.durable_end(tools.storage));
+        let (now, end) = (Instant::now(), self.durable_end());
         let runs = self.index.confirmed_runs(&self.partition);
         let Some(gap) = first_gap(&runs, self.partition.start_offset()..end) else {
             self.index.note_caught_up(now);
@@ -116,13 +115,13 @@ impl Builder {
     }
 
     /// Returns the end of the stable records that survive a power failure. Other records could take the offsets of lost ones.
-    fn durable_end(&mut self, storage: &Storage) -> Offset {
+    fn durable_end(&mut self) -> Offset {
         let stable_end = self.partition.last_stable_offset();
         if self.partition.settings().confirms() == SyncPolicy::Commit {
             return stable_end;
         }
         let (end, lsn) = *self.unsynced.get_or_insert_with(|| (stable_end, self.partition.log.last_lsn()));
-        if lsn <= storage.durable_lsn() {
+        if self.partition.log.is_durable_at(lsn) {
             (self.synced_end, self.unsynced) = (end, None);
         }
         self.synced_end.min(stable_end)

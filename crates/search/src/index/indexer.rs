@@ -88,7 +88,7 @@ impl Indexer {
     }
 
     fn run(&self) {
-        let tools = Tools { storage: &self.storage, shutdown: &self.shutdown, decoder: self.index.decoder() };
+        let tools = Tools { shutdown: &self.shutdown, decoder: self.index.decoder() };
         let (mut builders, mut warned) = (BTreeMap::new(), None::<Instant>);
         let mut stored = BTreeSet::from_iter(self.storage.run_files().logs());
         while !self.shutdown.is_stopping() {

@@ -36,8 +36,10 @@ pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesRespons
         turns.step().await;
     }
     let reserve_bytes = control.node_config.disk_reserve_bytes;
-    let space = control.storage.disk_space().ok();
-    let free_bytes = space.map(|space| bytes_for_moves(space.total_bytes, space.usable_bytes, reserve_bytes));
+    let spaces = control.reactor.stores().spaces();
+    let free_bytes = spaces
+        .map(|space| bytes_for_moves(space.total_bytes, space.usable_bytes, reserve_bytes))
+        .reduce(u64::saturating_add);
     let unreachable = control.replicas.unreachable(&control.metadata.image());
     ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes, unreachable }
 }

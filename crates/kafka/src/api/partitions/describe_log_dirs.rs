@@ -1,12 +1,13 @@
 //! DescribeLogDirs (key 35): how much room partitions take. Versions 1 to 5.
 //!
-//! One directory, this node's data directory. All partitions on it (null), or those asked for that exist; sizes are of all
+//! Each directory of this node; an offline one has KAFKA_STORAGE_ERROR (KIP-112).
+//! All partitions on it (null), or those asked for that exist; sizes are of all
 //! record batches, those still in memory included. From version 4 on the size and free space of its file system (KIP-827).
 //!
 //! KIP-113.
 
 use chronik_replica::partition::registry::PartitionRegistry;
-use chronik_runtime::config::Config;
+use chronik_runtime::stores::{DirectoryState, StoreIndex};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Topic;
@@ -14,6 +15,7 @@ use chronik_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use chronik_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use chronik_wire::offline_reason::of_offline_reason;
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::PartitionApis;
@@ -25,20 +27,28 @@ serves!(DescribeLogDirs, PartitionApis, Cluster(Describe));
 
 async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let body: DescribeLogDirsRequest = request.decode()?;
-    let apis = request.apis;
-    let mut result =
-        message!(DescribeLogDirsResult { log_dir: directory(&apis.config), topics: topics(apis, &body).await });
-    if request.version() >= 4 {
-        match apis.storage.disk_space() {
-            Ok(space) => {
-                result.total_bytes = signed(space.total_bytes);
-                result.usable_bytes = signed(space.usable_bytes);
+    let (stores, mut results) = (request.thread().stores(), Vec::new());
+    for DirectoryState { name, store, space } in stores.states() {
+        let mut result = message!(DescribeLogDirsResult { log_dir: name.into() });
+        match store {
+            Ok(store) => {
+                result.topics = topics(request.apis, &body, store.index).await;
+                result.is_cordoned = request.version() >= 5 && !stores.directories.takes_replicas(store.index);
             }
-            // Left at −1, unknown.
-            Err(error) => tracing::warn!("cannot determine the size of the file system of the data directory: {error}"),
+            Err(reason) => {
+                result.error_code = ErrorCode::KafkaStorageError.code();
+                if request.version() >= 2 {
+                    result.unknown_tagged_fields = of_offline_reason(&reason);
+                }
+            }
         }
+        // Otherwise they are left at −1, unknown.
+        if let Some(space) = space.filter(|_| request.version() >= 4) {
+            (result.total_bytes, result.usable_bytes) = (signed(space.total_bytes), signed(space.usable_bytes));
+        }
+        results.push(result);
     }
-    request.reply(&message!(DescribeLogDirsResponse { results: vec![result] }))
+    request.reply(&message!(DescribeLogDirsResponse { results }))
 }
 
 fn denied(request: &Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
@@ -46,27 +56,30 @@ fn denied(request: &Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     request.reply(&message!(DescribeLogDirsResponse { error_code }))
 }
 
-/// The one directory, as clients are told of it.
-pub(crate) fn directory(config: &Config) -> StrBytes {
-    config.absolute_data_dir().to_string_lossy().into_owned().into()
-}
-
-async fn topics(apis: &PartitionApis, body: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {
+async fn topics(apis: &PartitionApis, body: &DescribeLogDirsRequest, store: StoreIndex) -> Vec<DescribeLogDirsTopic> {
     let image = apis.metadata.image();
     let (mut topics, mut turns) = (Vec::new(), Turns::default());
     match &body.topics {
         None => {
             for topic in image.topics() {
                 topics.push(
-                    described(&apis.partitions, topic, topic.partitions.iter().map(|(index, _)| *index), &mut turns)
-                        .await,
+                    described(
+                        &apis.partitions,
+                        store,
+                        topic,
+                        topic.partitions.iter().map(|(index, _)| *index),
+                        &mut turns,
+                    )
+                    .await,
                 );
             }
         }
         Some(asked) => {
             for asked in asked {
                 if let Some(topic) = image.topic(&asked.topic) {
-                    topics.push(described(&apis.partitions, topic, asked.partitions.iter().copied(), &mut turns).await);
+                    topics.push(
+                        described(&apis.partitions, store, topic, asked.partitions.iter().copied(), &mut turns).await,
+                    );
                 }
             }
         }
@@ -77,13 +90,16 @@ async fn topics(apis: &PartitionApis, body: &DescribeLogDirsRequest) -> Vec<Desc
 
 async fn described(
     partitions: &PartitionRegistry,
+    store: StoreIndex,
     topic: &Topic,
     indexes: impl Iterator<Item = i32>,
     turns: &mut Turns,
 ) -> DescribeLogDirsTopic {
     let mut here = Vec::new();
     for partition_index in indexes {
-        if let Some(partition) = partitions.partition(LogId { topic: topic.id, partition: partition_index }) {
+        if let Some(partition) = partitions.partition(LogId { topic: topic.id, partition: partition_index })
+            && partition.store == store
+        {
             let partition_size = signed(partition.log.size_bytes());
             here.push(message!(DescribeLogDirsPartition { partition_index, partition_size }));
         }

@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 use chronik_controller::client::ClusterClient;
 use chronik_controller::metadata::Metadata;
-use chronik_log::Storage;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
@@ -24,8 +23,6 @@ pub struct PartitionApis {
     pub links: Option<Arc<dyn crate::links::LinkService>>,
     /// The configuration at the start.
     pub config: Arc<Config>,
-    /// Tells how full the disk is.
-    pub storage: Arc<Storage>,
     /// Ends the requests that wait.
     pub shutdown: Arc<Shutdown>,
     /// The metadata of the cluster.

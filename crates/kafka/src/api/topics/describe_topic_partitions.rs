@@ -142,7 +142,7 @@ fn known_partition(index: i32, partition: &Partition, image: &Image) -> Describe
         isr_nodes: partition.in_sync.to_vec(),
         eligible_leader_replicas: Some(partition.eligible_leaders.to_vec()),
         last_known_elr: Some(Vec::from_iter((partition.last_known_leader != NO_LEADER).then_some(partition.last_known_leader))),
-        offline_replicas: partition.replicas.iter().copied().filter(|id| !image.is_active(*id)).collect(),
+        offline_replicas: partition.replicas.iter().copied().filter(|id| !image.is_online(partition, *id)).collect(),
     })
 }
 

@@ -287,7 +287,7 @@ fn known_partition(index: i32, partition: &Partition, image: &Image) -> Metadata
         leader_epoch: partition.leader_epoch,
         replica_nodes: partition.replicas.to_vec(),
         isr_nodes: partition.in_sync.to_vec(),
-        offline_replicas: partition.replicas.iter().copied().filter(|id| !image.is_active(*id)).collect(),
+        offline_replicas: partition.replicas.iter().copied().filter(|id| !image.is_online(partition, *id)).collect(),
     })
 }
 

@@ -88,9 +88,9 @@ fn start_node(config: Config, cluster: &ClusterConfig) -> Running<Arc<Node>> {
 pub(super) fn start_node_on(disk: Arc<dyn Disk>, config: Config, cluster: &ClusterConfig) -> Running<Arc<Node>> {
     let (node, mut listeners, ready) = crate::testing::assemble_replicating(disk, config, cluster).unwrap();
     let (mut threads, dealt) = node.spawn_reactors().unwrap();
-    threads.push(node.replica.log_maintenance.spawn().unwrap());
+    threads.push(node.replica.log_maintenance[0].spawn().unwrap());
     threads.extend(node.spawn_replication().unwrap());
-    threads.push(node.spawn_repair().unwrap());
+    threads.push(node.spawn_repair(node.runtime.stores.first()).unwrap());
     let (serving, listener) = (Arc::clone(&node), listeners.remove(0));
     threads.push(std::thread::spawn(move || {
         chronik_runtime::thread::event_loop()

@@ -1,0 +1,31 @@
+//! Finds the offline and full directories of a node in its answer to DescribeLogDirs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_client::messages::DescribeLogDirsResponse;
+use chronik_client::messages::describe_log_dirs_response::{DescribeLogDirsResult, DescribeLogDirsTopic};
+use chronik_client::offline_reason::offline_reason;
+use chronik_state::health::DirectoryFault;
+
+/// `led` has the partitions that the node leads. The shortage of a node with one directory is that of the node.
+pub(super) fn faults(
+    response: &DescribeLogDirsResponse,
+    reserve_bytes: Option<u64>,
+    led: &BTreeMap<String, Vec<i32>>,
+) -> Vec<(String, DirectoryFault)> {
+    let leaders = |topic: &DescribeLogDirsTopic| {
+        let led = BTreeSet::from_iter(led.get(topic.name.as_str()).into_iter().flatten());
+        topic.partitions.iter().filter(|partition| led.contains(&partition.partition_index)).count()
+    };
+    let fault = |result: &DescribeLogDirsResult| {
+        if result.error_code != 0 {
+            let reason =
+                offline_reason(&result.unknown_tagged_fields).unwrap_or_else(|| "see the log of the node".to_owned());
+            return Some(DirectoryFault::Offline { reason });
+        }
+        let free_bytes = u64::try_from(result.usable_bytes).ok()?;
+        let is_full = response.results.len() > 1 && free_bytes < reserve_bytes?;
+        is_full.then(|| DirectoryFault::Full { free_bytes, leaders: result.topics.iter().map(leaders).sum() })
+    };
+    response.results.iter().filter_map(|result| Some((result.log_dir.to_string(), fault(result)?))).collect()
+}

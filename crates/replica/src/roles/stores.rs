@@ -1,0 +1,110 @@
+//! Gives replicas their stores, and collects the requests for those whose store is offline (`chronik_state::stores`).
+
+use chronik_controller::metadata::{LoadError, Metadata};
+use chronik_runtime::reactor::Reactor;
+use chronik_runtime::stores::{FIRST_STORE, Store};
+use chronik_state::ids::LogId;
+use chronik_state::metadata::Image;
+use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
+use chronik_state::metadata::record::Record;
+use chronik_state::stores::OnlineStore;
+use tokio::time::{Duration, sleep};
+
+use super::ReplicaManager;
+
+/// The requests in one heartbeat or decision.
+const CHANGES_MAX: usize = 5_000;
+/// Between two decisions of a single node, so that a refused one is not repeated at once.
+const PAUSE: Duration = Duration::from_millis(50);
+
+impl ReplicaManager {
+    /// Returns the next requests for the metadata leader, failures first. Each stays until its partition changes.
+    pub fn changes(&self) -> Vec<ReplicaChange> {
+        let mut changes = Vec::from_iter(self.changes.lock().values().copied());
+        changes.sort_by_key(|change| change.event != ReplicaEvent::Fail);
+        changes.truncate(CHANGES_MAX);
+        changes
+    }
+
+    /// Commits these requests on a single node, which sends no heartbeats.
+    pub async fn commit_changes_alone(&self, metadata: &Metadata, reactor: &Reactor) {
+        while !self.stores.first().shutdown.is_stopping() {
+            let (changes, own, epoch) = (self.changes(), self.config.node_id, metadata.broker_epoch());
+            if changes.is_empty() {
+                let mut stopping = self.stores.first().shutdown.stopping();
+                tokio::select! {
+                    () = self.has_changes.notified() => {}
+                    _ = stopping.wait_for(|stopping| *stopping) => {}
+                }
+            } else {
+                // After an error the requests are still there.
+                let _ = metadata.submit(reactor, |controller| controller.change_replicas(own, epoch, &changes)).await;
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// Deletes the logs that a whole `image` leaves over, and places its replicas. Returns the stores that it has used.
+    pub(super) fn load_stores(
+        &self,
+        image: &Image,
+        is_held: impl Fn(&LogId) -> bool,
+    ) -> Result<Vec<OnlineStore>, LoadError> {
+        let (directories, own, online) = (&self.stores.directories, self.config.node_id, self.online(image));
+        self.changes.lock().clear();
+        directories.adopt(image, own, &online)?;
+        for store in self.stores.online() {
+            let keeps = |id| id == LogId::METADATA || is_held(&id) && directories.keeps(store.index, id);
+            survive(store, store.storage.retain(keeps))?;
+        }
+        if directories.has_ledger() {
+            directories.place(image, own, &Vec::from_iter(image.partitions().map(|(log, _)| log)), &online)?;
+        }
+        Ok(online)
+    }
+
+    /// Places the replicas that `records` concern, with one write. Returns the stores that it has used.
+    pub(super) fn place(&self, image: &Image, records: &[Record]) -> Result<Vec<OnlineStore>, LoadError> {
+        let log = |record: &Record| match record {
+            Record::Partition(record) => Some(LogId { topic: record.topic_id, partition: record.partition }),
+            Record::PartitionChange(record) => Some(LogId { topic: record.topic_id, partition: record.partition }),
+            _ => None,
+        };
+        let (logs, online) = (Vec::from_iter(records.iter().filter_map(log)), self.online(image));
+        self.stores.directories.place(image, self.config.node_id, &logs, &online)?;
+        Ok(online)
+    }
+
+    /// Notes the request for a closed replica. Fails if the metadata could not learn of it, so that the node stops.
+    pub(super) fn request(&self, image: &Image, id: LogId, change: Option<ReplicaChange>) -> Result<(), LoadError> {
+        if !image.is_level_11() || self.config.follows() || !self.config.followers().is_empty() {
+            return Err(LoadError::OfflineDisk);
+        }
+        match change {
+            Some(change) => self.changes.lock().insert(id, change),
+            None => self.changes.lock().remove(&id),
+        };
+        self.has_changes.notify_one();
+        Ok(())
+    }
+
+    /// Returns the online stores, after it has given them the formats of `image`. The metadata does that for the first.
+    fn online(&self, image: &Image) -> Vec<OnlineStore> {
+        for store in self.stores.online().skip(1) {
+            store.storage.allow_references(image.allows_references());
+            store.storage.allow_producer_changes(image.is_level_11());
+        }
+        self.stores.directories.online(|index| self.stores.at(index).is_offline())
+    }
+}
+
+/// Takes a further store offline after an error, and returns `None`. An error of the first store is the node's.
+pub(super) fn survive<T>(store: &Store, result: Result<T, impl Into<LoadError>>) -> Result<Option<T>, LoadError> {
+    match result.map_err(Into::into) {
+        Err(error) if store.index != FIRST_STORE => {
+            store.shutdown.fail(&error);
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
