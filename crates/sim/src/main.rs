@@ -23,6 +23,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim quorum soak|replay|rules    as `cluster`, with both kinds of commit; also quorum-members\n\
                      chronik-sim lanes soak|replay|rules     several connections between two nodes; also lane-outages\n\
                      chronik-sim outages soak|replay|rules   a disk that loses writes, and lasting faults of disks and links\n\
+                     chronik-sim stores soak|replay|rules    nodes with several disks that fail, hang, or return empty, old or swapped\n\
                      chronik-sim handovers soak|replay|rules stops, elections and moves under producers with acks=1\n\
                      chronik-sim bank soak|replay|rules      transactions, compaction and a consumer group\n\
                      chronik-sim tier soak|replay            a tiered partition and a failing object store\n\
@@ -50,6 +51,7 @@ fn main() -> ExitCode {
         ["lanes", rest @ ..] => clusters(&cluster::Plan::LANES, rest),
         ["lane-outages", rest @ ..] => clusters(&cluster::Plan::LANE_OUTAGES, rest),
         ["outages", rest @ ..] => clusters(&cluster::Plan::OUTAGES, rest),
+        ["stores", rest @ ..] => clusters(&cluster::Plan::STORES, rest),
         ["handovers", rest @ ..] => clusters(&cluster::Plan::HANDOVERS, rest),
         ["quorum-members", rest @ ..] => clusters(&cluster::Plan::QUORUM_MEMBERS, rest),
         ["bank", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| scenario_rules(&Vec::from_iter(bank::rules()), bank::missed, seeds)),
@@ -81,7 +83,7 @@ const SEEDS_AT_ONCE: u64 = 100;
 
 fn soak_for_hours() -> ExitCode {
     let mut from = 0;
-    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS, cluster::Plan::QUORUM, cluster::Plan::QUORUM_MEMBERS, cluster::Plan::OUTAGES, cluster::Plan::LANES, cluster::Plan::LANE_OUTAGES, cluster::Plan::HANDOVERS];
+    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS, cluster::Plan::QUORUM, cluster::Plan::QUORUM_MEMBERS, cluster::Plan::STORES, cluster::Plan::OUTAGES, cluster::Plan::LANES, cluster::Plan::LANE_OUTAGES, cluster::Plan::HANDOVERS];
     while plans.iter().all(|plan| cluster_soak(plan, SEEDS_AT_ONCE, from) == ExitCode::SUCCESS) {
         from += SEEDS_AT_ONCE;
     }
@@ -93,6 +95,7 @@ fn cluster_soak(plan: &cluster::Plan, seeds: u64, from: u64) -> ExitCode {
         _ if plan.has_lanes && plan.has_outages => "lane-outages",
         _ if plan.has_lanes => "lanes",
         _ if plan.has_outages => "outages",
+        _ if plan.has_stores => "stores",
         _ if plan.has_handovers => "handovers",
         (false, false) => "cluster",
         (false, true) => "members",
@@ -128,6 +131,8 @@ fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
         (if plan.has_outages { Rule::LANE_OUTAGES.to_vec() } else { Rule::LANES.to_vec() }, Vec::new())
     } else if plan.has_outages {
         (Rule::OUTAGES.to_vec(), Order::OUTAGES.to_vec())
+    } else if plan.has_stores {
+        (Rule::STORES.to_vec(), Vec::new())
     } else if plan.has_handovers {
         (Rule::HANDOVERS.to_vec(), Vec::new())
     } else {

@@ -49,3 +49,18 @@ fn rules_of_lanes_are_missed() {
         assert_eq!(Vec::from_iter(rules.iter().copied().filter(is_superfluous)), []);
     }
 }
+
+#[test]
+fn nothing_is_lost_with_the_disks_of_stores() {
+    for seed in 0..chronik_sim::seeds(30, 300) {
+        let outcome = cluster::run(seed, &Plan::STORES);
+        assert_eq!(outcome.broken, None, "cargo run --release -p chronik-sim -- stores replay {seed}");
+        assert!(outcome.statistics.store_faults > 0 && outcome.statistics.acked > 0, "seed {seed} shows nothing");
+    }
+}
+
+#[test]
+fn rules_of_stores_are_missed() {
+    let is_superfluous = |rule: &Rule| cluster::missed(*rule, &Plan::STORES, SEEDS_TO_MISS).is_none();
+    assert_eq!(Vec::from_iter(Rule::STORES.into_iter().filter(is_superfluous)), []);
+}

@@ -19,19 +19,23 @@ pub struct Plan {
     pub has_outages: bool,
     /// Leaders are replaced only by stops, elections and moves, and drain first.
     pub has_handovers: bool,
+    /// Each node has three disks for its replicas, which fail one by one.
+    pub has_stores: bool,
 }
 
 impl Plan {
     /// Faults and membership changes.
-    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false, has_lanes: false, has_outages: false, has_handovers: false };
+    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false, has_lanes: false, has_outages: false, has_handovers: false, has_stores: false };
     /// Faults, with quorum commit.
-    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true, has_lanes: false, has_outages: false, has_handovers: false };
+    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true, has_lanes: false, has_outages: false, has_handovers: false, has_stores: false };
     /// One old or torn disk, and lasting faults of disks and links.
     pub const OUTAGES: Plan = Plan { peaceful: true, has_outages: true, ..Plan::QUORUM };
     /// Faults, also of single lanes.
     pub const LANES: Plan = Plan { has_lanes: true, ..Plan::QUORUM };
     /// Lasting faults, most of them of single lanes.
     pub const LANE_OUTAGES: Plan = Plan { has_lanes: true, ..Plan::OUTAGES };
+    /// Disks that fail, hang, and return empty, old or swapped.
+    pub const STORES: Plan = Plan { peaceful: true, has_stores: true, ..Plan::QUORUM };
     /// Planned handovers while followers lag.
     pub const HANDOVERS: Plan = Plan { peaceful: true, has_handovers: true, ..Plan::QUORUM };
     /// Faults and membership changes, with quorum commit.
@@ -74,6 +78,8 @@ pub struct Statistics {
     pub hung: u64,
     /// Disks that were slow for a while.
     pub slow: u64,
+    /// Faults of one of several disks of a node.
+    pub store_faults: u64,
     /// Partitions that had to take writes during a lasting fault.
     pub resumed: u64,
     /// Connections that broke.
@@ -107,6 +113,7 @@ impl Statistics {
         self.sites_destroyed += other.sites_destroyed;
         self.hung += other.hung;
         self.slow += other.slow;
+        self.store_faults += other.store_faults;
         self.resumed += other.resumed;
         self.breaks += other.breaks;
         self.elections += other.elections;
@@ -120,10 +127,10 @@ impl Statistics {
 
 impl fmt::Display for Statistics {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, site_faults, sites_destroyed, hung, slow, resumed, breaks, elections, voter_elections, moves, terms, healing_ms, members } = self;
+        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, site_faults, sites_destroyed, hung, slow, store_faults, resumed, breaks, elections, voter_elections, moves, terms, healing_ms, members } = self;
         write!(
             formatter,
-            "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {total_crashes} of all nodes, {site_faults} faults of a site, {sites_destroyed} sites of several nodes destroyed, {short} short disks, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {resumed} partitions written during lasting faults, {breaks} broken connections, \
+            "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {total_crashes} of all nodes, {site_faults} faults of a site, {sites_destroyed} sites of several nodes destroyed, {short} short disks, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {store_faults} faults of stores, {resumed} partitions written during lasting faults, {breaks} broken connections, \
              {elections} leaderships, {voter_elections} elected by voters, {moves} moves, {terms} metadata leaders, healed after {healing_ms} ms at most{members}"
         )
     }

@@ -5,6 +5,7 @@ use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TimestampMs};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
 use chronik_state::metadata::hearing::Hearing;
 use chronik_state::metadata::members::{Applicant, Command};
+use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, Record};
 use chronik_state::metadata::survey::{LogReport, Waits};
 use chronik_state::metadata::{
@@ -43,6 +44,8 @@ pub(super) enum Request {
     ShutDown { epoch: i64 },
     /// It lives, and its disk does not answer.
     DiskHangs { epoch: i64 },
+    /// Its requests for replicas whose disk is or was offline.
+    ChangeReplicas { epoch: i64, changes: Vec<ReplicaChange> },
     /// Its logs of partitions without a leader.
     Report { epoch: i64, logs: Vec<(LogId, LogReport)>, waits: Waits },
     Alter { epoch: i64, place: Place, proposal: Proposal },
@@ -121,6 +124,7 @@ impl Seat {
                 self.heard.insert(id, (epoch, now_ms));
                 Some((decision.records, None))
             }
+            (Request::ChangeReplicas { epoch, changes }, from) => Some((controller.change_replicas(from?, epoch, &changes).records, None)),
             (Request::DiskHangs { epoch }, Some(id)) => {
                 let relieved = controller.relieve_broker(id, epoch);
                 relieved.reply.ok()?;

@@ -19,6 +19,7 @@ mod outages;
 mod raft;
 mod short_disks;
 mod sites;
+mod stores;
 mod trouble;
 
 use std::collections::BTreeMap;
@@ -110,6 +111,8 @@ struct Node {
     /// An older state of its disk, from the present process, and whether it had damage then.
     older_disk: Option<(SimDisk, bool)>,
     machine: Machine,
+    /// The disks of its further stores, if it has any.
+    bays: Vec<stores::Bay>,
     running: Option<Running>,
 }
 
@@ -127,6 +130,7 @@ impl Node {
             rots: false,
             older_disk: None,
             machine: Machine::default(),
+            bays: Vec::new(),
             running: None,
         }
     }
@@ -134,6 +138,7 @@ impl Node {
 
 struct Running {
     storage: Arc<Storage>,
+    stores: Option<stores::Stores>,
     seat: Seat,
     /// What the process calls itself.
     incarnation: [u8; 16],
@@ -214,6 +219,7 @@ struct World {
     one_may_do: bool,
     mixes_commits: bool,
     has_lanes: bool,
+    has_stores: bool,
     has_outages: bool,
     outage: Outage,
     has_handovers: bool,
@@ -232,8 +238,8 @@ impl World {
     fn new(seed: u64, plan: &Plan, traced: bool) -> Self {
         let mut random = Random::new(seed);
         let count: BrokerId = if random.chance(if plan.mixes_commits { 50 } else { 70 }) { 3 } else { 5 };
-        let durable = random.chance(60) || plan.has_outages;
-        let one_may_do = durable && random.chance(30) && !plan.has_outages;
+        let durable = random.chance(60) || plan.has_outages || plan.has_stores;
+        let one_may_do = durable && random.chance(30) && !plan.has_outages && !plan.has_stores;
         let confirmation = if durable { Confirmation::Durable } else { Confirmation::Written };
         let lag_max_records = NonZeroU32::new(3).filter(|_| plan.mixes_commits && random.chance(25));
         let ids: Vec<BrokerId> = (1..=count).collect();
@@ -263,6 +269,7 @@ impl World {
             one_may_do,
             mixes_commits: plan.mixes_commits,
             has_lanes: plan.has_lanes,
+            has_stores: plan.has_stores,
             has_outages: plan.has_outages,
             outage: Outage::default(),
             has_handovers: plan.has_handovers,
@@ -299,6 +306,8 @@ impl World {
         self.begin();
         if self.has_outages {
             self.run_outages()?;
+        } else if self.has_stores {
+            self.run_store_faults()?;
         } else if self.has_handovers {
             self.run_handovers()?;
         } else {

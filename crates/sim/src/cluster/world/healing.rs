@@ -69,14 +69,14 @@ impl World {
                     // Found out, and not handed out.
                     Err(ReadError::Corrupt { .. }) if self.nodes[&id].rots => continue,
                     // Reading writes an index anew at times, and the power fails at that.
-                    Err(_) if !self.nodes[&id].disk.is_powered() => continue,
+                    Err(_) if !self.nodes[&id].disk.is_powered() || self.has_failing_store(id) => continue,
                     Err(error) => return Err(format!("a log is readable: that of {place} on node {id}: {error}")),
                 };
                 let log_start_offset = replica.log().log_start_offset();
                 replicas.insert((*place, id), ReplicaView { records, log_start_offset, high_watermark: replica.high_watermark() });
             }
         }
-        let logs = running().flat_map(|(id, running)| running.storage.log_ids().into_iter().map(move |log| (id, log)));
+        let logs = running().flat_map(|(id, running)| running.log_ids().into_iter().map(move |log| (id, log)));
         checkers::check(&View {
             history: &self.history,
             agreed: image,

@@ -32,8 +32,11 @@ impl World {
         Ok(())
     }
 
-    fn take_roles(&mut self, id: BrokerId) {
+    pub(super) fn take_roles(&mut self, id: BrokerId) {
         let (life, image) = (self.nodes[&id].life, running_mut(&mut self.nodes, id).image.clone());
+        if !self.place_replicas(id, &image) {
+            return self.fail(id);
+        }
         if !self.let_go(id, &image) {
             return;
         }
@@ -58,8 +61,11 @@ impl World {
             log == LogId::METADATA || known.is_some_and(|partition| partition.replicas.contains(&id))
         };
         let life = self.nodes[&id].life;
-        for place in self.places(id).into_iter().filter(|place| !is_held(log_id(*place))) {
+        for place in self.places(id) {
             let running = running_mut(&mut self.nodes, id);
+            if is_held(log_id(place)) && running.storage_of(place).is_some() {
+                continue;
+            }
             running.replicas.remove(&place);
             running.proposed.remove(&place);
             running.coordinator = running.coordinator.take().filter(|_| place != offsets_place());
@@ -81,14 +87,15 @@ impl World {
             return true;
         }
         let config = LogConfig { segment_bytes: 4_000, retention_ms: -1, ..LogConfig::default() };
-        match running.storage.create(log_id(place), config) {
+        let Some(storage) = running.storage_of(place) else { return true };
+        match storage.create(log_id(place), config) {
             Ok(log) => {
                 let epoch = running.broker_epoch.expect("it is registered");
                 running.replicas.insert(place, Replica::new(log, id, epoch, rules));
                 true
             }
             Err(_) => {
-                self.fail(id);
+                self.fail_replica(id, place);
                 false
             }
         }

@@ -62,6 +62,7 @@ impl World {
         let last_run = LastRun { stopped_epoch: node.stopped_epoch.take(), metadata_end_offset: Some(offset_of(seat.raft.next_index())) };
         node.running = Some(Running {
             storage,
+            stores: None,
             seat,
             incarnation,
             last_run,
@@ -75,6 +76,9 @@ impl World {
             heard_ms: BTreeMap::new(),
             disk_watch: DiskWatch::new(SESSION_MS, TICK_MS, world_ms),
         });
+        if self.has_stores {
+            self.open_stores(id)?;
+        }
         let phase = self.soon(TICK_MS as u64);
         self.after(phase, Event::Tick { node: id, life });
         let phase = self.soon(RAFT_TICK_MS as u64);
@@ -116,6 +120,7 @@ impl World {
         node.paused_until_ms = 0;
         node.hangs_until_ms = 0;
         node.disk = node.disk.restart(stop);
+        node.bays.iter_mut().for_each(|bay| bay.restart(stop));
         let life = node.life;
         for peer in peers {
             self.break_link(id, peer);
@@ -131,7 +136,8 @@ impl World {
         let now_ms = self.clock_ms(id);
         let Some(running) = &self.nodes[&id].running else { return };
         let epoch = running.last_run.epoch_of_stop(running.broker_epoch);
-        let is_put_away = running.storage.close(now_ms).is_ok();
+        let are_stores_whole = running.stores.as_ref().is_none_or(|stores| stores.close(&self.nodes[&id].bays, now_ms));
+        let is_put_away = are_stores_whole && running.storage.close(now_ms).is_ok();
         self.crash(id, Stop::Kill);
         self.nodes.get_mut(&id).expect("there is such a node").stopped_epoch = epoch.filter(|_| is_put_away);
     }
@@ -170,6 +176,9 @@ impl World {
             self.say_that_it_lives(id);
             self.report_logs(id);
             self.keep_house(id);
+            if self.has_stores {
+                self.tick_stores(id);
+            }
         }
     }
 
@@ -241,7 +250,9 @@ impl World {
             Ok(_) => running.storage.durable_lsn(),
             Err(_) => return self.fail(id),
         };
+        self.commit_stores(id);
         for place in self.places(id) {
+            let durable = self.nodes[&id].running.as_ref().and_then(|running| running.durable_lsn_of(place)).unwrap_or(durable);
             self.with_replica(id, place, |replica, now_ms| Ok(replica.on_durable(durable, now_ms)));
         }
     }
@@ -258,7 +269,7 @@ impl World {
         let life = node.life;
         let Some(running) = &mut node.running else { return };
         let Some(replica) = running.replicas.get_mut(&place) else { return };
-        let Ok(effects) = act(replica, clock_ms) else { return self.fail(id) };
+        let Ok(effects) = act(replica, clock_ms) else { return self.fail_replica(id, place) };
         note_watermark(&mut self.history, (id, life, place), replica.high_watermark());
         let commit = !std::mem::replace(&mut running.commit_is_due, true);
         let epoch = running.broker_epoch.unwrap_or(-1);

@@ -30,7 +30,7 @@ impl World {
             return self.begin_with_a_topic();
         }
         // Records first.
-        if self.peaceful || self.history.acked.is_empty() {
+        if self.peaceful || self.has_stores || self.history.acked.is_empty() {
             return;
         }
         let ids = self.ids();

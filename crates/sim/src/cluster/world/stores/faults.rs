@@ -1,0 +1,126 @@
+//! The disks of stores fail, hang, and return empty, old or swapped, while nodes crash and partitions move.
+//!
+//! Any number of disks may be away at once, because all of them return. A disk is destroyed only while all replicas are
+//! in sync, and the cluster then has to heal before the node restarts.
+
+use std::path::Path;
+
+use chronik_log::disk::{Disk, OpenMode, create_durably};
+use chronik_state::ids::BrokerId;
+
+use super::mount::ROOT;
+use super::{Bay, PATHS};
+use crate::cluster::world::{Event, HEALING_MS, TICK_MS, World};
+use crate::disk::{Faults, SimDisk, Stop};
+
+const ACCEPT: &str = "accept-disk";
+const FAULTS: usize = 30;
+
+impl World {
+    pub(in crate::cluster::world) fn run_store_faults(&mut self) -> Result<(), String> {
+        self.run_until_in_sync()?;
+        self.peaceful = false;
+        if self.random.chance(40) {
+            self.destroy_disk()?;
+        }
+        for _ in 0..FAULTS {
+            self.cause_fault();
+            let pause_ms_max = *self.random.pick(&[20, 300, 1_500]);
+            let pause_ms = self.soon(pause_ms_max);
+            self.run_until(self.now_ms + pause_ms)?;
+        }
+        for id in self.ids() {
+            self.restart_with(id, |bays| bays.iter_mut().for_each(|bay| bay.stand_in = None));
+        }
+        Ok(())
+    }
+
+    fn cause_fault(&mut self) {
+        let ((id, bay), (other, other_bay), kind) = (self.draw_bay(), self.draw_bay(), self.random.below(20));
+        self.note(|| format!("--- fault {kind} at {} of node {id}", PATHS[bay]));
+        self.statistics.store_faults += u64::from(kind < 11);
+        match kind {
+            0..4 => self.fail_disk(id, bay),
+            4 | 5 => {
+                let until_ms = self.now_ms + self.soon(4_000);
+                self.nodes.get_mut(&id).expect("a node").bays[bay].hangs_until_ms = until_ms;
+            }
+            6 | 7 => {
+                let mount_point = SimDisk::new(self.random.fork());
+                self.restart_with(id, |bays| bays[bay].stand_in = Some(mount_point));
+            }
+            8 => self.restart_with(id, |bays| bays[bay].stand_in = bays[bay].old_copy.take()),
+            9 if other != id => {
+                let foreign = self.nodes[&other].bays[other_bay].disk.duplicate().restart(Stop::PowerCut);
+                self.restart_with(id, |bays| bays[bay].stand_in = Some(foreign).filter(|disk| !is_accepted(disk)));
+            }
+            9 | 10 => self.restart_with(id, |bays| bays.swap(bay, other_bay)),
+            11 | 12 => self.restart_with(id, |bays| bays.iter_mut().for_each(|bay| bay.stand_in = None)),
+            13 => self.cut_power_during_a_write(id),
+            14 => self.cut_off_metadata_leader(),
+            15 => self.want_move(),
+            16 => self.want_election(),
+            _ if other != id => {
+                let for_ms = self.soon(2_000);
+                self.block_link(id, other, for_ms);
+            }
+            _ => {}
+        }
+    }
+
+    /// A disk fails for good. Later an operator replaces it with an empty one, or with an old copy.
+    fn destroy_disk(&mut self) -> Result<(), String> {
+        let ((id, bay), deadline_ms) = (self.draw_bay(), self.now_ms + 3 * HEALING_MS);
+        let old_copy = self.nodes[&id].bays[bay].disk.duplicate().restart(Stop::PowerCut);
+        self.note(|| format!("--- {} of node {id} is destroyed", PATHS[bay]));
+        self.statistics.store_faults += 1;
+        self.fail_disk(id, bay);
+        let is_rebuilt = |world: &World| {
+            let stores = world.nodes[&id].running.as_ref().and_then(|running| running.stores.as_ref());
+            stores.is_some_and(|stores| !stores.failed.is_empty() && stores.changes.is_empty())
+                && world.everybody_is_in_sync()
+        };
+        while !is_rebuilt(self) {
+            if self.now_ms >= deadline_ms {
+                return Err(format!("the replicas of a lost disk are rebuilt: {}", self.what_has_not_healed()));
+            }
+            self.run_until(self.now_ms + TICK_MS)?;
+        }
+        let disk = if self.random.chance(50) { old_copy } else { SimDisk::new(self.random.fork()) };
+        let root = Path::new(ROOT);
+        let created = create_durably(&disk, root).and_then(|()| disk.open(&root.join(ACCEPT), OpenMode::Write));
+        created.and_then(|_| disk.sync_directory(root)).expect("the disk is new");
+        self.restart_with(id, |bays| bays[bay] = Bay::of(disk));
+        Ok(())
+    }
+
+    /// One of the next calls is half done, and all later ones fail.
+    fn fail_disk(&mut self, id: BrokerId, bay: usize) {
+        let disk = &self.nodes[&id].bays[bay].disk;
+        disk.set_faults(Faults { cut_at: Some(disk.operations() + 1 + self.random.below(8)), ..disk.faults() });
+    }
+
+    /// Stops a node in one way or another, and changes its disks before it starts again.
+    fn restart_with(&mut self, id: BrokerId, change: impl FnOnce(&mut [Bay])) {
+        match self.random.below(3) {
+            0 if self.nodes[&id].running.is_some() => self.stop(id),
+            1 => self.crash(id, Stop::Kill),
+            _ => self.crash(id, Stop::PowerCut),
+        }
+        let node = self.nodes.get_mut(&id).expect("a node");
+        change(&mut node.bays);
+        // Sooner than after other crashes: most rules matter only while there is a metadata leader.
+        node.life += 1;
+        let (life, delay_ms) = (node.life, self.soon(300));
+        self.after(delay_ms, Event::Start { node: id, life });
+    }
+
+    fn draw_bay(&mut self) -> (BrokerId, usize) {
+        let ids = self.ids();
+        (*self.random.pick(&ids), self.random.below(PATHS.len() as u64) as usize)
+    }
+}
+
+pub(super) fn is_accepted(disk: &SimDisk) -> bool {
+    disk.files_below(Path::new(ROOT)).iter().any(|(path, _)| path.ends_with(ACCEPT))
+}
