@@ -7,6 +7,7 @@ use crate::limits::{DECODED_BYTES_BASE, DECODED_BYTES_MAX, DECODED_BYTES_PER_BYT
 pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Input<'a> {
+    #[inline]
     pub(crate) fn bytes(&mut self, count: u64) -> Result<&'a [u8], RecordError> {
         let taken = usize::try_from(count).ok().and_then(|count| self.0.split_off(..count));
         taken.ok_or_else(ends_early)
@@ -18,6 +19,7 @@ impl<'a> Input<'a> {
         Ok(*array)
     }
 
+    #[inline]
     pub(crate) fn varint(&mut self) -> Result<u64, RecordError> {
         let mut value = 0;
         for shift in (0..64).step_by(7) {
@@ -30,6 +32,7 @@ impl<'a> Input<'a> {
         Err(RecordError::new("an integer has more than 10 bytes"))
     }
 
+    #[inline]
     pub(crate) fn zigzag(&mut self) -> Result<i64, RecordError> {
         self.varint().map(from_zigzag)
     }

@@ -14,7 +14,7 @@ const DAYS: RangeInclusive<i128> = -719_528..=2_932_896;
 
 /// The text for a count of nanoseconds since 1970, or since midnight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Notation {
+pub enum Notation {
     /// `2026-12-20`
     Date,
     /// `10:00:00.250`
@@ -51,7 +51,7 @@ impl Notation {
     }
 
     /// Returns the nanoseconds. [`Notation::Utc`] also takes an offset such as `+01:00`.
-    pub(crate) fn parse(self, text: &str) -> Option<i128> {
+    pub fn parse(self, text: &str) -> Option<i128> {
         match self {
             Self::Date => parse_date(text),
             Self::Time => parse_time(text),

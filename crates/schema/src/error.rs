@@ -73,7 +73,7 @@ pub struct RecordError {
 }
 
 impl RecordError {
-    pub(crate) fn new(cause: impl Into<String>) -> Self {
+    pub fn new(cause: impl Into<String>) -> Self {
         Self { path: String::new(), cause: cause.into() }
     }
 

@@ -20,6 +20,9 @@ pub const DECODED_BYTES_MAX: usize = 64 << 20;
 pub(crate) const DECODED_BYTES_BASE: usize = 1 << 20;
 pub(crate) const DECODED_BYTES_PER_BYTE: usize = 256;
 
+/// The length of a part of a record that a visitor gets as JSON.
+pub(crate) const PART_BYTES_MAX: usize = 8 << 20;
+
 /// The length of a full name, a property name or a URI. Each is copied or compared many times.
 pub(crate) const NAME_BYTES_MAX: usize = 1024;
 
@@ -29,3 +32,6 @@ pub(crate) const RECURSION_MAX: usize = 4 * DEPTH_MAX;
 
 /// The reasons that one comparison reports.
 pub(crate) const REASONS_MAX: usize = 50;
+
+/// The types and names in the tree of one record's type.
+pub(crate) const TREE_STEPS_MAX: usize = 50_000;

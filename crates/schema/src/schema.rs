@@ -13,6 +13,9 @@ use crate::limits::{SCHEMA_BYTES_MAX, TOTAL_BYTES_MAX};
 use crate::protobuf::{self, Protobuf};
 use crate::source::{Dependency, Validation};
 use crate::tags::{Editor, EntityTags};
+use crate::typed_json::visit_json;
+use crate::types::Type;
+use crate::visitor::Visitor;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Format {
@@ -33,6 +36,14 @@ enum Parsed {
     Avro(Avro),
     Json(JsonSchema),
     Protobuf(Protobuf),
+}
+
+/// The encoded value of a record, without its framing.
+#[derive(Clone, Copy, Debug)]
+pub struct Payload<'a> {
+    /// Tells apart the messages of a Protobuf schema; 0 in other formats.
+    pub message: usize,
+    pub bytes: &'a [u8],
 }
 
 impl Schema {
@@ -190,6 +201,37 @@ impl Schema {
     /// a union's branch or of a message where the value would fit an earlier one, and unknown Protobuf fields.
     pub fn decode_exactly(&self, record: &Framed, out: &mut String) -> Result<(), RecordError> {
         self.write_json(record, true, out)
+    }
+
+    pub fn payload<'a>(&self, record: &Framed<'a>) -> Result<Payload<'a>, RecordError> {
+        match &self.parsed {
+            Parsed::Protobuf(protobuf) => protobuf.split(record).map(|(message, bytes)| Payload { message, bytes }),
+            _ => Ok(Payload { message: 0, bytes: record.body }),
+        }
+    }
+
+    /// Returns the type of all payloads with this [`Payload::message`]. It fails for a tree that is too large.
+    pub fn tree(&self, message: usize) -> Result<Type, RecordError> {
+        match &self.parsed {
+            Parsed::Avro(avro) => avro.tree(),
+            Parsed::Json(json) => json.tree(),
+            Parsed::Protobuf(protobuf) => protobuf.tree(message),
+        }
+    }
+
+    /// Reports the values of a payload. `tree` is the result of [`Schema::tree`] for its message.
+    pub fn visit<V: Visitor>(
+        &self,
+        tree: &Type,
+        payload: Payload<'_>,
+        visitor: &mut V,
+        place: V::Place,
+    ) -> Result<(), RecordError> {
+        match &self.parsed {
+            Parsed::Avro(avro) => avro.visit(payload.bytes, visitor, place),
+            Parsed::Json(_) => visit_json(tree, payload.bytes, visitor, place),
+            Parsed::Protobuf(protobuf) => protobuf.visit(payload.message, payload.bytes, visitor, place),
+        }
     }
 
     /// Returns the key or value of a record, beginning with `id`. `message` names a Protobuf message other than the

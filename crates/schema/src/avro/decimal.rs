@@ -13,6 +13,19 @@ pub(super) struct Decimal {
     pub(super) scale: usize,
 }
 
+/// Returns all digits of a decimal, from its unscaled value in big-endian two's complement.
+pub fn decimal_text(unscaled: &[u8], scale: i64) -> Result<String, RecordError> {
+    if scale.unsigned_abs() > PRECISION_MAX as u64 {
+        return Err(RecordError::new(format!("a decimal has the scale {scale}, and the limit is {PRECISION_MAX}")));
+    }
+    let mut text = String::new();
+    Decimal { precision: PRECISION_MAX, scale: scale.max(0) as usize }.write(unscaled, &mut text)?;
+    if text != "0" {
+        text.extend((scale..0).map(|_| '0'));
+    }
+    Ok(text)
+}
+
 impl Decimal {
     /// Appends a JSON number with all digits of the scale.
     pub(super) fn write(self, bytes: &[u8], out: &mut String) -> Result<(), RecordError> {

@@ -1,35 +1,32 @@
-//! Converts Avro's binary encoding to JSON in one pass.
-//!
-//! Unlike in Avro's own JSON encoding, a union is its bare value, and decimals, dates and times are readable. A branch
-//! is named only if its value could be taken for that of another branch.
+//! Reads Avro's binary encoding in one pass, and reports the values to a visitor.
 
-use indexmap::IndexMap;
-
-use super::encode::chosen_branch;
-use super::logical::Logical;
-use super::model::{Avro, Field, Kind, Node, NodeId};
+use super::model::{Avro, Kind, Node, NodeId};
+use super::to_json::ToJson;
 use crate::binary::{Input, check_decoded_length, decoded_length_max};
 use crate::error::RecordError;
-use crate::framing::Guid;
-use crate::json::{name_type, separate, write_display, write_float, write_key, write_string};
-use crate::limits::RECURSION_MAX;
+use crate::json_writer::JsonWriter;
+use crate::limits::{PART_BYTES_MAX, RECURSION_MAX};
+use crate::visitor::{Container, Scalar, Visitor};
 
 impl Avro {
     pub(crate) fn decode(&self, payload: &[u8], is_exact: bool, out: &mut String) -> Result<(), RecordError> {
-        let root = &self.nodes[self.root];
+        let place = (self.root, out.len());
+        let json = JsonWriter::new(out, decoded_length_max(payload));
+        self.visit(payload, &mut ToJson { nodes: &self.nodes, is_exact, json }, place)
+    }
+
+    pub(crate) fn visit<V: Visitor>(
+        &self,
+        payload: &[u8],
+        visitor: &mut V,
+        place: V::Place,
+    ) -> Result<(), RecordError> {
         // Confluent's serializers write a record of the type `bytes` without its length.
-        if matches!(root.kind, Kind::Bytes) {
-            return write_bytes(root, payload, out);
+        if matches!(self.nodes[self.root].kind, Kind::Bytes) {
+            return visitor.scalar(place, Scalar::Bytes(payload));
         }
-        let mut decoder = Decoder {
-            nodes: &self.nodes,
-            is_exact,
-            input: Input(payload),
-            start: out.len(),
-            bytes_max: decoded_length_max(payload),
-            out,
-        };
-        decoder.value(self.root, 0)?;
+        let mut decoder = Decoder { nodes: &self.nodes, input: Input(payload), bytes_max: decoded_length_max(payload) };
+        decoder.value(self.root, visitor, place, 0)?;
         match decoder.input.0.len() {
             0 => Ok(()),
             left => Err(RecordError::new(format!("{left} bytes follow the end of the record"))),
@@ -39,106 +36,90 @@ impl Avro {
 
 struct Decoder<'a> {
     nodes: &'a [Node],
-    /// Also wraps values that are no records, as in `{"long":1}`. That changes their paths, so a search does without it.
-    is_exact: bool,
     input: Input<'a>,
-    start: usize,
+    /// The length that the record may have as JSON.
     bytes_max: usize,
-    out: &'a mut String,
 }
 
 impl<'a> Decoder<'a> {
-    fn value(&mut self, id: NodeId, depth: usize) -> Result<(), RecordError> {
+    fn value<V: Visitor>(
+        &mut self,
+        id: NodeId,
+        visitor: &mut V,
+        place: V::Place,
+        depth: usize,
+    ) -> Result<(), RecordError> {
         if depth > RECURSION_MAX {
             return Err(RecordError::too_deep());
         }
-        check_decoded_length(self.out.len() - self.start, self.bytes_max)?;
-        let node = &self.nodes[id];
-        match &node.kind {
-            Kind::Array(item) => self.blocks(*item, false, depth),
-            Kind::Map(value) => self.blocks(*value, true, depth),
-            Kind::Union(branches) => self.union(branches, depth),
-            Kind::Record { fields, .. } => {
-                self.out.push('{');
-                for (name, field) in fields {
-                    write_key(name, self.out);
-                    self.value(field.node, depth + 1).map_err(|error| error.within(name))?;
-                }
-                self.out.push('}');
+        match &self.nodes[id].kind {
+            Kind::Array(item) => self.blocks(*item, Container::List, visitor, place, depth),
+            Kind::Map(value) => self.blocks(*value, Container::Map, visitor, place, depth),
+            Kind::Union(branches) => {
+                let position = self.index(branches.len(), "union")?;
+                let branch = visitor.branch(place, position);
+                self.value(branches[position], visitor, branch, depth + 1)?;
+                visitor.end_branch(place, position);
                 Ok(())
             }
-            _ => self.scalar(node),
-        }
-    }
-
-    fn union(&mut self, branches: &[NodeId], depth: usize) -> Result<(), RecordError> {
-        let (index, start, nodes) = (self.index(branches.len(), "union")?, self.out.len(), self.nodes);
-        self.value(branches[index], depth + 1)?;
-        let node = &nodes[branches[index]];
-        let has_rivals =
-            || branches.iter().filter(|&&branch| !matches!(nodes[branch].kind, Kind::Null)).nth(1).is_some();
-        match &node.kind {
+            Kind::Record { .. } if visitor.wants_json(place) => {
+                visitor.scalar(place, Scalar::Json(&self.json(id, depth)?))
+            }
             Kind::Record { fields, .. } => {
-                let looks_wrapped = fields.len() == 1
-                    && branches.iter().any(|&branch| fields.contains_key(nodes[branch].branch_name()));
-                if looks_wrapped || branches[..index].iter().any(|&earlier| takes_fields(&nodes[earlier], fields)) {
-                    name_type(node.branch_name(), start, self.out);
+                visitor.begin(place, Container::Struct);
+                for (position, (name, field)) in fields.iter().enumerate() {
+                    let inner = visitor.field(place, position, name).map_err(|error| error.within(name))?;
+                    self.value(field.node, visitor, inner, depth + 1).map_err(|error| error.within(name))?;
                 }
+                visitor.end(place, Container::Struct, 0)
             }
-            Kind::Null | Kind::Boolean | Kind::Array(_) => {}
-            kind if self.is_exact
-                && (matches!(kind, Kind::Map(_)) || has_rivals())
-                && chosen_branch(nodes, branches, &self.out[start..]) != Some(index) =>
-            {
-                let value = self.out.split_off(start);
-                self.out.push('{');
-                write_key(node.branch_name(), self.out);
-                self.out.extend([&value, "}"]);
-            }
-            _ => {}
+            kind => visitor.scalar(place, self.scalar(kind)?),
         }
-        Ok(())
     }
 
-    fn scalar(&mut self, node: &Node) -> Result<(), RecordError> {
-        match &node.kind {
-            Kind::Boolean => write_display(self.input.array()? == [1], self.out),
-            Kind::Int | Kind::Long => self.integer(node)?,
-            Kind::Float => write_float(f32::from_le_bytes(self.input.array()?), self.out),
-            Kind::Double => write_float(f64::from_le_bytes(self.input.array()?), self.out),
-            Kind::String => write_string(&String::from_utf8_lossy(self.bytes()?), self.out),
-            Kind::Bytes => write_bytes(node, self.bytes()?, self.out)?,
-            Kind::Fixed(size) => write_bytes(node, self.input.bytes(*size as u64)?, self.out)?,
-            Kind::Enum { symbols, .. } => write_string(&symbols[self.index(symbols.len(), "enum")?], self.out),
-            _ => self.out.push_str("null"),
-        }
-        Ok(())
+    fn json(&mut self, id: NodeId, depth: usize) -> Result<String, RecordError> {
+        let mut text = String::new();
+        let json = JsonWriter::new(&mut text, self.bytes_max.min(PART_BYTES_MAX));
+        self.value(id, &mut ToJson { nodes: self.nodes, is_exact: false, json }, (id, 0), depth)?;
+        Ok(text)
     }
 
-    fn integer(&mut self, node: &Node) -> Result<(), RecordError> {
-        let number = self.input.zigzag()?;
-        if matches!(node.kind, Kind::Int) && i32::try_from(number).is_err() {
-            return Err(RecordError::new(format!("{number} is too large for an int")));
-        }
-        let is_written = match node.logical {
-            Some(Logical::Time { notation, unit_nanos }) => notation.write(i128::from(number) * unit_nanos, self.out),
-            _ => false,
-        };
-        if !is_written {
-            write_display(number, self.out);
-        }
-        Ok(())
+    #[inline]
+    fn scalar(&mut self, kind: &'a Kind) -> Result<Scalar<'a>, RecordError> {
+        Ok(match kind {
+            Kind::Boolean => Scalar::Boolean(self.input.array()? == [1]),
+            Kind::Int | Kind::Long => {
+                let number = self.input.zigzag()?;
+                if matches!(kind, Kind::Int) && i32::try_from(number).is_err() {
+                    return Err(RecordError::new(format!("{number} is too large for an int")));
+                }
+                Scalar::Integer(number)
+            }
+            Kind::Float => Scalar::Float(f32::from_le_bytes(self.input.array()?)),
+            Kind::Double => Scalar::Double(f64::from_le_bytes(self.input.array()?)),
+            Kind::String => Scalar::text(self.bytes()?),
+            Kind::Bytes => Scalar::Bytes(self.bytes()?),
+            Kind::Fixed(size) => Scalar::Bytes(self.input.bytes(*size as u64)?),
+            Kind::Enum { symbols, .. } => Scalar::Text(&symbols[self.index(symbols.len(), "enum")?]),
+            _ => Scalar::Null,
+        })
     }
 
     /// Arrays and maps are blocks of items. A negative count is followed by the length of its block.
-    fn blocks(&mut self, item: NodeId, is_map: bool, depth: usize) -> Result<(), RecordError> {
-        self.out.push(if is_map { '{' } else { '[' });
-        let mut index = 0u64;
+    fn blocks<V: Visitor>(
+        &mut self,
+        item: NodeId,
+        container: Container,
+        visitor: &mut V,
+        place: V::Place,
+        depth: usize,
+    ) -> Result<(), RecordError> {
+        visitor.begin(place, container);
+        let mut index = 0;
         loop {
             let count = self.input.zigzag()?;
             if count == 0 {
-                self.out.push(if is_map { '}' } else { ']' });
-                return Ok(());
+                return visitor.end(place, container, index);
             }
             if count < 0 {
                 self.input.zigzag()?;
@@ -146,14 +127,13 @@ impl<'a> Decoder<'a> {
             // Each item adds a byte of JSON or more.
             check_decoded_length(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX), self.bytes_max)?;
             for _ in 0..count.unsigned_abs() {
-                if is_map {
-                    let key = String::from_utf8_lossy(self.bytes()?);
-                    write_key(&key, self.out);
-                    self.value(item, depth + 1).map_err(|error| error.within(&key))?;
-                } else {
-                    separate(self.out);
-                    self.value(item, depth + 1).map_err(|error| error.within(index))?;
-                }
+                let key = if container == Container::Map { Some(self.bytes()?) } else { None };
+                let within = |error: RecordError| match key {
+                    Some(key) => error.within(String::from_utf8_lossy(key)),
+                    None => error.within(index),
+                };
+                let inner = visitor.item(place, index, key.map(Scalar::text)).map_err(within)?;
+                self.value(item, visitor, inner, depth + 1).map_err(within)?;
                 index += 1;
             }
         }
@@ -169,21 +149,4 @@ impl<'a> Decoder<'a> {
         let length = self.input.zigzag()?;
         self.input.bytes(length as u64)
     }
-}
-
-/// Returns whether an object with the names of `written` can be a value of `node`.
-fn takes_fields(node: &Node, written: &IndexMap<String, Field>) -> bool {
-    let Kind::Record { fields, .. } = &node.kind else { return matches!(node.kind, Kind::Map(_)) };
-    written.keys().rev().all(|name| fields.contains_key(name))
-        && fields.iter().all(|(name, field)| field.default.is_some() || written.contains_key(name))
-}
-
-/// Plain bytes are the characters U+0000 to U+00FF, as in Avro's JSON encoding.
-fn write_bytes(node: &Node, bytes: &[u8], out: &mut String) -> Result<(), RecordError> {
-    match (node.logical, bytes.try_into()) {
-        (Some(Logical::Decimal(decimal)), _) => decimal.write(bytes, out)?,
-        (Some(Logical::Uuid), Ok(uuid)) => write_display(format_args!("\"{}\"", Guid(uuid)), out),
-        _ => write_string(&bytes.iter().copied().map(char::from).collect::<String>(), out),
-    }
-    Ok(())
 }

@@ -10,6 +10,9 @@ mod logical;
 mod model;
 mod parse;
 mod print;
+mod to_json;
+mod tree;
 
+pub use decimal::decimal_text;
 pub(crate) use model::Avro;
 pub(crate) use print::Form;

@@ -6,6 +6,7 @@ mod documents;
 mod matching;
 mod model;
 mod parse;
+mod tree;
 mod uri;
 mod validate;
 

@@ -11,6 +11,7 @@ use regex_lite::{Regex, RegexBuilder};
 
 use crate::json::{Json, Style, write_display};
 use crate::limits::NAME_BYTES_MAX;
+use crate::types::Primitive;
 
 pub(super) type NodeId = usize;
 
@@ -35,6 +36,8 @@ pub(super) struct Node {
     pub(super) has_default: bool,
     /// Kafka Connect marks bytes, whichever JSON type holds them.
     pub(super) is_connect_bytes: bool,
+    /// The type that `format` or Kafka Connect's keywords give a string or a number.
+    pub(super) annotated: Option<Primitive>,
 }
 
 #[derive(Debug)]

@@ -9,6 +9,7 @@ use super::model::{
     ANY, ArrayRules, BOUNDS, Bound, Combinator, JsonSchema, NEVER, Node, NodeId, ObjectRules, Pattern, Rest, Rule,
     Shape, Typed, canonical,
 };
+use super::tree::annotated;
 use crate::error::{SchemaError, TextError};
 use crate::json::{Json, Value};
 use crate::limits::{DEPTH_MAX, NAME_BYTES_MAX};
@@ -103,7 +104,8 @@ impl<'a> Parser<'a> {
                 references.push((id, place));
             }
             let is_connect_bytes = place.json.get("connect.type").and_then(Json::as_str) == Some("bytes");
-            self.nodes[id] = Node { rule, has_default: place.json.get("default").is_some(), is_connect_bytes };
+            let has_default = place.json.get("default").is_some();
+            self.nodes[id] = Node { rule, has_default, is_connect_bytes, annotated: annotated(place.json) };
         }
         for (id, place) in references {
             let next =
@@ -298,7 +300,7 @@ impl<'a> Parser<'a> {
 }
 
 fn node(rule: Rule) -> Node {
-    Node { rule, has_default: false, is_connect_bytes: false }
+    Node { rule, has_default: false, is_connect_bytes: false, annotated: None }
 }
 
 fn type_names(types: &Json) -> Result<IndexSet<&str>, TextError> {

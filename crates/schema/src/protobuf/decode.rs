@@ -1,12 +1,10 @@
-//! Converts Protobuf's wire format to JSON, without building the messages.
+//! Reads Protobuf's wire format, and reports the values to a visitor without building the messages.
 //!
-//! The result is Protobuf's JSON mapping with the field names of the schema, with defaults for fields that cannot be
-//! unset, and with 64-bit integers as numbers.
+//! A field that cannot be unset has its default, and a wrapper is its value. As JSON that gives Protobuf's JSON mapping,
+//! with the field names of the schema and with 64-bit integers as numbers.
 
 use std::collections::BTreeMap;
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use prost_reflect::Kind;
 
 use super::conflicts::declared;
@@ -14,11 +12,13 @@ use super::layout::{
     DELIMITED, FIXED32, FIXED64, Field, Form, GROUP_END, GROUP_START, Layout, Message, MessageId, Shape, UNKNOWN_KEY,
     VARINT, is_null_value,
 };
-use crate::binary::{Input, check_decoded_length, decoded_length_max, from_zigzag};
+use crate::binary::{Input, decoded_length_max, from_zigzag};
 use crate::calendar::{NANOS_PER_SECOND, Notation, write_fraction};
 use crate::error::RecordError;
-use crate::json::{separate, write_display, write_float, write_key, write_string};
-use crate::limits::RECURSION_MAX;
+use crate::json::write_display;
+use crate::json_writer::JsonWriter;
+use crate::limits::{PART_BYTES_MAX, RECURSION_MAX};
+use crate::visitor::{Container, Scalar, Visitor};
 
 /// Without `is_exact`, unknown fields and extensions are left out.
 pub(super) fn decode(
@@ -28,7 +28,19 @@ pub(super) fn decode(
     is_exact: bool,
     out: &mut String,
 ) -> Result<(), RecordError> {
-    Decoder { layout, is_exact, start: out.len(), bytes_max: decoded_length_max(payload), out }.message(id, payload, 0)
+    let mut json = JsonWriter::new(out, decoded_length_max(payload));
+    json.undeclared_key = is_exact.then_some(UNKNOWN_KEY);
+    Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, payload, (), 0)
+}
+
+pub(super) fn visit<V: Visitor>(
+    layout: &Layout,
+    id: MessageId,
+    payload: &[u8],
+    visitor: &mut V,
+    place: V::Place,
+) -> Result<(), RecordError> {
+    Decoder { layout, visitor, time_text: None }.message(id, payload, place, 0)
 }
 
 /// Returns whether the bytes are whole fields, none of which the message declares.
@@ -36,12 +48,11 @@ pub(super) fn are_unknown_fields(message: &Message, bytes: &[u8]) -> bool {
     scan(message, bytes, None).is_ok_and(|known| known.is_empty())
 }
 
-struct Decoder<'a> {
+struct Decoder<'a, V> {
     layout: &'a Layout,
-    is_exact: bool,
-    start: usize,
-    bytes_max: usize,
-    out: &'a mut String,
+    visitor: &'a mut V,
+    /// A buffer, if timestamps and durations are reported as their JSON and not as structs.
+    time_text: Option<String>,
 }
 
 /// One value on the wire. The default value of every type is all zeros.
@@ -54,23 +65,30 @@ struct Entry<'a> {
     bytes: &'a [u8],
 }
 
-impl Decoder<'_> {
-    fn message(&mut self, id: MessageId, bytes: &[u8], depth: usize) -> Result<(), RecordError> {
+impl<V: Visitor> Decoder<'_, V> {
+    fn message(&mut self, id: MessageId, bytes: &[u8], place: V::Place, depth: usize) -> Result<(), RecordError> {
         if depth > RECURSION_MAX {
             return Err(RecordError::too_deep());
         }
+        if self.visitor.wants_json(place) {
+            return self.visitor.scalar(place, Scalar::Json(&json_of(self.layout, id, bytes, depth)?));
+        }
         let message = &self.layout.messages[id];
         let mut unknown = Vec::new();
-        let entries = scan(message, bytes, self.is_exact.then_some(&mut unknown))?;
-        match (message.form, entries.last()) {
-            (Form::Timestamp | Form::Duration, _) if write_time(message.form, &entries, self.out) => Ok(()),
-            (Form::OnlyField, _) => self.field(&message.fields[0], &entries, depth),
-            (Form::AnyValue, Some(set)) => self.field(&message.fields[set.position], of(&entries, set.position), depth),
-            (Form::AnyValue, None) => {
-                self.out.push_str("null");
-                Ok(())
+        let entries = scan(message, bytes, Some(&mut unknown))?;
+        if let (Form::Timestamp | Form::Duration, Some(text)) = (message.form, &mut self.time_text) {
+            text.clear();
+            if write_time(message.form, &entries, text) {
+                return self.visitor.scalar(place, Scalar::Json(text));
             }
-            _ => self.object(message, &entries, &unknown, depth),
+        }
+        match (message.form, entries.last()) {
+            (Form::OnlyField, _) => self.field(&message.fields[0], &entries, place, depth),
+            (Form::AnyValue, Some(set)) => {
+                self.field(&message.fields[set.position], of(&entries, set.position), place, depth)
+            }
+            (Form::AnyValue, None) => self.visitor.scalar(place, Scalar::Null),
+            _ => self.object(message, &entries, &unknown, place, depth),
         }
     }
 
@@ -80,9 +98,10 @@ impl Decoder<'_> {
         message: &Message,
         mut entries: &[Entry],
         unknown: &[u8],
+        place: V::Place,
         depth: usize,
     ) -> Result<(), RecordError> {
-        self.out.push('{');
+        self.visitor.begin(place, Container::Struct);
         let mut shown = message.always_shown.iter().copied().peekable();
         while let Some(position) =
             entries.first().map(|entry| entry.position).into_iter().chain(shown.peek().copied()).min()
@@ -91,72 +110,72 @@ impl Decoder<'_> {
             let own;
             (own, entries) = entries.split_at(entries.iter().take_while(|entry| entry.position == position).count());
             let field = &message.fields[position];
-            write_key(&field.name, self.out);
-            self.field(field, own, depth).map_err(|error| error.within(&field.name))?;
+            let inner = self.visitor.field(place, position, &field.name).map_err(|error| error.within(&field.name))?;
+            self.field(field, own, inner, depth).map_err(|error| error.within(&field.name))?;
         }
         if !unknown.is_empty() {
-            write_key(UNKNOWN_KEY, self.out);
-            write_string(&BASE64_STANDARD.encode(unknown), self.out);
+            self.visitor.undeclared(place, unknown);
         }
-        self.out.push('}');
-        Ok(())
+        self.visitor.end(place, Container::Struct, 0)
     }
 
-    fn field(&mut self, field: &Field, entries: &[Entry], depth: usize) -> Result<(), RecordError> {
-        check_decoded_length(self.out.len() - self.start, self.bytes_max)?;
+    fn field(&mut self, field: &Field, entries: &[Entry], place: V::Place, depth: usize) -> Result<(), RecordError> {
         match (field.shape, field.message) {
-            (Shape::Map, Some(entry)) => self.map(&self.layout.messages[entry], entries, depth),
-            (Shape::List { .. }, _) => self.list(field, entries, depth),
+            (Shape::Map, Some(entry)) => self.map(&self.layout.messages[entry], entries, place, depth),
+            (Shape::List { .. }, _) => self.list(field, entries, place, depth),
             // The parts of a message are merged; of other values the last counts.
             (_, Some(message)) if entries.len() > 1 => {
                 let merged: Vec<u8> = entries.iter().flat_map(|entry| entry.bytes).copied().collect();
-                self.message(message, &merged, depth + 1)
+                self.message(message, &merged, place, depth + 1)
             }
-            _ => self.value(field, entries.last().copied().unwrap_or_default(), depth),
+            _ => self.value(field, entries.last().copied().unwrap_or_default(), place, depth),
         }
     }
 
-    fn list(&mut self, field: &Field, entries: &[Entry], depth: usize) -> Result<(), RecordError> {
-        self.out.push('[');
+    fn list(&mut self, field: &Field, entries: &[Entry], place: V::Place, depth: usize) -> Result<(), RecordError> {
+        self.visitor.begin(place, Container::List);
+        let mut count = 0;
         for (index, entry) in entries.iter().enumerate() {
             if entry.wire_type == field.wire_type {
-                separate(self.out);
-                self.value(field, *entry, depth).map_err(|error| error.within(index))?;
+                let item = self.visitor.item(place, count, None)?;
+                self.value(field, *entry, item, depth).map_err(|error| error.within(index))?;
+                count += 1;
                 continue;
             }
             let mut packed = Input(entry.bytes);
             while !packed.0.is_empty() {
-                separate(self.out);
-                self.value(field, read(&mut packed, field.wire_type)?, depth)?;
+                let item = self.visitor.item(place, count, None)?;
+                self.value(field, read(&mut packed, field.wire_type)?, item, depth)?;
+                count += 1;
             }
         }
-        self.out.push(']');
-        Ok(())
+        self.visitor.end(place, Container::List, count)
     }
 
-    fn map(&mut self, pair: &Message, entries: &[Entry], depth: usize) -> Result<(), RecordError> {
-        let (key, value) = (&pair.fields[0], &pair.fields[1]);
-        let quote = if matches!(key.kind, Kind::String | Kind::Bytes) { "" } else { "\"" };
-        self.out.push('{');
-        for entry in entries {
+    fn map(&mut self, pair: &Message, entries: &[Entry], place: V::Place, depth: usize) -> Result<(), RecordError> {
+        self.visitor.begin(place, Container::Map);
+        for (index, entry) in entries.iter().enumerate() {
             let parts = scan(pair, entry.bytes, None)?;
-            separate(self.out);
-            self.out.push_str(quote);
-            write_scalar(&key.kind, of(&parts, 0).last().copied().unwrap_or_default(), self.out);
-            self.out.extend([quote, ":"]);
-            self.field(value, of(&parts, 1), depth + 1)?;
+            let key = of(&parts, 0).last().copied().unwrap_or_default();
+            let item = with_scalar(&pair.fields[0].kind, key, |key| self.visitor.item(place, index, Some(key)))?;
+            self.field(&pair.fields[1], of(&parts, 1), item, depth + 1)?;
         }
-        self.out.push('}');
-        Ok(())
+        self.visitor.end(place, Container::Map, entries.len())
     }
 
-    fn value(&mut self, field: &Field, entry: Entry, depth: usize) -> Result<(), RecordError> {
+    fn value(&mut self, field: &Field, entry: Entry, place: V::Place, depth: usize) -> Result<(), RecordError> {
         match field.message {
-            Some(message) => self.message(message, entry.bytes, depth + 1)?,
-            None => write_scalar(&field.kind, entry, self.out),
+            Some(message) => self.message(message, entry.bytes, place, depth + 1),
+            None => with_scalar(&field.kind, entry, |value| self.visitor.scalar(place, value)),
         }
-        check_decoded_length(self.out.len() - self.start, self.bytes_max)
     }
+}
+
+fn json_of(layout: &Layout, id: MessageId, bytes: &[u8], depth: usize) -> Result<String, RecordError> {
+    let mut text = String::new();
+    let mut json = JsonWriter::new(&mut text, decoded_length_max(bytes).min(PART_BYTES_MAX));
+    Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, bytes, (), depth)?;
+    Ok(text)
 }
 
 /// Returns the values of the known fields, sorted by field. A value of another wire type counts as unknown.
@@ -233,27 +252,30 @@ fn of<'e, 'a>(entries: &'e [Entry<'a>], position: usize) -> &'e [Entry<'a>] {
     &entries[entries.partition_point(|entry| entry.position < position)..end]
 }
 
-fn write_scalar(kind: &Kind, Entry { number, bytes, .. }: Entry, out: &mut String) {
-    match kind {
-        Kind::Double => write_float(f64::from_bits(number), out),
-        Kind::Float => write_float(f32::from_bits(number as u32), out),
-        Kind::Int32 | Kind::Sfixed32 => write_display(number as i32, out),
-        Kind::Int64 | Kind::Sfixed64 => write_display(number as i64, out),
-        Kind::Uint32 | Kind::Fixed32 => write_display(number as u32, out),
-        Kind::Uint64 | Kind::Fixed64 => write_display(number, out),
-        Kind::Sint32 => write_display(from_zigzag(number & u64::from(u32::MAX)), out),
-        Kind::Sint64 => write_display(from_zigzag(number), out),
-        Kind::Bool => write_display(number != 0, out),
-        Kind::String => write_string(&String::from_utf8_lossy(bytes), out),
-        Kind::Bytes | Kind::Message(_) => write_string(&BASE64_STANDARD.encode(bytes), out),
-        Kind::Enum(enumeration) if is_null_value(enumeration) => out.push_str("null"),
+/// An enum is its name, or its number if it has none.
+fn with_scalar<T>(kind: &Kind, Entry { number, bytes, .. }: Entry, take: impl FnOnce(Scalar<'_>) -> T) -> T {
+    let symbol;
+    take(match kind {
+        Kind::Double => Scalar::Double(f64::from_bits(number)),
+        Kind::Float => Scalar::Float(f32::from_bits(number as u32)),
+        Kind::Int32 | Kind::Sfixed32 => Scalar::Integer((number as i32).into()),
+        Kind::Int64 | Kind::Sfixed64 => Scalar::Integer(number as i64),
+        Kind::Uint32 | Kind::Fixed32 => Scalar::Integer((number as u32).into()),
+        Kind::Uint64 | Kind::Fixed64 => Scalar::Unsigned(number),
+        Kind::Sint32 => Scalar::Integer(from_zigzag(number & u64::from(u32::MAX))),
+        Kind::Sint64 => Scalar::Integer(from_zigzag(number)),
+        Kind::Bool => Scalar::Boolean(number != 0),
+        Kind::String => Scalar::text(bytes),
+        Kind::Bytes | Kind::Message(_) => Scalar::Bytes(bytes),
+        Kind::Enum(enumeration) if is_null_value(enumeration) => Scalar::Null,
         Kind::Enum(enumeration) => {
-            match enumeration.get_value(number as i32).as_ref().map(|value| declared(value.name())) {
-                None | Some("") => write_display(number as i32, out),
-                Some(name) => write_string(name, out),
+            symbol = enumeration.get_value(number as i32);
+            match symbol.as_ref().map(|value| declared(value.name())) {
+                None | Some("") => Scalar::Integer((number as i32).into()),
+                Some(name) => Scalar::Text(name),
             }
         }
-    }
+    })
 }
 
 /// Returns false, and appends nothing, for seconds and nanoseconds that are not a valid time.

@@ -21,6 +21,7 @@ mod screen;
 mod symbols;
 mod tags;
 mod tokens;
+mod tree;
 mod undefined;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -39,6 +40,8 @@ use crate::json::{Json, TYPE_KEY, name_type};
 use crate::limits::SCHEMA_BYTES_MAX;
 use crate::source::Dependency;
 use crate::tags::Editor;
+use crate::types::Type;
+use crate::visitor::Visitor;
 use compile::Compiled;
 use layout::Layout;
 use positions::{MESSAGE_LISTS, declaring_file, positions};
@@ -159,18 +162,32 @@ impl Protobuf {
         compare::compare(&self.compiled.file, &writer.compiled.file, comparison)
     }
 
+    /// Returns the message that a record names, and its payload.
+    pub(crate) fn split<'a>(&self, framed: &Framed<'a>) -> Result<(usize, &'a [u8]), RecordError> {
+        let mut input = Input(framed.header_rest.unwrap_or(framed.body));
+        let message = indexes::read(self.layout(), &mut input)?;
+        Ok((message, if framed.header_rest.is_some() { framed.body } else { input.0 }))
+    }
+
+    pub(crate) fn tree(&self, message: usize) -> Result<Type, RecordError> {
+        tree::of(self.layout(), message)
+    }
+
+    pub(crate) fn visit<V: Visitor>(
+        &self,
+        message: usize,
+        payload: &[u8],
+        visitor: &mut V,
+        place: V::Place,
+    ) -> Result<(), RecordError> {
+        decode::visit(self.layout(), message, payload, visitor, place)
+    }
+
     /// With `is_exact`, JSON that would also be encoded as the first message names its own.
     pub(crate) fn decode(&self, framed: &Framed, is_exact: bool, out: &mut String) -> Result<(), RecordError> {
         let (layout, start) = (self.layout(), out.len());
-        let mut input = Input(framed.header_rest.unwrap_or(framed.body));
-        let message = indexes::read(layout, &mut input)?;
-        decode::decode(
-            layout,
-            message,
-            if framed.header_rest.is_some() { framed.body } else { input.0 },
-            is_exact,
-            out,
-        )?;
+        let (message, payload) = self.split(framed)?;
+        decode::decode(layout, message, payload, is_exact, out)?;
         if (is_exact
             && layout.top_level.first() != Some(&message)
             && layout.messages[message].form == layout::Form::Object)

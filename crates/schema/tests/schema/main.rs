@@ -6,6 +6,7 @@ mod exact;
 mod fuzz;
 mod json_schema;
 mod limits;
+mod proposal;
 mod protobuf;
 mod records;
 
