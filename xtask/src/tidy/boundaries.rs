@@ -83,6 +83,11 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         &["tokio", "chronik-state", "chronik-wire"],
         "iceberg knows the files of a table, and no topic",
     ),
+    (
+        "chronik-table-rows",
+        &["tokio", "chronik-state", "chronik-wire"],
+        "table-rows is handed records, and returns bytes",
+    ),
     ("chronik-client", &["chronik-state", "chronik-log", "chronik-runtime"], "client knows only the wire"),
     ("chronik-units", &["tokio", "chronik-state", "chronik-wire"], "units converts text, and knows no part of Kafka"),
     (
@@ -136,6 +141,7 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
     ("crates/schema/src/", &["std::fs", "std::net", "std::time"], &[], "a schema reaches only its references"),
     ("crates/schema-registry/src/", &["std::fs", "std::net", "std::time"], &[], "records and time are arguments"),
     ("crates/iceberg/src/", &["std::fs", "std::net", "std::time"], &[], "bytes and time are arguments"),
+    ("crates/table-rows/src/", &["std::fs", "std::net", "std::time"], &[], "a Parquet file is bytes in memory"),
     ("crates/wire/src/", &["std::fs", "std::net"], &[], "wire knows no sockets and files"),
     (
         "crates/",

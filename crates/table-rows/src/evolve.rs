@@ -1,0 +1,310 @@
+//! Changes the columns of a table so that they hold the records of a schema, and plans where each value goes.
+//!
+//! Columns are only added, renamed or widened. So every file that was written stays valid, and no field ID is used twice.
+
+use std::collections::HashSet;
+
+use chronik_iceberg::{Field as Column, Type as ColumnType};
+use chronik_schema::{Field, RecordError, Struct, Type};
+
+use crate::convert::{column_type, compound_type};
+use crate::identity::{Evidence, Names, Scope, suffix};
+use crate::layout::{Layout, ROOT_ID};
+use crate::limits::{COLUMNS_MAX, DEPTH_MAX, MAPPING_BYTES_MAX};
+use crate::mapping::{FIRST_RESERVED_FIELD_ID, Mapping, Origin, Origins, PARTITION_FIELD_ID};
+use crate::step::{Action, Step};
+
+/// The type of a topic's values, and how they become rows.
+pub(crate) struct Source<'a> {
+    pub(crate) tree: &'a Type,
+    /// 0 for a type that is not from the registry.
+    pub(crate) schema_id: i32,
+    /// The column for a value that has no fields.
+    pub(crate) only_column: &'static str,
+    pub(crate) unwraps_debezium: bool,
+}
+
+/// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
+pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping, Step), RecordError> {
+    let Mapping { mut fields, last_column_id, origins } = mapping.clone();
+    let mut evolver = Evolver { source, last_column_id, origins };
+    let mut step = through_optional(source.tree, |tree| {
+        if source.unwraps_debezium { evolver.envelope(&mut fields, tree) } else { evolver.row(&mut fields, tree) }
+    })?;
+    let (added, kept): (Vec<_>, Vec<_>) = fields.into_iter().partition(|field| field.id > last_column_id);
+    let (own, fixed) = kept.split_at(kept.iter().position(|field| field.id == PARTITION_FIELD_ID).unwrap_or(0));
+    let evolved = Mapping {
+        fields: [own, &added, fixed].concat(),
+        last_column_id: evolver.last_column_id,
+        origins: evolver.origins,
+    };
+    let layout = Layout::of(&evolved.fields);
+    if evolved.last_column_id > last_column_id && layout.leaves.len() > COLUMNS_MAX {
+        return Err(too_many_columns());
+    }
+    if evolved.property().len() > MAPPING_BYTES_MAX {
+        return Err(RecordError::new(format!(
+            "the names of the table's fields would have more than {MAPPING_BYTES_MAX} bytes"
+        )));
+    }
+    step.bind(&layout);
+    Ok((evolved, step))
+}
+
+struct Evolver<'a> {
+    source: &'a Source<'a>,
+    last_column_id: i32,
+    origins: Origins,
+}
+
+/// A type, as far as its column depends on it.
+enum Shape<'a> {
+    Leaf(ColumnType, Action),
+    Members(Members<'a>),
+    List(&'a Type),
+    Map(Type, &'a Type),
+}
+
+/// The fields of a struct, or the branches of a union.
+#[derive(Clone, Copy)]
+struct Members<'a> {
+    fields: &'a [Field],
+    /// `None` for a union.
+    struct_name: Option<&'a str>,
+}
+
+impl Evolver<'_> {
+    fn envelope(&mut self, columns: &mut Vec<Column>, tree: &Type) -> Result<Step, RecordError> {
+        let found = match tree {
+            Type::Struct(envelope) => {
+                envelope.position("after").zip(envelope.position("op")).map(|at| (&envelope.fields, at))
+            }
+            _ => None,
+        };
+        let (fields, (after, operation)) = found
+            .ok_or_else(|| RecordError::new("the value is no change event of Debezium: it lacks `after` or `op`"))?;
+        let mut steps = skips(fields.len());
+        steps[after] = through_optional(&fields[after].kind, |row| self.row(columns, row))?;
+        steps[operation] = through_optional(&fields[operation].kind, |_| Ok(Step::plain(Action::Operation)))?;
+        Ok(Step::new(Action::Pass, ROOT_ID, steps))
+    }
+
+    fn row(&mut self, columns: &mut Vec<Column>, tree: &Type) -> Result<Step, RecordError> {
+        if let Shape::Members(members) = shape(tree) {
+            return Ok(Step::new(Action::Struct, ROOT_ID, self.members(columns, members, 1)?));
+        }
+        let fields = &[Field::new(self.source.only_column, tree.clone())];
+        Ok(self.members(columns, Members { fields, struct_name: Some("") }, 1)?.swap_remove(0))
+    }
+
+    /// Returns a step for each member. `depth` is that of their columns.
+    fn members(
+        &mut self,
+        columns: &mut Vec<Column>,
+        members: Members<'_>,
+        depth: usize,
+    ) -> Result<Vec<Step>, RecordError> {
+        if members.fields.len() > COLUMNS_MAX {
+            return Err(too_many_columns());
+        }
+        // Connect's converter numbers the fields anew when a column of the database is dropped.
+        let message = members.struct_name.filter(|_| !self.source.unwraps_debezium);
+        let scope = Scope { schema_id: self.source.schema_id, message };
+        let siblings: HashSet<&str> = members.fields.iter().map(|field| field.name.as_str()).collect();
+        let found = self.find(columns, members, scope);
+        let (mut steps, mut unnamed) = (skips(members.fields.len()), Vec::new());
+        for (position, field) in members.with_columns() {
+            let (index, evidence) = match found[position] {
+                Some(found) => found,
+                None => (self.add(columns, field)?, Evidence::Name),
+            };
+            let column = &mut columns[index];
+            if scope.adopt(field, &siblings, evidence, self.origins.entry(column.id).or_default())
+                || found[position].is_none()
+            {
+                column.name.clear();
+                unnamed.push(index);
+            }
+            steps[position] = self.fill(column, &field.kind, depth)?;
+        }
+        let mut names = Names::of(columns, depth == 1);
+        for index in unnamed {
+            columns[index].name = names.take(&self.wanted_name(columns, &columns[index], members));
+        }
+        Ok(steps)
+    }
+
+    /// Returns for each member the column that it has already. No two members get the same.
+    fn find(&self, columns: &[Column], members: Members<'_>, scope: Scope<'_>) -> Vec<Option<(usize, Evidence)>> {
+        let mut candidates = Vec::new();
+        for (index, column) in columns.iter().enumerate() {
+            let Some(origin) = self.origins.get(&column.id) else { continue };
+            for (position, field) in members.with_columns() {
+                let holds =
+                    |_: &Evidence| origin.is_json == is_json(&field.kind) && can_hold(&column.kind, &field.kind);
+                candidates
+                    .extend(scope.evidence(field, origin).filter(holds).map(|evidence| (evidence, position, index)));
+            }
+        }
+        candidates.sort_unstable();
+        let (mut found, mut taken) = (vec![None; members.fields.len()], HashSet::new());
+        for (evidence, position, index) in candidates {
+            if found[position].is_none() && taken.insert(index) {
+                found[position] = Some((index, evidence));
+            }
+        }
+        found
+    }
+
+    fn add(&mut self, columns: &mut Vec<Column>, field: &Field) -> Result<usize, RecordError> {
+        let column = self.new_column("", &field.kind)?;
+        self.origins
+            .insert(column.id, Origin { name: field.name.clone(), is_json: is_json(&field.kind), ..Origin::default() });
+        columns.push(column);
+        Ok(columns.len() - 1)
+    }
+
+    /// A struct gets its fields from [`Self::fill`].
+    fn new_column(&mut self, name: &str, kind: &Type) -> Result<Column, RecordError> {
+        if self.last_column_id >= FIRST_RESERVED_FIELD_ID - 1 {
+            return Err(RecordError::new("the table has no field IDs left"));
+        }
+        self.last_column_id += 1;
+        let id = self.last_column_id;
+        let kind = match shape(kind) {
+            Shape::Leaf(kind, _) => kind,
+            Shape::Members(_) => ColumnType::Struct(Vec::new()),
+            Shape::List(item) => ColumnType::List(Box::new(self.new_column("element", item)?)),
+            Shape::Map(key, value) => {
+                let key = Column { required: true, ..self.new_column("key", &key)? };
+                ColumnType::Map(Box::new(key), Box::new(self.new_column("value", value)?))
+            }
+        };
+        Ok(Column::optional(id, name, kind))
+    }
+
+    /// Widens and extends a column that [`can_hold`] the type.
+    fn fill(&mut self, column: &mut Column, kind: &Type, depth: usize) -> Result<Step, RecordError> {
+        if depth > DEPTH_MAX {
+            return Err(RecordError::new(format!(
+                "the fields of the schema are nested deeper than {DEPTH_MAX} levels"
+            )));
+        }
+        let (action, children) = match (&mut column.kind, shape(kind)) {
+            (ColumnType::Struct(columns), Shape::Members(members)) => {
+                (Action::Struct, self.members(columns, members, depth + 1)?)
+            }
+            (ColumnType::List(element), Shape::List(item)) => {
+                (Action::Items, vec![self.fill(element, item, depth + 1)?])
+            }
+            (ColumnType::Map(keys, values), Shape::Map(key, value)) => {
+                (Action::Items, vec![self.fill(keys, &key, depth + 1)?, self.fill(values, value, depth + 1)?])
+            }
+            (present, Shape::Leaf(wanted, action)) => {
+                if widens(present, &wanted) {
+                    *present = wanted;
+                }
+                let parts = if matches!(action, Action::Compound(_)) { 0..4 } else { 0..0 };
+                (action, parts.map(|position| Step::plain(Action::Part(position))).collect())
+            }
+            _ => unreachable!("the column was chosen or made for the type"),
+        };
+        through_optional(kind, |_| Ok(Step::new(action, column.id, children)))
+    }
+
+    /// A field that has a column of another type already gets the type as a suffix.
+    fn wanted_name(&self, columns: &[Column], column: &Column, members: Members<'_>) -> String {
+        let origin = &self.origins[&column.id];
+        let name = match origin.name.rsplit_once('.') {
+            Some((_namespace, simple)) if members.struct_name.is_none() => simple,
+            _ => &origin.name,
+        };
+        let is_twin = |other: &Column| {
+            let differs = |theirs: &Origin| other.kind != column.kind || theirs.is_json != origin.is_json;
+            self.origins.get(&other.id).is_some_and(|theirs| theirs.name == origin.name && differs(theirs))
+        };
+        if columns.iter().any(is_twin) {
+            format!("{name}_{}", suffix(&column.kind, origin.is_json))
+        } else {
+            name.to_owned()
+        }
+    }
+}
+
+impl<'a> Members<'a> {
+    /// Leaves out the null of a union.
+    fn with_columns(self) -> impl Iterator<Item = (usize, &'a Field)> {
+        self.fields.iter().enumerate().filter(move |(_, field)| self.struct_name.is_some() || field.kind != Type::Null)
+    }
+}
+
+fn shape(kind: &Type) -> Shape<'_> {
+    match optional(kind).map_or(kind, |(_, inner)| inner) {
+        Type::Primitive(primitive) => Shape::Leaf(column_type(*primitive), Action::Primitive(*primitive)),
+        Type::Struct(Struct { meaning: Some(meaning), .. }) => {
+            Shape::Leaf(compound_type(*meaning), Action::Compound(*meaning))
+        }
+        Type::Struct(Struct { name, fields, .. }) => Shape::Members(Members { fields, struct_name: Some(name) }),
+        Type::Union(fields) if fields.iter().any(|branch| branch.kind != Type::Null) => {
+            Shape::Members(Members { fields, struct_name: None })
+        }
+        Type::List(item) => Shape::List(item),
+        Type::Map(key, value) => Shape::Map(Type::Primitive(*key), value),
+        Type::Null | Type::Json | Type::Union(_) => Shape::Leaf(ColumnType::String, Action::Json),
+    }
+}
+
+/// Returns the position and type of a union's branch, if it is the only one besides null.
+fn optional(kind: &Type) -> Option<(usize, &Type)> {
+    let Type::Union(fields) = kind else { return None };
+    let mut branches = Members { fields, struct_name: None }.with_columns();
+    branches.next().filter(|_| branches.next().is_none()).map(|(position, branch)| (position, &branch.kind))
+}
+
+fn through_optional(kind: &Type, plan: impl FnOnce(&Type) -> Result<Step, RecordError>) -> Result<Step, RecordError> {
+    let Some((position, inner)) = optional(kind) else { return plan(kind) };
+    let mut steps = skips(position);
+    steps.push(plan(inner)?);
+    Ok(Step::new(Action::Pass, ROOT_ID, steps))
+}
+
+fn is_json(kind: &Type) -> bool {
+    match shape(kind) {
+        Shape::Leaf(_, action) => action == Action::Json,
+        Shape::List(inner) | Shape::Map(_, inner) => is_json(inner),
+        Shape::Members(_) => false,
+    }
+}
+
+/// Returns whether the column holds the values of the type, once it is widened and its structs have all fields.
+fn can_hold(column: &ColumnType, kind: &Type) -> bool {
+    match (column, shape(kind)) {
+        (_, Shape::Leaf(wanted, _)) => *column == wanted || widens(column, &wanted) || widens(&wanted, column),
+        (ColumnType::Struct(_), Shape::Members(_)) => true,
+        (ColumnType::List(element), Shape::List(item)) => can_hold(&element.kind, item),
+        // Iceberg allows no change to the keys of a map.
+        (ColumnType::Map(keys, values), Shape::Map(Type::Primitive(key), value)) => {
+            keys.kind == column_type(key) && can_hold(&values.kind, value)
+        }
+        _ => false,
+    }
+}
+
+/// The type promotions of Iceberg's format version 2.
+fn widens(from: &ColumnType, to: &ColumnType) -> bool {
+    match (from, to) {
+        (ColumnType::Int, ColumnType::Long) | (ColumnType::Float, ColumnType::Double) => true,
+        (ColumnType::Decimal { precision, scale }, ColumnType::Decimal { precision: wider, scale: same }) => {
+            precision < wider && scale == same
+        }
+        _ => false,
+    }
+}
+
+fn skips(count: usize) -> Vec<Step> {
+    (0..count).map(|_| Step::plain(Action::Skip)).collect()
+}
+
+fn too_many_columns() -> RecordError {
+    RecordError::new(format!("the table would have more than {COLUMNS_MAX} columns with the fields of this schema"))
+}

@@ -1,0 +1,48 @@
+//! The way from a record to a Parquet file of an Iceberg table. The crate does no I/O: files are bytes in memory.
+//!
+//! ```text
+//! schema ──> evolve ──> Mapping (the table's columns) and Step (the column of each field)
+//! record ──> the format's decoder ──> shred ──> one Chunk per column ──> file
+//! files ───> input ──> merge ─────────────────> one Chunk at a time ───> file
+//! ```
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `error`, `limits`, `record`
+//! - `layout`, `mapping`
+//! - `chunk`, `identity`, `step`
+//! - `convert`, `input`, `row_group`, `statistics`
+//! - `evolve`, `file`, `keys`, `shred`
+//! - `deletes`, `merge`, `plans`
+//! - `writer`
+
+mod chunk;
+mod convert;
+mod deletes;
+mod error;
+mod evolve;
+mod file;
+mod identity;
+mod input;
+mod keys;
+mod layout;
+mod limits;
+mod mapping;
+mod merge;
+mod plans;
+mod record;
+mod row_group;
+mod shred;
+mod statistics;
+mod step;
+mod writer;
+
+pub use deletes::{read_deletes, write_deletes};
+pub use error::{FileError, MappingError};
+pub use file::ParquetFile;
+pub use keys::{RowKey, read_keys};
+pub use limits::memory_bytes;
+pub use mapping::{ERROR_FIELD_ID, MAPPING_PROPERTY, Mapping, TIMESTAMP_FIELD_ID};
+pub use merge::Merger;
+pub use record::{Record, Registered, Schemas, Unavailable};
+pub use writer::{Options, Pushed, RowWriter};

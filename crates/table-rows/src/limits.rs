@@ -1,0 +1,29 @@
+//! The limits that bound the memory of a writer.
+
+/// The columns of a table, counted as in Parquet: each primitive field within a struct, list or map is one.
+pub(crate) const COLUMNS_MAX: usize = 1000;
+
+/// The nesting of a column, with its primitive. Readers parse the schema recursively.
+pub(crate) const DEPTH_MAX: usize = 24;
+
+/// The text of the mapping. Every commit repeats it.
+pub(crate) const MAPPING_BYTES_MAX: usize = 512 << 10;
+
+/// The values and nulls that the value of one record adds to the columns.
+pub(crate) const ROW_BYTES_MAX: usize = 8 << 20;
+
+/// The size before compression at which a row group is encoded.
+pub(crate) const ROW_GROUP_BYTES: usize = 8 << 20;
+
+/// The columns times the row groups of a new file. Their metadata stays in memory until the file ends.
+pub(crate) const CHUNKS_MAX: usize = 16_000;
+
+/// Returns the memory to reserve for a writer or merger of files of this size, besides its inputs: the file, a row group
+/// before and after encoding, and the pages of one column. A row of several megabytes adds three times its size.
+pub fn memory_bytes(file_bytes: usize) -> usize {
+    file_bytes + 3 * row_group_bytes(file_bytes) + (8 << 20)
+}
+
+pub(crate) fn row_group_bytes(file_bytes: usize) -> usize {
+    ROW_GROUP_BYTES.min(file_bytes / 4)
+}

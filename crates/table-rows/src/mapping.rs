@@ -1,0 +1,138 @@
+//! The columns of a table, and the field of the topic's schemas that fills each.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_iceberg::{Field, Type};
+use serde::{Deserialize, Serialize};
+
+use crate::error::MappingError;
+use crate::limits::DEPTH_MAX;
+
+/// The table property that holds [`Mapping::property`].
+pub const MAPPING_PROPERTY: &str = "chronik.mapping";
+
+/// The rules that choose a column's type and name. A table keeps its version, so an upgrade changes no column: a change
+/// to the rules needs a new version beside this one.
+const VERSION: u32 = 1;
+
+pub(crate) const PARTITION_FIELD_ID: i32 = 1;
+pub(crate) const OFFSET_FIELD_ID: i32 = 2;
+pub const TIMESTAMP_FIELD_ID: i32 = 3;
+pub(crate) const KEY_FIELD_ID: i32 = 4;
+pub(crate) const HEADERS_FIELD_ID: i32 = 5;
+pub(crate) const SCHEMA_FIELD_ID: i32 = 6;
+pub(crate) const RAW_FIELD_ID: i32 = 7;
+pub const ERROR_FIELD_ID: i32 = 8;
+/// The IDs up to this one are those of the columns that every table has.
+pub(crate) const LAST_FIXED_FIELD_ID: i32 = 11;
+
+/// Iceberg's metadata columns have the IDs from this one on.
+pub(crate) const FIRST_RESERVED_FIELD_ID: i32 = i32::MAX - 200;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Mapping {
+    pub(crate) fields: Vec<Field>,
+    pub(crate) last_column_id: i32,
+    pub(crate) origins: Origins,
+}
+
+/// By field ID. A column that another program has added has no origin, and gets nulls.
+pub(crate) type Origins = BTreeMap<i32, Origin>;
+
+/// The field that fills a column.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Origin {
+    /// The name of the field. That of the column can have a suffix.
+    pub(crate) name: String,
+    /// The highest ID of a schema that had the field.
+    pub(crate) schema: i32,
+    /// Earlier names, each with the ID of a schema that had replaced it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) former: BTreeMap<String, i32>,
+    /// The number of the field in each Protobuf message.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) numbers: BTreeMap<String, u32>,
+    /// The strings of the column are JSON.
+    #[serde(rename = "json", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_json: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Property<T> {
+    version: u32,
+    fields: T,
+}
+
+impl Default for Mapping {
+    /// The partition is not `_partition`: Iceberg reserves that name, and Spark refuses to read a column that has it.
+    fn default() -> Self {
+        let header =
+            Type::Struct(vec![Field::optional(10, "key", Type::String), Field::optional(11, "value", Type::Binary)]);
+        let fields = vec![
+            Field::optional(PARTITION_FIELD_ID, "_partition_id", Type::Int),
+            Field::optional(OFFSET_FIELD_ID, "_offset", Type::Long),
+            Field::optional(TIMESTAMP_FIELD_ID, "_timestamp", Type::Timestamptz),
+            Field::optional(KEY_FIELD_ID, "_key", Type::Binary),
+            Field::optional(HEADERS_FIELD_ID, "_headers", Type::List(Box::new(Field::optional(9, "element", header)))),
+            Field::optional(SCHEMA_FIELD_ID, "_schema_id", Type::Int),
+            Field::optional(RAW_FIELD_ID, "_raw", Type::Binary),
+            Field::optional(ERROR_FIELD_ID, "_error", Type::String),
+        ];
+        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins: Origins::new() }
+    }
+}
+
+impl Mapping {
+    /// Takes the current schema of a table. Another program may have added, renamed, moved, widened or dropped columns.
+    pub fn load(fields: &[Field], last_column_id: i32, property: Option<&str>) -> Result<Self, MappingError> {
+        let new = Self::default();
+        if last_column_id <= LAST_FIXED_FIELD_ID && property.is_none() && (fields.is_empty() || fields == new.fields) {
+            return Ok(new);
+        }
+        let stored: Property<serde_json::Value> =
+            property.and_then(|text| serde_json::from_str(text).ok()).ok_or(MappingError::Property)?;
+        if stored.version != VERSION {
+            return Err(MappingError::Version(stored.version));
+        }
+        let mut origins: Origins = serde_json::from_value(stored.fields).map_err(|_| MappingError::Property)?;
+        for fixed in &new.fields {
+            if !fields.iter().any(|field| field.id == fixed.id && field.kind == fixed.kind) {
+                return Err(changed(fixed, "it is missing or has another type"));
+            }
+        }
+        let mut ids = BTreeSet::new();
+        fields.iter().try_for_each(|field| check(field, false, 1, &mut ids))?;
+        origins.retain(|id, _| *id > LAST_FIXED_FIELD_ID && ids.contains(id));
+        Ok(Self { fields: fields.to_vec(), last_column_id: ids.into_iter().fold(last_column_id, i32::max), origins })
+    }
+
+    pub fn fields(&self) -> Vec<Field> {
+        self.fields.clone()
+    }
+
+    pub fn last_column_id(&self) -> i32 {
+        self.last_column_id
+    }
+
+    /// Returns the value of [`MAPPING_PROPERTY`]. It has to be committed together with the fields.
+    pub fn property(&self) -> String {
+        serde_json::to_string(&Property { version: VERSION, fields: &self.origins })
+            .expect("the keys are numbers and strings")
+    }
+}
+
+fn check(field: &Field, is_key: bool, depth: usize, ids: &mut BTreeSet<i32>) -> Result<(), MappingError> {
+    match &field.kind {
+        _ if field.required != is_key => Err(changed(field, "it takes no nulls")),
+        _ if field.id <= 0 || !ids.insert(field.id) => Err(changed(field, "its field ID is invalid")),
+        _ if depth > DEPTH_MAX => Err(changed(field, "it is nested too deeply")),
+        Type::Struct(fields) if fields.is_empty() => Err(changed(field, "it has no fields")),
+        Type::Map(key, value) => check(key, true, depth + 1, ids).and_then(|()| check(value, false, depth + 1, ids)),
+        kind => kind.children().into_iter().try_for_each(|child| check(child, false, depth + 1, ids)),
+    }
+}
+
+fn changed(field: &Field, change: &'static str) -> MappingError {
+    MappingError::Changed { column: field.name.clone(), change }
+}

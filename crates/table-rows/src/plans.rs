@@ -1,0 +1,257 @@
+//! Finds the schema of a value, and keeps the plan for each schema.
+
+use std::sync::Arc;
+
+use chronik_schema::{
+    ConnectSchema, Field, Format, Framed, Payload, Primitive, RecordError, Scalar, Schema, SchemaId, Type,
+    VALUE_HEADER, Visitor, visit_json,
+};
+use rustc_hash::FxHashMap;
+
+use crate::evolve::{Source, evolve};
+use crate::mapping::Mapping;
+use crate::record::{Record, Registered, Schemas, Unavailable};
+use crate::shred::{Place, Shredder};
+use crate::step::Step;
+
+/// Binary values can look like millions of IDs.
+const IDS_MAX: usize = 1024;
+/// A value is compared with each of the Connect schemas that are kept.
+const PREFIXES_MAX: usize = 32;
+const PLANS_BYTES_MAX: usize = 4 << 20;
+
+pub(crate) struct Plans {
+    pub(crate) mapping: Mapping,
+    /// The columns have changed since this was last reset.
+    pub(crate) has_new_columns: bool,
+    unwraps_debezium: bool,
+    by_id: FxHashMap<SchemaId, Option<Registered>>,
+    latest: Option<Option<Registered>>,
+    /// By schema ID and message; `None` for values without a schema.
+    by_schema: FxHashMap<Option<(i32, usize)>, Planned>,
+    by_prefix: Vec<(Vec<u8>, Planned)>,
+    bytes: usize,
+}
+
+type Planned = Result<Arc<Plan>, RecordError>;
+
+pub(crate) struct Plan {
+    encoding: Encoding,
+    tree: Type,
+    step: Step,
+}
+
+enum Encoding {
+    Registered(Arc<Schema>),
+    /// Connect's JSON with its schema.
+    Connect,
+    /// A change event in JSON without a schema.
+    Change,
+    Text,
+}
+
+/// The reason why a value has no plan.
+pub(crate) enum Obstacle {
+    /// It has no schema, and is not text.
+    Binary,
+    Bad(RecordError),
+    /// The columns have to change, and the open file has rows.
+    NeedsNewFile,
+    Unavailable,
+}
+
+/// The search for the plan of one value.
+pub(crate) struct Lookup<'a> {
+    pub(crate) schemas: &'a mut dyn Schemas,
+    pub(crate) may_change_columns: bool,
+    /// Gets the ID of the schema, also if the value is bad.
+    pub(crate) schema_id: Option<i32>,
+}
+
+impl Plans {
+    pub(crate) fn new(mapping: Mapping, unwraps_debezium: bool) -> Self {
+        let (by_id, by_schema, by_prefix) = Default::default();
+        Self { mapping, has_new_columns: false, unwraps_debezium, by_id, latest: None, by_schema, by_prefix, bytes: 0 }
+    }
+
+    pub(crate) fn find<'v>(
+        &mut self,
+        record: &Record<'v>,
+        value: &'v [u8],
+        lookup: &mut Lookup<'_>,
+    ) -> Result<(Arc<Plan>, Payload<'v>), Obstacle> {
+        let header = record.headers.iter().rfind(|(key, _)| *key == VALUE_HEADER.as_bytes()).and_then(|(_, id)| *id);
+        // Small big-endian numbers look like the ID 0, which the registry never gives.
+        match Framed::read(value, header).filter(|framed| !matches!(framed.id, SchemaId::Id(..=0))) {
+            Some(framed) => self.framed(&framed, lookup),
+            None => self.plain(value, lookup).map(|(plan, bytes)| (plan, Payload { message: 0, bytes })),
+        }
+    }
+
+    fn framed<'v>(
+        &mut self,
+        framed: &Framed<'v>,
+        lookup: &mut Lookup<'_>,
+    ) -> Result<(Arc<Plan>, Payload<'v>), Obstacle> {
+        if !self.by_id.contains_key(&framed.id) {
+            if self.by_id.len() == IDS_MAX {
+                self.by_id.clear();
+            }
+            self.by_id.insert(framed.id, lookup.schemas.by_id(framed.id)?);
+        }
+        let Some(registered) = self.by_id[&framed.id].clone() else {
+            lookup.schema_id = if let SchemaId::Id(id) = framed.id { Some(id) } else { None };
+            return Err(RecordError::new(format!(
+                "the registry has no schema with the ID {} for this topic",
+                framed.id
+            ))
+            .into());
+        };
+        lookup.schema_id = Some(registered.id);
+        let payload = registered.schema.payload(framed)?;
+        if !self.by_schema.contains_key(&Some((registered.id, payload.message))) {
+            // Bytes that only look like a record of the schema must not add its columns for good.
+            registered.schema.decode(framed, &mut String::new())?;
+        }
+        Ok((self.registered(registered, payload.message, lookup)?, payload))
+    }
+
+    fn plain<'v>(&mut self, value: &'v [u8], lookup: &mut Lookup<'_>) -> Result<(Arc<Plan>, &'v [u8]), Obstacle> {
+        if self.latest.is_none() {
+            self.latest = Some(lookup.schemas.latest()?);
+        }
+        let format = match self.latest.clone().flatten() {
+            Some(latest) if latest.schema.format() == Format::Json => {
+                lookup.schema_id = Some(latest.id);
+                return Ok((self.registered(latest, 0, lookup)?, value));
+            }
+            other => other.map(|latest| latest.schema.format()),
+        };
+        match (self.connect(value, lookup)?, format) {
+            (Some(found), _) => Ok(found),
+            (None, Some(format)) => {
+                Err(RecordError::new(format!("the value has no schema ID, and the topic's schema is {format}")).into())
+            }
+            _ if !self.unwraps_debezium && str::from_utf8(value).is_err() => Err(Obstacle::Binary),
+            _ => Ok((self.schemaless(lookup)?, value)),
+        }
+    }
+
+    fn registered(
+        &mut self,
+        Registered { id, schema }: Registered,
+        message: usize,
+        lookup: &Lookup<'_>,
+    ) -> Result<Arc<Plan>, Obstacle> {
+        if let Some(planned) = self.by_schema.get(&Some((id, message))) {
+            return Ok(planned.clone()?);
+        }
+        let planned = self.plan(schema.tree(message), Encoding::Registered(schema), lookup)?;
+        self.by_schema.insert(Some((id, message)), planned.clone());
+        Ok(planned?)
+    }
+
+    fn connect<'v>(&mut self, value: &'v [u8], lookup: &Lookup<'_>) -> Result<Option<(Arc<Plan>, &'v [u8])>, Obstacle> {
+        for (prefix, planned) in self.by_prefix.iter().rev() {
+            if let Some(payload) = ConnectSchema::payload(prefix, value) {
+                return Ok(Some((planned.clone()?, payload)));
+            }
+        }
+        let Some(ConnectSchema { prefix, tree }) = ConnectSchema::read(value) else { return Ok(None) };
+        let Some(payload) = ConnectSchema::payload(&prefix, value) else { return Ok(None) };
+        let planned = self.plan(Ok(tree), Encoding::Connect, lookup)?;
+        self.bytes += prefix.len();
+        self.by_prefix.push((prefix, planned.clone()));
+        Ok(Some((planned?, payload)))
+    }
+
+    fn schemaless(&mut self, lookup: &Lookup<'_>) -> Result<Arc<Plan>, Obstacle> {
+        if let Some(planned) = self.by_schema.get(&None) {
+            return Ok(planned.clone()?);
+        }
+        let text = Type::Primitive(Primitive::String);
+        let planned = if self.unwraps_debezium {
+            let envelope = Type::of_fields("", vec![Field::new("after", Type::Json), Field::new("op", text)], None);
+            self.plan(Ok(envelope), Encoding::Change, lookup)?
+        } else {
+            self.plan(Ok(text), Encoding::Text, lookup)?
+        };
+        self.by_schema.insert(None, planned.clone());
+        Ok(planned?)
+    }
+
+    /// Changes the mapping. Plans name columns by their index, so new columns end all other plans.
+    fn plan(
+        &mut self,
+        tree: Result<Type, RecordError>,
+        encoding: Encoding,
+        lookup: &Lookup<'_>,
+    ) -> Result<Planned, Obstacle> {
+        if self.bytes > PLANS_BYTES_MAX || self.by_prefix.len() == PREFIXES_MAX || self.by_schema.len() == IDS_MAX {
+            self.clear();
+        }
+        let only_column = if matches!(encoding, Encoding::Text | Encoding::Change) { "_text" } else { "value" };
+        let (schema_id, unwraps_debezium) = (lookup.schema_id.unwrap_or(0), self.unwraps_debezium);
+        let evolved = tree.and_then(|tree| {
+            Ok((evolve(&self.mapping, &Source { tree: &tree, schema_id, only_column, unwraps_debezium })?, tree))
+        });
+        let ((mapping, step), tree) = match evolved {
+            Ok(evolved) => evolved,
+            Err(error) => return Ok(Err(error)),
+        };
+        if mapping.fields != self.mapping.fields {
+            if !lookup.may_change_columns {
+                return Err(Obstacle::NeedsNewFile);
+            }
+            self.has_new_columns = true;
+            self.clear();
+        }
+        self.mapping = mapping;
+        self.bytes += plan_bytes(&tree);
+        Ok(Ok(Arc::new(Plan { encoding, tree, step })))
+    }
+
+    fn clear(&mut self) {
+        self.by_schema.clear();
+        self.by_prefix.clear();
+        self.bytes = 0;
+    }
+}
+
+impl Plan {
+    pub(crate) fn shred<'a>(&'a self, payload: Payload<'_>, shredder: &mut Shredder<'a>) -> Result<(), RecordError> {
+        let place = Place { step: &self.step, repetition: 0 };
+        match &self.encoding {
+            Encoding::Registered(schema) => schema.visit(&self.tree, payload, shredder, place),
+            Encoding::Connect | Encoding::Change => visit_json(&self.tree, payload.bytes, shredder, place),
+            Encoding::Text => shredder.scalar(place, Scalar::text(payload.bytes)),
+        }
+    }
+}
+
+impl From<RecordError> for Obstacle {
+    fn from(error: RecordError) -> Self {
+        Self::Bad(error)
+    }
+}
+
+impl From<Unavailable> for Obstacle {
+    fn from(_: Unavailable) -> Self {
+        Self::Unavailable
+    }
+}
+
+/// Estimates the memory of a type and its steps.
+fn plan_bytes(kind: &Type) -> usize {
+    let of_field = |field: &Field| {
+        let names = field.aliases.iter().chain([&field.name; 2]).map(|name| size_of::<String>() + name.len());
+        names.sum::<usize>() + plan_bytes(&field.kind)
+    };
+    let inner = match kind {
+        Type::Struct(declared) => declared.fields.iter().map(of_field).sum(),
+        Type::Union(branches) => branches.iter().map(of_field).sum(),
+        Type::List(inner) | Type::Map(_, inner) => plan_bytes(inner),
+        _ => 0,
+    };
+    size_of::<Field>() + size_of::<Step>() + inner
+}

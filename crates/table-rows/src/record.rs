@@ -1,0 +1,37 @@
+//! The inputs of a writer: records, and their schemas.
+
+use std::sync::Arc;
+
+use chronik_schema::{Schema, SchemaId};
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Record<'a> {
+    pub partition: i32,
+    pub offset: i64,
+    /// Milliseconds since 1970, -1 for none.
+    pub timestamp_ms: i64,
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
+    pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
+}
+
+/// A schema of the registry.
+#[derive(Clone, Debug)]
+pub struct Registered {
+    /// A schema with a higher ID counts as newer.
+    pub id: i32,
+    pub schema: Arc<Schema>,
+}
+
+/// The registry cannot be read at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Unavailable;
+
+/// The registry, as one topic sees it. A writer keeps the answers.
+pub trait Schemas {
+    /// Returns `None` only if the registry certainly lacks the ID: that makes the record a bad row for good.
+    fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable>;
+
+    /// Returns the latest version of the subject for the topic's values.
+    fn latest(&mut self) -> Result<Option<Registered>, Unavailable>;
+}

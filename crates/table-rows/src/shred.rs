@@ -1,0 +1,157 @@
+//! The visitor that writes the values of one record into the open row.
+
+use chronik_schema::{Container, RecordError, Scalar, Visitor};
+
+use crate::chunk::Cell;
+use crate::convert::{self, Parts, out_of_range};
+use crate::layout::ROOT;
+use crate::limits::ROW_BYTES_MAX;
+use crate::row_group::RowGroup;
+use crate::step::{Action, Step};
+
+pub(crate) struct Shredder<'a> {
+    /// The record has fields that its schema lacks.
+    pub(crate) has_undeclared: bool,
+    group: &'a mut RowGroup,
+    /// The fields and items so far. They count as bytes, because skipped ones cost time too.
+    visited: usize,
+    has_row: bool,
+    /// The letter in Debezium's `op`.
+    operation: Option<u8>,
+    parts: Parts,
+    text: String,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Place<'a> {
+    pub(crate) step: &'a Step,
+    pub(crate) repetition: u8,
+}
+
+impl<'a> Shredder<'a> {
+    pub(crate) fn new(group: &'a mut RowGroup) -> Self {
+        Self {
+            has_undeclared: false,
+            group,
+            visited: 0,
+            has_row: false,
+            operation: None,
+            parts: Parts::default(),
+            text: String::new(),
+        }
+    }
+
+    /// Returns whether a change event of Debezium deletes its row. An event that changes no single row is an error.
+    pub(crate) fn is_deletion(&self) -> Result<bool, RecordError> {
+        match self.operation {
+            Some(b'd') => Ok(true),
+            Some(b't') => Err(RecordError::new("the source table was truncated, which deletes no rows here")),
+            Some(_) if self.has_row || self.group.has_written_child(ROOT) => Ok(false),
+            _ => Err(RecordError::new("the value is no change event of Debezium: it lacks `after` or `op`")),
+        }
+    }
+
+    #[inline]
+    fn count_value(&mut self) -> Result<(), RecordError> {
+        self.visited += 1;
+        if self.visited + self.group.row_bytes > ROW_BYTES_MAX { Err(too_large()) } else { Ok(()) }
+    }
+}
+
+impl<'a> Visitor for Shredder<'a> {
+    type Place = Place<'a>;
+
+    #[inline]
+    fn wants_json(&self, place: Place<'a>) -> bool {
+        matches!(place.step.action, Action::Json)
+    }
+
+    #[inline]
+    fn scalar(&mut self, place: Place<'a>, value: Scalar<'_>) -> Result<(), RecordError> {
+        match (place.step.action, value) {
+            (_, Scalar::Null | Scalar::Json("null")) => {}
+            (Action::Primitive(primitive), _) => {
+                write(self.group, place, convert::cell(primitive, value, &mut self.text)?)?
+            }
+            (Action::Json, Scalar::Json(json)) => write(self.group, place, Cell::Bytes(json.as_bytes()))?,
+            (Action::Part(position), Scalar::Integer(number)) => self.parts.integers[position] = number,
+            (Action::Part(_), Scalar::Bytes(bytes)) => bytes.clone_into(&mut self.parts.bytes),
+            (Action::Operation, Scalar::Text(letter)) if letter.len() == 1 => self.operation = letter.bytes().next(),
+            (Action::Skip | Action::Operation, _) => {}
+            _ => return Err(out_of_range()),
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn field(&mut self, place: Place<'a>, position: usize, _: &str) -> Result<Place<'a>, RecordError> {
+        let step = place.step.child(position);
+        if self.group.is_written(step.node) {
+            return Err(RecordError::new("the object has this property twice"));
+        }
+        self.count_value().map(|()| Place { step, ..place })
+    }
+
+    fn undeclared(&mut self, place: Place<'a>, _: &[u8]) {
+        self.has_undeclared |= matches!(place.step.action, Action::Struct | Action::Compound(_));
+    }
+
+    fn item(&mut self, place: Place<'a>, index: usize, key: Option<Scalar<'_>>) -> Result<Place<'a>, RecordError> {
+        self.count_value()?;
+        if !matches!(place.step.action, Action::Items) {
+            return Ok(place);
+        }
+        let repetition = self.group.begin_item(place.step.node, index, place.repetition);
+        match key {
+            None => {}
+            Some(Scalar::Null) => return Err(RecordError::new("a key of the map is null")),
+            Some(key) => self.scalar(Place { step: place.step.child(0), repetition }, key)?,
+        }
+        Ok(Place { step: place.step.child(usize::from(key.is_some())), repetition })
+    }
+
+    fn end(&mut self, place: Place<'a>, container: Container, items: usize) -> Result<(), RecordError> {
+        let Step { action, node, .. } = *place.step;
+        match action {
+            Action::Struct if node == ROOT => self.has_row = true,
+            Action::Struct => self.group.end_struct(node, place.repetition),
+            // Readers fail on such a map, or choose different values.
+            Action::Items if container == Container::Map && !self.group.has_distinct_keys(node, items) => {
+                return Err(RecordError::new("the map has a key twice"));
+            }
+            Action::Items => self.group.end_items(node, items, place.repetition),
+            Action::Compound(meaning) => {
+                if let Some(cell) = convert::compound_cell(meaning, &std::mem::take(&mut self.parts), &mut self.text)? {
+                    write(self.group, place, cell)?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn branch(&mut self, place: Place<'a>, position: usize) -> Place<'a> {
+        Place { step: place.step.child(position), ..place }
+    }
+
+    #[inline]
+    fn end_branch(&mut self, Place { step, repetition }: Place<'a>, _: usize) {
+        if step.node != ROOT && self.group.has_written_child(step.node) {
+            self.group.end_struct(step.node, repetition);
+        }
+    }
+}
+
+#[inline]
+fn write(group: &mut RowGroup, place: Place<'_>, cell: Cell<'_>) -> Result<(), RecordError> {
+    if matches!(cell, Cell::Bytes(bytes) if group.row_bytes + bytes.len() > ROW_BYTES_MAX) {
+        return Err(too_large());
+    }
+    group.write(place.step.node, cell, place.repetition).ok_or_else(out_of_range)
+}
+
+#[cold]
+fn too_large() -> RecordError {
+    RecordError::new(format!("the value takes more than {} MiB as a row", ROW_BYTES_MAX >> 20))
+}

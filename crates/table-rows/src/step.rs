@@ -1,0 +1,56 @@
+//! The plan for the values of one schema: a tree in the shape of its type, which names the column of each value.
+
+use chronik_schema::{Meaning, Primitive};
+
+use crate::layout::{Layout, ROOT, ROOT_ID};
+
+pub(crate) struct Step {
+    pub(crate) action: Action,
+    /// The field that the step fills; that of the row if it fills none by itself.
+    pub(crate) id: i32,
+    /// The index of that field in the layout, after [`Step::bind`].
+    pub(crate) node: usize,
+    /// By the position of a field or branch. A list has its item, and a map its key and value.
+    pub(crate) children: Vec<Step>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Action {
+    Skip,
+    Primitive(Primitive),
+    Json,
+    /// Also a union with a column for each branch.
+    Struct,
+    /// A list or a map.
+    Items,
+    /// A union of one type and null, or Debezium's envelope.
+    Pass,
+    /// A struct that fills one primitive column.
+    Compound(Meaning),
+    /// The field of such a struct at this position.
+    Part(usize),
+    /// Debezium's `op`.
+    Operation,
+}
+
+static SKIP: Step = Step::plain(Action::Skip);
+
+impl Step {
+    pub(crate) const fn new(action: Action, id: i32, children: Vec<Self>) -> Self {
+        Self { action, id, node: ROOT, children }
+    }
+
+    pub(crate) const fn plain(action: Action) -> Self {
+        Self::new(action, ROOT_ID, Vec::new())
+    }
+
+    #[inline]
+    pub(crate) fn child(&self, position: usize) -> &Self {
+        self.children.get(position).unwrap_or(&SKIP)
+    }
+
+    pub(crate) fn bind(&mut self, layout: &Layout) {
+        self.node = layout.node(self.id);
+        self.children.iter_mut().for_each(|child| child.bind(layout));
+    }
+}

@@ -1,0 +1,152 @@
+//! Fills Parquet files with one row for each record.
+
+use chronik_schema::RecordError;
+
+use crate::error::FileError;
+use crate::file::{FileWriter, ParquetFile};
+use crate::limits::{CHUNKS_MAX, row_group_bytes};
+use crate::mapping::Mapping;
+use crate::plans::{Lookup, Obstacle, Plans};
+use crate::record::{Record, Schemas};
+use crate::row_group::{Remarks, RowGroup};
+use crate::shred::Shredder;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// The size of a full file. Its last row and its footer can go beyond that.
+    pub file_bytes: usize,
+    pub is_upsert: bool,
+    /// The row is the `after` of Debezium's change event.
+    pub unwraps_debezium: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pushed {
+    Row {
+        position: u64,
+        is_bad: bool,
+    },
+    /// The record deletes the row of its key in an upsert table, and has no row itself.
+    Deleted,
+    /// The record was not taken, because the file has its size or lacks columns. Finish it, and push the record again.
+    FileFull,
+    /// The record was not taken, because the registry cannot be read.
+    Unavailable,
+}
+
+/// After an error, a writer has to be dropped.
+pub struct RowWriter {
+    options: Options,
+    plans: Plans,
+    group: RowGroup,
+    file: Option<FileWriter>,
+    rows: u64,
+}
+
+enum Value {
+    /// `keeps_raw` if the columns lack a part of the value.
+    Written {
+        keeps_raw: bool,
+    },
+    Deletion,
+}
+
+impl RowWriter {
+    pub fn new(mapping: Mapping, options: Options) -> Self {
+        let group = RowGroup::new(&mapping.fields);
+        Self { options, plans: Plans::new(mapping, options.unwraps_debezium), group, file: None, rows: 0 }
+    }
+
+    pub fn push(&mut self, record: &Record<'_>, schemas: &mut dyn Schemas) -> Result<Pushed, FileError> {
+        if self.is_full() {
+            return Ok(Pushed::FileFull);
+        }
+        let mut lookup = Lookup { schemas, may_change_columns: self.rows == 0, schema_id: None };
+        let (keeps_raw, error) = match self.write_value(record, &mut lookup) {
+            Err(Obstacle::NeedsNewFile) => return Ok(Pushed::FileFull),
+            Err(Obstacle::Unavailable) => return Ok(Pushed::Unavailable),
+            Err(Obstacle::Bad(error)) => (true, Some(error)),
+            _ if self.options.is_upsert && record.key.is_none() => {
+                (true, Some(RecordError::new("the record has no key, which an upsert table needs")))
+            }
+            Ok(Value::Deletion) if self.options.is_upsert => {
+                self.group.discard_row();
+                return Ok(Pushed::Deleted);
+            }
+            Ok(Value::Written { keeps_raw }) => (keeps_raw, None),
+            Ok(Value::Deletion) | Err(Obstacle::Binary) => (true, None),
+        };
+        let error = error.map(|error| error.to_string());
+        self.end_row(record, &Remarks { schema_id: lookup.schema_id, keeps_raw, error })
+    }
+
+    /// Adds a bad row for a record whose batch cannot be read.
+    pub fn push_unreadable(&mut self, partition: i32, offset: i64, reason: &str) -> Result<Pushed, FileError> {
+        if self.is_full() {
+            return Ok(Pushed::FileFull);
+        }
+        let record = Record { partition, offset, timestamp_ms: -1, ..Record::default() };
+        self.end_row(&record, &Remarks { error: Some(reason.to_owned()), ..Remarks::default() })
+    }
+
+    /// Returns the number of rows in the open file.
+    pub fn rows(&self) -> u64 {
+        self.rows
+    }
+
+    /// Returns the columns that hold all rows so far.
+    pub fn mapping(&self) -> &Mapping {
+        &self.plans.mapping
+    }
+
+    /// Returns the open file, unless it has no rows. The next record begins another.
+    pub fn finish(&mut self) -> Result<Option<ParquetFile>, FileError> {
+        self.flush()?;
+        self.rows = 0;
+        self.file.take().map(FileWriter::finish).transpose()
+    }
+
+    fn write_value(&mut self, record: &Record<'_>, lookup: &mut Lookup<'_>) -> Result<Value, Obstacle> {
+        let Some(value) = record.value else { return Ok(Value::Deletion) };
+        let (plan, payload) = self.plans.find(record, value, lookup)?;
+        if std::mem::take(&mut self.plans.has_new_columns) {
+            self.group = RowGroup::new(&self.plans.mapping.fields);
+        }
+        let mut shredder = Shredder::new(&mut self.group);
+        plan.shred(payload, &mut shredder)?;
+        if self.options.unwraps_debezium && shredder.is_deletion()? {
+            return Ok(Value::Deletion);
+        }
+        Ok(Value::Written { keeps_raw: shredder.has_undeclared })
+    }
+
+    fn end_row(&mut self, record: &Record<'_>, remarks: &Remarks) -> Result<Pushed, FileError> {
+        let is_bad = remarks.error.is_some();
+        if is_bad {
+            self.group.discard_row();
+        }
+        self.group.end_row(record, remarks);
+        self.rows += 1;
+        if self.group.bytes >= self.group_bytes() {
+            self.flush()?;
+        }
+        Ok(Pushed::Row { position: self.rows - 1, is_bad })
+    }
+
+    fn is_full(&self) -> bool {
+        let has_no_room = |file: &FileWriter| file.bytes() + self.group_bytes() > self.options.file_bytes;
+        self.file.as_ref().is_some_and(|file| has_no_room(file) || file.chunks() >= CHUNKS_MAX)
+    }
+
+    fn group_bytes(&self) -> usize {
+        row_group_bytes(self.options.file_bytes)
+    }
+
+    fn flush(&mut self) -> Result<(), FileError> {
+        if self.group.rows == 0 {
+            return Ok(());
+        }
+        let file = self.file.take().map_or_else(|| FileWriter::new(&self.plans.mapping.fields), Ok)?;
+        self.file.insert(file).write_chunks(self.group.take())
+    }
+}

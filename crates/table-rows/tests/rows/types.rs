@@ -1,0 +1,134 @@
+//! Version 1 of the type mapping. Tables depend on these results: a change needs a new version.
+
+use chronik_schema::{Format, VALUE_HEADER};
+use chronik_table_rows::Record;
+use serde_json::json;
+
+use crate::{APPEND, Table, avro, rows};
+
+#[test]
+fn avro_types() {
+    let decimal = |digits: u32| format!("{{'type':'bytes','logicalType':'decimal','precision':{digits},'scale':2}}");
+    let logical = |kind: &str, name: &str| format!("{{'type':'{kind}','logicalType':'{name}'}}");
+    let uuid = "00112233-4455-6677-8899-aabbccddeeff";
+    let nines = format!("-{}.99", "9".repeat(36));
+    for (kind, sent, column, stored) in [
+        ("'float'", json!(0.5), "float", json!(0.5)),
+        ("{'type':'fixed','name':'F','size':2}", json!("ÿ\0"), "binary", json!("ÿ\0")),
+        ("{'type':'fixed','name':'F','size':16,'logicalType':'uuid'}", json!(uuid), "string", json!(uuid)),
+        ("{'type':'enum','name':'E','symbols':['A','B']}", json!("B"), "string", json!("B")),
+        (&decimal(9), json!(-1.25), "decimal(9,2)", json!("-1.25")),
+        (&decimal(38), json!(nines), "decimal(38,2)", json!(nines)),
+        (&decimal(39), json!(1.5), "string", json!("1.50")),
+        (&logical("int", "date"), json!("1969-12-31"), "date", json!(-1)),
+        (&logical("int", "time-millis"), json!("00:00:01"), "time", json!(1_000_000)),
+        (&logical("long", "timestamp-nanos"), json!(-1), "timestamptz", json!(-1)),
+        (&logical("long", "local-timestamp-millis"), json!(2), "timestamp", json!(2000)),
+        ("{'type':'long','connect.name':'io.debezium.time.MicroTimestamp'}", json!(2), "timestamp", json!(2)),
+        ("['null','R']", json!({"a": {"a": null}}), "string", json!(r#"{"a":{"a":null}}"#)),
+        (
+            "['int',{'type':'record','name':'x.Empty','fields':[]}]",
+            json!({}),
+            "(int int, Empty string)",
+            json!({"Empty": "{}"}),
+        ),
+    ] {
+        let mut table = Table::of(Format::Avro, &[avro(&format!("a: {kind}"))]);
+        table.send(1, json!({ "a": sent }));
+        assert_eq!((table.columns(), table.values()), (format!("a {column}"), json!([{ "a": stored }])), "{kind}");
+    }
+}
+
+#[test]
+fn protobuf_types() {
+    let files = "google/protobuf/timestamp google/protobuf/duration google/protobuf/wrappers google/protobuf/struct \
+                 google/type/date google/type/timeofday confluent/type/decimal confluent/meta";
+    let imports = files.split(' ').map(|file| format!("import '{file}.proto';")).collect::<Vec<_>>().concat();
+    let declared = "confluent.type.Decimal a = 1 [(confluent.field_meta) = { params: [{key:'precision' value:'5'}, {key:'scale' value:'2'}] }]";
+    for (field, sent, column, stored) in [
+        ("uint32 a = 1", json!(u32::MAX), "long", json!(u32::MAX)),
+        ("uint64 a = 1", json!(u64::MAX), "decimal(20,0)", json!(u64::MAX.to_string())),
+        ("repeated E a = 1", json!(["ZERO", 7]), "[string]", json!(["ZERO", "7"])),
+        ("map<int32, bytes> a = 1", json!({"-1": "YQ=="}), "<int binary>", json!({"-1": "a"})),
+        ("google.protobuf.Int64Value a = 1", json!(0), "long", json!(0)),
+        ("google.protobuf.Timestamp a = 1", json!("1969-12-31T23:59:59.5Z"), "timestamptz", json!(-500_000)),
+        ("google.protobuf.Duration a = 1", json!("2s"), "(seconds long, nanos int)", json!({"seconds": 2, "nanos": 0})),
+        ("google.protobuf.Struct a = 1", json!({"b": [true]}), "string", json!(r#"{"b":[true]}"#)),
+        (
+            "repeated google.type.Date a = 1",
+            json!([{"year": 1970, "month": 2, "day": 1}, {}]),
+            "[date]",
+            json!([31, null]),
+        ),
+        ("google.type.TimeOfDay a = 1", json!({"minutes": 1}), "time", json!(60_000_000)),
+        ("confluent.type.Decimal a = 1", json!({"value": "YQ==", "scale": 1}), "string", json!("9.7")),
+        (declared, json!({"value": "YQ==", "scale": 1}), "decimal(5,2)", json!("9.70")),
+        ("repeated M a = 1", json!([{}]), "[string]", json!([r#"{"a":[]}"#])),
+    ] {
+        let text = format!("syntax = 'proto3'; {imports} message M {{ {field}; }} enum E {{ ZERO = 0; }}");
+        let mut table = Table::of(Format::Protobuf, &[text]);
+        table.send(1, json!({ "a": sent }));
+        assert_eq!((table.columns(), table.values()), (format!("a {column}"), json!([{ "a": stored }])), "{field}");
+    }
+}
+
+#[test]
+fn plain_json_has_the_types_of_its_subject() {
+    let objects = "[{'properties':{'b':{'type':'integer'}}},{'properties':{'b':{'type':'number'},'c':{'const':true}}}]";
+    for (kind, sent, column, stored) in [
+        ("{'type':'integer'}", "1.0e2", "long", json!(100)),
+        ("{'type':'integer','connect.type':'int16'}", "1", "int", json!(1)),
+        ("{'enum':['x',null]}", r#""y""#, "string", json!("y")),
+        (
+            "{'type':['string','null'],'format':'date-time'}",
+            r#""1970-01-01 01:00:01+01:00""#,
+            "timestamptz",
+            json!(1_000_000),
+        ),
+        ("{'type':'string','format':'date'}", r#""1970-01-03""#, "date", json!(2)),
+        ("{'anyOf':[{'type':'string','format':'date'},{'const':'never'}]}", r#""never""#, "string", json!("never")),
+        ("{'type':'object'}", r#"{"b": 1.10}"#, "string", json!(r#"{"b": 1.10}"#)),
+        ("{'type':'array','items':[{'type':'integer'}]}", "[1,[]]", "string", json!("[1,[]]")),
+        ("{'type':'array','items':{'$ref':'#'}}", "[{}]", "[string]", json!(["{}"])),
+        ("{'allOf':[{'$ref':'#/properties/a'}]}", "1", "string", json!("1")),
+        (
+            &format!("{{'oneOf':{objects}}}"),
+            r#"{"c":true,"b":1}"#,
+            "(b double, c boolean)",
+            json!({"b": 1.0, "c": true}),
+        ),
+        (&format!("{{'allOf':{objects}}}"), r#"{"b":1}"#, "(b long, c boolean)", json!({"b": 1})),
+    ] {
+        let mut table = Table::of(Format::Json, &[format!("{{'type':'object','properties':{{'a':{kind}}}}}")]);
+        table.send_bytes(format!(r#"{{"a": {sent}}}"#));
+        assert_eq!((table.columns(), table.values()), (format!("a {column}"), json!([{ "a": stored }])), "{kind}");
+    }
+}
+
+#[test]
+fn a_value_with_undeclared_properties_is_also_kept_whole() {
+    let mut table = Table::of(Format::Json, &["{'properties':{'a':{'type':'integer'}}}"]);
+    table.send_bytes(r#"{"b":2,"a":1}"#);
+    assert_eq!(table.values(), json!([{"a": 1, "_raw": r#"{"b":2,"a":1}"#}]));
+}
+
+#[test]
+fn a_value_without_a_schema_is_text_or_bytes() {
+    let mut table = Table::new(APPEND);
+    table.send_bytes(b"\xff");
+    table.send_bytes(r#"{"schema":"v1","payload":1}"#);
+    table.send_bytes("");
+    table.push(Record::default());
+    assert_eq!(table.values(), json!([{"_raw": "ÿ"}, {"_text": r#"{"schema":"v1","payload":1}"#}, {"_text": ""}, {}]));
+}
+
+#[test]
+fn a_row_has_all_parts_of_its_record() {
+    let mut table = Table::of(Format::Avro, &["'int'"]);
+    let headers = &[(&b"a"[..], None), (VALUE_HEADER.as_bytes(), Some(&b"\0\0\0\0\x01"[..]))];
+    table.push(Record { partition: 3, offset: 0, timestamp_ms: 5, key: Some(b"k"), value: Some(&[14]), headers });
+    table.push(Record { timestamp_ms: i64::MAX, ..Record::default() });
+    let headers = json!([{"key": "a"}, {"key": VALUE_HEADER, "value": "\0\0\0\0\u{1}"}]);
+    let full = json!({"value": 7, "_partition_id": 3, "_offset": 0, "_timestamp": 5000, "_key": "k", "_headers": headers, "_schema_id": 1});
+    assert_eq!(rows(&table.merged()), [full, json!({"_partition_id": 0, "_offset": 1, "_headers": []})]);
+}
