@@ -16,6 +16,7 @@ const EXAMPLES: &str = "Examples:
   chronik-server schema check orders-value order.avsc
   chronik-server schema get orders-value --version 1
   chronik-server schema list 'orders*' --versions
+  chronik-server schema propose clicks > clicks.json
   chronik-server schema import http://old-registry:8081";
 
 #[derive(Debug, Subcommand)]
@@ -38,6 +39,20 @@ pub(crate) enum SchemaCommand {
     /// Copy the subjects of another registry with their ids, versions and settings. A repetition copies what is new
     #[command(after_help = EXAMPLES)]
     Import(ImportArguments),
+    /// Print a JSON Schema for the latest JSON values of a topic. Once registered, it gives the topic's table its columns
+    #[command(after_help = EXAMPLES)]
+    Propose(ProposeArguments),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ProposeArguments {
+    /// Topic whose values are JSON objects
+    pub(super) topic: String,
+    /// Offsets to read at the end of each partition
+    #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
+    pub(super) last: u32,
+    #[command(flatten)]
+    pub(super) connection: ConnectionArguments,
 }
 
 #[derive(Debug, Args)]
@@ -152,13 +167,15 @@ pub(crate) struct ImportArguments {
 
 impl SchemaCommand {
     pub(crate) fn complete(&mut self, before: &mut NodeArguments) {
-        let (Self::List(ListArguments { common, .. })
-        | Self::Get(GetArguments { common, .. })
-        | Self::Register(RegisterArguments { common, .. })
-        | Self::Check(CheckArguments { schema: RegisterArguments { common, .. }, .. })
-        | Self::Delete(DeleteArguments { common, .. })
-        | Self::Import(ImportArguments { common, .. })) = self;
-        common.connection.complete(before);
+        match self {
+            Self::List(ListArguments { common, .. })
+            | Self::Get(GetArguments { common, .. })
+            | Self::Register(RegisterArguments { common, .. })
+            | Self::Check(CheckArguments { schema: RegisterArguments { common, .. }, .. })
+            | Self::Delete(DeleteArguments { common, .. })
+            | Self::Import(ImportArguments { common, .. }) => common.connection.complete(before),
+            Self::Propose(propose) => propose.connection.complete(before),
+        }
     }
 }
 

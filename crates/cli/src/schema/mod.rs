@@ -1,10 +1,12 @@
 //! `schema`: lists, prints, registers, checks, deletes and imports schemas, through the registry's REST API.
+//! `propose` reads a topic instead.
 
 pub(crate) mod arguments;
 mod compare;
 mod delete;
 mod file;
 mod import;
+mod propose;
 mod show;
 mod source;
 mod submit;
@@ -30,6 +32,9 @@ pub(crate) fn run(command: &SchemaCommand, old: &OldFlags) -> Exit {
         }
         SchemaCommand::Delete(delete) => {
             with_registry(&delete.common, old, async |registry| delete::delete(delete, registry).await)
+        }
+        SchemaCommand::Propose(propose) => {
+            propose.connection.transfer(old, async |session| propose::propose(propose, &session.cluster).await)
         }
         SchemaCommand::Import(import) => {
             with_registry(&import.common, old, async |registry| import::import(import, registry).await)
