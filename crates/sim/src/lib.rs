@@ -17,6 +17,7 @@ pub mod link;
 pub mod lost_files;
 pub mod model;
 pub mod random;
+pub mod table;
 pub mod tier;
 
 /// Returns the number of seeds for a test: `all` if `TEST_ALL_SEEDS` is set, as by `cargo xtask test --all`, and else `gate`.
