@@ -16,13 +16,14 @@ const LAYERS: &[&str] = &[
     "kafka",
     "search",
     "link",
+    "table",
     "node",
     "admin",
     "cli",
 ];
 
 /// The layers that make up the server.
-const SERVER: &[&str] = LAYERS.split_at(9).0;
+const SERVER: &[&str] = LAYERS.split_at(10).0;
 
 /// A crate, what it must not depend on, and the sentence that this keeps true. Every layer depends on `chronik-runtime`,
 /// so an entry with that name forbids them all.

@@ -1,0 +1,187 @@
+//! Tables in an external catalog with Iceberg's REST API.
+//!
+//! Of the catalog's settings, only `prefix` is used. The node takes neither addresses nor credentials from it.
+
+use std::sync::OnceLock;
+
+use chronik_iceberg::{PREVIOUS_VERSIONS_MAX, Properties, Schema, Update};
+use chronik_runtime::config::tables::CatalogConfig;
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::error::{CatalogError, CommitError};
+use super::session::{Response, SendError, Session, encoded};
+use super::table::{LoadedTable, TableAddress};
+use super::warehouse::Warehouse;
+
+pub(super) struct RestCatalog {
+    warehouse: Warehouse,
+    session: Session,
+    config_path: String,
+    /// The levels of the namespace.
+    namespace: Vec<String>,
+    /// The path of all namespaces, once the catalog has named its prefix.
+    namespaces_path: OnceLock<String>,
+}
+
+/// The response to a load, a creation and a commit.
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct TableResult<Metadata> {
+    metadata_location: String,
+    metadata: Metadata,
+}
+
+#[derive(Deserialize)]
+struct Located {
+    location: String,
+}
+
+impl RestCatalog {
+    pub(super) fn new(warehouse: Warehouse, config: &CatalogConfig) -> Result<RestCatalog, CatalogError> {
+        let query = config.warehouse.as_deref().map(|name| format!("?warehouse={}", encoded(name)));
+        Ok(RestCatalog {
+            warehouse,
+            session: Session::new(config)?,
+            config_path: format!("config{}", query.unwrap_or_default()),
+            namespace: config.namespace.split('.').map(str::to_owned).collect(),
+            namespaces_path: OnceLock::new(),
+        })
+    }
+
+    pub(super) async fn load(&self, address: &TableAddress) -> Result<Option<LoadedTable>, CatalogError> {
+        let path = self.table_path(address).await?;
+        self.send_if_present(Method::GET, &path).await?.map(|response| self.table_in(&response, address)).transpose()
+    }
+
+    pub(super) async fn create(
+        &self,
+        address: &TableAddress,
+        mut properties: Properties,
+    ) -> Result<LoadedTable, CommitError> {
+        self.create_namespace().await?;
+        properties.extend([
+            ("format-version".to_owned(), "2".to_owned()),
+            ("write.metadata.delete-after-commit.enabled".to_owned(), "true".to_owned()),
+            ("write.metadata.previous-versions-max".to_owned(), PREVIOUS_VERSIONS_MAX.to_string()),
+        ]);
+        let body = json!({
+            "name": address.name,
+            "location": self.warehouse.url_of(&address.directory),
+            "schema": Schema::default(),
+            "properties": properties,
+            "stage-create": false,
+        });
+        let namespace = self.namespace_path(&self.namespace).await?;
+        self.change(&format!("{namespace}/tables"), &body, address).await
+    }
+
+    pub(super) async fn commit(&self, base: &LoadedTable, updates: &[Update]) -> Result<LoadedTable, CommitError> {
+        let body = json!({
+            "identifier": { "namespace": self.namespace, "name": base.address.name },
+            "requirements": base.metadata.requirements(),
+            "updates": updates.iter().flat_map(with_single_removals).collect::<Vec<Update>>(),
+        });
+        let path = self.table_path(&base.address).await?;
+        self.change(&path, &body, &base.address).await
+    }
+
+    /// Reads only the location, so that it also drops a table that cannot be loaded.
+    pub(super) async fn drop_table(&self, address: &TableAddress) -> Result<(), CatalogError> {
+        let path = self.table_path(address).await?;
+        let Some(response) = self.send_if_present(Method::GET, &path).await? else { return Ok(()) };
+        if address.is_at(&self.warehouse, &result_in::<Located>(&response)?.metadata.location) {
+            self.send_if_present(Method::DELETE, &format!("{path}?purgeRequested=false")).await?;
+        }
+        Ok(())
+    }
+
+    async fn change(&self, path: &str, body: &Value, address: &TableAddress) -> Result<LoadedTable, CommitError> {
+        let response = self.session.send(Method::POST, path, Some(body)).await.map_err(|error| match error {
+            SendError::NotSent(error) => CommitError::Failed(error),
+            SendError::NoResponse(reason) => CommitError::Unknown(reason),
+        })?;
+        match response.status {
+            200..300 => self.table_in(&response, address).map_err(|error| CommitError::Unknown(error.to_string())),
+            404 | 409 => Err(CommitError::Conflict(response.summary)),
+            400 | 401 | 403 | 405 | 406 | 413 | 419 | 422 | 429 => Err(response.unexpected().into()),
+            // A proxy may send any other status after it has passed the request on.
+            _ => Err(CommitError::Unknown(response.summary)),
+        }
+    }
+
+    /// Asks first, since a login may have the right to use a namespace and not to create one.
+    async fn create_namespace(&self) -> Result<(), CatalogError> {
+        for depth in 1..=self.namespace.len() {
+            let levels = &self.namespace[..depth];
+            let path = self.namespace_path(levels).await?;
+            if self.session.send(Method::GET, &path, None).await?.status != 404 {
+                continue;
+            }
+            let body = json!({ "namespace": levels, "properties": {} });
+            let response = self.session.send(Method::POST, self.namespaces_path().await?, Some(&body)).await?;
+            if !response.is_success() && response.status != 409 {
+                return Err(response.unexpected());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns none only if the catalog itself reports the absence. A proxy without a route answers 404 too.
+    async fn send_if_present(&self, method: Method, path: &str) -> Result<Option<Response>, CatalogError> {
+        let response = self.session.send(method, path, None).await?;
+        match response.status {
+            200..300 => Ok(Some(response)),
+            404 if response.document()["error"]["type"].is_string() => Ok(None),
+            _ => Err(response.unexpected()),
+        }
+    }
+
+    fn table_in(&self, response: &Response, address: &TableAddress) -> Result<LoadedTable, CatalogError> {
+        let TableResult { metadata_location, metadata } = result_in::<&RawValue>(response)?;
+        LoadedTable::parse(&self.warehouse, address.at(0), metadata.get().as_bytes(), metadata_location)
+    }
+
+    async fn table_path(&self, address: &TableAddress) -> Result<String, CatalogError> {
+        let namespace = self.namespace_path(&self.namespace).await?;
+        Ok(format!("{namespace}/tables/{}", encoded(&address.name)))
+    }
+
+    async fn namespace_path(&self, levels: &[String]) -> Result<String, CatalogError> {
+        let namespaces = self.namespaces_path().await?;
+        Ok(format!("{namespaces}/{}", encoded(&levels.join("\u{1f}"))))
+    }
+
+    async fn namespaces_path(&self) -> Result<&str, CatalogError> {
+        if let Some(path) = self.namespaces_path.get() {
+            return Ok(path);
+        }
+        let response = self.session.send(Method::GET, &self.config_path, None).await?;
+        let config = response.document();
+        if !response.is_success() || !config.is_object() {
+            return Err(response.unexpected());
+        }
+        let prefix = config["overrides"]["prefix"].as_str().or(config["defaults"]["prefix"].as_str());
+        // The catalog has encoded it.
+        let parts = prefix.unwrap_or_default().split('/').filter(|part| !part.is_empty());
+        Ok(self.namespaces_path.get_or_init(|| parts.chain(["namespaces"]).collect::<Vec<_>>().join("/")))
+    }
+}
+
+fn result_in<'a, Metadata: Deserialize<'a>>(response: &'a Response) -> Result<TableResult<Metadata>, CatalogError> {
+    // The parser's message might quote credentials that the catalog hands out.
+    serde_json::from_slice(&response.body)
+        .map_err(|_| CatalogError::Unavailable(format!("{}, but without a table", response.summary)))
+}
+
+/// Catalogs on older versions of Iceberg's Java library accept only one snapshot in each removal.
+fn with_single_removals(update: &Update) -> Vec<Update> {
+    match update {
+        Update::RemoveSnapshots { snapshot_ids } => {
+            snapshot_ids.iter().map(|id| Update::RemoveSnapshots { snapshot_ids: vec![*id] }).collect()
+        }
+        other => vec![other.clone()],
+    }
+}

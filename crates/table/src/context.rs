@@ -1,0 +1,146 @@
+//! The state that the writers of one node share: the catalog, the turns, and the memory for keys.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+
+use chronik_runtime::config::tables::{TablesConfig, TablesPlace};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::budget::Budget;
+use crate::catalog::Catalog;
+use crate::error::Trouble;
+use crate::keys::Keys;
+use crate::tables::Tables;
+
+pub(crate) struct Context {
+    pub(crate) tables: Arc<Tables>,
+    pub(crate) budget: Budget,
+    /// One table at a time sweeps, beside the turns.
+    pub(crate) sweeps: Semaphore,
+    catalog: OnceLock<Catalog>,
+    turns: Semaphore,
+    waiting_writers: Cell<usize>,
+    keys: RefCell<BTreeMap<Arc<str>, KeyMemory>>,
+}
+
+struct KeyMemory {
+    bytes: usize,
+    /// Between two turns: the keys, and the id of their snapshot.
+    kept: Option<(Keys, i64)>,
+}
+
+impl Context {
+    pub(crate) fn new(tables: Arc<Tables>) -> Context {
+        let config = &tables.handles.config;
+        let (budget, turns) = (Budget::of(config), Semaphore::new(config.tables.threads));
+        let (catalog, waiting_writers, keys) = Default::default();
+        Context { tables, budget, sweeps: Semaphore::new(1), catalog, turns, waiting_writers, keys }
+    }
+
+    pub(crate) fn config(&self) -> &TablesConfig {
+        &self.tables.handles.config.tables
+    }
+
+    pub(crate) fn catalog(&self) -> Result<&Catalog, Trouble> {
+        Ok(self.tables.catalog(&self.catalog)?)
+    }
+
+    /// Creates the default directory of the tables. A configured one has to exist: it may be a lost mount.
+    pub(crate) async fn create_root(&self) -> Result<(), Trouble> {
+        if self.config().place != TablesPlace::Configured {
+            self.catalog()?.warehouse().store().create_root().await?;
+        }
+        Ok(())
+    }
+
+    /// Keeps tables in the data directory from taking the last space of the producers.
+    pub(crate) fn check_space(&self) -> Result<(), Trouble> {
+        let handles = &self.tables.handles;
+        let needed_bytes =
+            handles.config.disk_reserve_bytes.saturating_mul(2).saturating_add(self.budget.file_bytes as u64);
+        if self.config().place == TablesPlace::DataDirectory
+            && (handles.disk_free_bytes)().is_some_and(|free| free < needed_bytes)
+        {
+            return Err(Trouble::Wait(format!(
+                "the disk of the data directory has less than {} MiB free. Free some space",
+                needed_bytes >> 20
+            )));
+        }
+        Ok(())
+    }
+
+    /// Waits behind the tables that have asked before.
+    pub(crate) async fn turn(&self) -> SemaphorePermit<'_> {
+        self.waiting_writers.update(|count| count + 1);
+        let turn = self.turns.acquire().await.expect("it is never closed");
+        self.waiting_writers.update(|count| count - 1);
+        turn
+    }
+
+    pub(crate) fn waiting_writers(&self) -> usize {
+        self.waiting_writers.get()
+    }
+
+    /// Returns the kept keys of a table, unless another program or writer has committed since.
+    pub(crate) fn take_keys(&self, name: &str, snapshot_id: Option<i64>) -> Option<Keys> {
+        let (keys, kept_id) = self.keys.borrow_mut().get_mut(name)?.kept.take()?;
+        (snapshot_id == Some(kept_id)).then_some(keys)
+    }
+
+    /// Keeps the keys for the next turn, or with `None` frees their memory.
+    pub(crate) fn keep_keys(&self, name: &Arc<str>, kept: Option<(Keys, i64)>) {
+        match kept.as_ref().map(|(keys, _)| keys.memory_bytes()) {
+            Some(bytes) => self.keys.borrow_mut().insert(Arc::clone(name), KeyMemory { bytes, kept }),
+            None => self.keys.borrow_mut().remove(name),
+        };
+        self.count_key_bytes();
+    }
+
+    /// Frees the memory of keys that a failed turn has taken.
+    pub(crate) fn end_turn(&self, name: &Arc<str>) {
+        if self.keys.borrow().get(name).is_some_and(|memory| memory.kept.is_none()) {
+            self.keep_keys(name, None);
+        }
+    }
+
+    /// Makes room for the grown keys of a table in its turn. Other tables lose theirs, and read them again in their next turn.
+    pub(crate) fn charge_keys(&self, name: &Arc<str>, keys: &Keys) -> Result<(), Trouble> {
+        let too_many = |subject| {
+            format!(
+                "the keys of {subject} need more than half of the {} MiB for tables. Raise `memory` in [tables], and restart the node",
+                self.budget.total_bytes >> 20
+            )
+        };
+        let bytes = keys.memory_bytes();
+        if bytes > self.budget.key_bytes {
+            return Err(Trouble::Stop(too_many("the table") + ". Then run `table resume`"));
+        }
+        self.keys.borrow_mut().insert(Arc::clone(name), KeyMemory { bytes, kept: None });
+        while self.count_key_bytes() > self.budget.key_bytes {
+            let mut all = self.keys.borrow_mut();
+            let smallest =
+                all.iter().filter(|(_, memory)| memory.kept.is_some()).min_by_key(|(_, memory)| memory.bytes);
+            let name = Arc::clone(
+                smallest.ok_or_else(|| Trouble::Wait(too_many("the tables that are written at the same time")))?.0,
+            );
+            all.remove(&name);
+        }
+        Ok(())
+    }
+
+    fn count_key_bytes(&self) -> usize {
+        let bytes = self.keys.borrow().values().map(|memory| memory.bytes).sum();
+        self.tables.key_bytes.store(bytes, Ordering::Relaxed);
+        bytes
+    }
+}
+
+/// Lends `value` to `work` on another thread, so that the event loop stays free for the other tables.
+pub(crate) async fn compute<T: Send + 'static>(
+    mut value: T,
+    work: impl FnOnce(&mut T) -> Result<(), Trouble> + Send + 'static,
+) -> Result<T, Trouble> {
+    chronik_runtime::blocking::on_another_thread(move || work(&mut value).map(|()| value)).await
+}

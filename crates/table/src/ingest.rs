@@ -1,0 +1,280 @@
+//! Reads the records that a table lacks, and commits their rows together with the new offsets.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use chronik_client::{OffsetQuery, code_text};
+use chronik_iceberg::Content;
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::ids::random_u32;
+use chronik_state::ids::{BrokerId, Offset, TimestampMs};
+use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG};
+use chronik_state::metadata::configs::TopicSettings;
+use chronik_state::metadata::{Image, Partition, Topic};
+use chronik_state::table::{Gap, Mode, Phase, Position, Reading};
+use chronik_table_rows::{Options, RowWriter};
+use chronik_wire::messages::fetch_request::FetchPartition;
+use chronik_wire::messages::fetch_response::PartitionData;
+use chronik_wire::{ErrorCode, message};
+
+use crate::commit::Draft;
+use crate::context::{Context, compute};
+use crate::convert::{Converter, Output, Registry};
+use crate::error::Trouble;
+use crate::names::FileKind;
+use crate::open::OpenTable;
+use crate::source::{Offsets, nearest_replica};
+
+/// A turn reads for at most so long while another table waits.
+const SHARED_TURN: Duration = Duration::from_secs(2);
+/// Otherwise for so long, so that a table with many old records shows its progress and notices commands.
+const TURN_MAX: Duration = Duration::from_secs(15);
+const PARTITIONS_PER_FETCH: usize = 256;
+const EMPTY_FETCH_PAUSE: Duration = Duration::from_millis(20);
+
+/// The last stable offsets of a topic.
+pub(crate) struct Ends {
+    pub(crate) offsets: Offsets,
+    /// The time before the question.
+    pub(crate) asked_ms: TimestampMs,
+}
+
+/// The result of a turn's reading.
+#[derive(Default)]
+pub(crate) struct Ingested {
+    /// Readable records are left.
+    pub(crate) has_more: bool,
+    /// A partition cannot be read. The others do not wait for it.
+    pub(crate) failure: Option<String>,
+}
+
+/// A partition that is not read to its end.
+struct Cursor<'a> {
+    index: usize,
+    partition: &'a Partition,
+    end: Offset,
+    /// The replica that is asked next.
+    node: BrokerId,
+}
+
+struct Reader<'a> {
+    context: &'a Context,
+    topic: &'a Topic,
+    /// A node fills its response in this order, so a partition that got records goes to the end.
+    cursors: Vec<Cursor<'a>>,
+    /// The log start offsets, if they were needed since the last fetch.
+    starts: Option<Offsets>,
+    failure: Option<String>,
+}
+
+impl OpenTable<'_> {
+    /// Reads towards `ends` until the output is full or the turn is over, and commits.
+    pub(crate) async fn ingest(&mut self, ends: &Ends) -> Result<Ingested, Trouble> {
+        let (context, image) = (self.context, self.context.tables.handles.metadata.image());
+        let topic = image
+            .topic_by_id(self.progress.topic_id)
+            .ok_or_else(|| Trouble::Wait("the topic was deleted".to_owned()))?;
+        let mut converter = self.converter(&image, topic);
+        let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, failure: None };
+        reader.begin(&image, &mut converter.progress.positions, ends).await;
+        if !reader.cursors.is_empty() {
+            if let Err(Trouble::Wait(reason)) = context.check_space() {
+                // Retention and sweeps go on, and may free the space.
+                return Ok(Ingested { has_more: false, failure: Some(reason) });
+            }
+            converter.keys = self.take_keys().await?;
+        }
+        let began = Instant::now();
+        let is_over = || began.elapsed() >= if context.waiting_writers() > 0 { SHARED_TURN } else { TURN_MAX };
+        while !reader.cursors.is_empty() && !converter.is_full() && !is_over() {
+            converter = reader.read(converter).await?;
+            converter.keys.iter().try_for_each(|keys| context.charge_keys(&self.name, keys))?;
+        }
+        let has_moved = converter.progress != self.progress;
+        if let Some(cursor) = reader.cursors.first().filter(|_| !has_moved) {
+            reader.fail(cursor.index, "its leader sends no records");
+        }
+        if reader.cursors.is_empty() && reader.failure.is_none() {
+            converter.progress.complete_ms = ends.asked_ms;
+        }
+        converter.keys = converter.keys.or(self.keys.take());
+        if has_moved || self.progress.sequence == 0 || converter.reading.is_resuming {
+            self.commit_rows(compute(converter, Converter::finish).await?).await?;
+            self.publish().await?;
+        } else {
+            self.keys = converter.keys;
+        }
+        Ok(Ingested { has_more: has_moved && !reader.cursors.is_empty(), failure: reader.failure })
+    }
+
+    fn converter(&self, image: &Image, topic: &Topic) -> Converter {
+        let (handles, budget, mode) = (&self.context.tables.handles, self.context.budget, self.progress.mode);
+        let settings = TopicSettings::resolve(
+            &topic.configs,
+            handles.live.load().layers(image, &handles.config.node_id.to_string()),
+        );
+        // A link copies aborted records as empty batches.
+        let is_copy = [MIRROR_CONFIG, ORIGIN_CONFIG].iter().any(|name| topic.configs.contains_key(*name));
+        let schemas = handles.schemas.value_schemas(Arc::clone(&topic.name), !(handles.enforces_acls)());
+        let options = Options {
+            file_bytes: budget.file_bytes,
+            is_upsert: mode.is_upsert(),
+            unwraps_debezium: mode == Mode::Debezium,
+        };
+        Converter {
+            budget,
+            directory_url: self.directory_url(),
+            reading: Reading { is_resuming: self.record.phase == Phase::Resuming, now_ms: now_ms() },
+            delete_retention_ms: (settings.compact || !is_copy).then_some(settings.compaction.delete_retention_ms),
+            registry: Registry { schemas, failure: String::new() },
+            rows: RowWriter::new(self.mapping.clone(), options),
+            progress: self.progress.clone(),
+            keys: None,
+            output: Output::default(),
+        }
+    }
+
+    async fn commit_rows(&mut self, converter: Converter) -> Result<(), Trouble> {
+        let Converter { rows, progress, keys, output, .. } = converter;
+        let (mut added, mut operation) = (Vec::new(), "append");
+        for (url, file) in output.files {
+            added.push(self.write_file(url, Content::Data, file).await?);
+        }
+        if let Some(file) = output.deletes {
+            added.push(self.write_file(self.new_url(FileKind::Parquet), Content::PositionDeletes, file).await?);
+            operation = "overwrite";
+        }
+        let fill = |empty| Draft {
+            operation,
+            progress: progress.clone(),
+            mapping: rows.mapping().clone(),
+            added: added.clone(),
+            ..empty
+        };
+        let failure = match self.commit(Draft { keys, ..fill(self.draft()) }).await {
+            Err(failure @ Trouble::Commit(_)) => failure,
+            result => return result,
+        };
+        let (name, record) = (Arc::clone(&self.name), Arc::clone(&self.record));
+        let reloaded = OpenTable::load(self.context, name, record, progress.topic_id, progress.mode).await;
+        let continues =
+            |table: &OpenTable<'_>| self.progress.may_commit_again(&table.progress) && table.mapping == self.mapping;
+        *self = reloaded.ok().filter(continues).ok_or(failure)?;
+        self.commit(fill(self.draft())).await
+    }
+}
+
+impl<'a> Reader<'a> {
+    /// Gives new partitions their first position, and each partition with new records a cursor.
+    async fn begin(&mut self, image: &Image, positions: &mut Vec<Position>, ends: &Ends) {
+        positions.resize(positions.len().max(ends.offsets.len()), Position::UNKNOWN);
+        for (index, (partition, end)) in self.topic.partitions.values().zip(&ends.offsets).enumerate() {
+            let Ok(&end) = end.as_ref().inspect_err(|reason| self.fail(index, reason)) else { continue };
+            if positions[index] == Position::UNKNOWN {
+                let Some(start) = self.start_offset(index).await else { continue };
+                positions[index] = Position::first(start, end);
+            }
+            if positions[index].offset != end {
+                let nearest = nearest_replica(image, partition, self.context.tables.handles.config.node_id);
+                let node = if positions[index].offset < end { nearest } else { partition.leader };
+                self.cursors.push(Cursor { index, partition, end, node });
+            }
+        }
+        // A turn may end before it has reached all partitions.
+        let first = random_u32() as usize % self.cursors.len().max(1);
+        self.cursors.rotate_left(first);
+    }
+
+    /// Fetches once, from the node of the first cursor, and converts the response.
+    async fn read(&mut self, mut converter: Converter) -> Result<Converter, Trouble> {
+        let (node, max_bytes) = (self.cursors[0].node, self.context.budget.fetch_bytes as i32);
+        let asked: Vec<_> =
+            self.cursors.extract_if(.., |cursor| cursor.node == node).take(PARTITIONS_PER_FETCH).collect();
+        let wanted = asked.iter().map(|cursor| {
+            let position = converter.progress.positions[cursor.index];
+            message!(FetchPartition {
+                partition: cursor.index as i32,
+                current_leader_epoch: cursor.partition.leader_epoch,
+                fetch_offset: position.offset,
+                last_fetched_epoch: position.epoch,
+                partition_max_bytes: max_bytes,
+            })
+        });
+        let mut answers = self.context.tables.source.fetch(node, self.topic.id, wanted.collect(), max_bytes).await;
+        self.starts = None;
+        let has_records = |answer: &PartitionData| {
+            answer.error_code == 0 && answer.records.as_ref().is_some_and(|records| !records.is_empty())
+        };
+        let (is_empty, mut served, mut fetched) = (!answers.values().any(has_records), Vec::new(), Vec::new());
+        for cursor in asked {
+            match answers.remove(&cursor.index) {
+                Some(answer) if has_records(&answer) => {
+                    fetched.push((cursor.index, answer, cursor.end));
+                    served.push(cursor);
+                }
+                answer => self.settle(cursor, answer, is_empty, &mut converter).await?,
+            }
+        }
+        if is_empty {
+            tokio::time::sleep(EMPTY_FETCH_PAUSE).await;
+        }
+        let convert = move |converter: &mut Converter| {
+            fetched.iter().try_for_each(|(index, answer, end)| converter.convert(*index, answer, *end))
+        };
+        let converter = compute(converter, convert).await?;
+        self.cursors
+            .extend(served.into_iter().filter(|cursor| converter.progress.positions[cursor.index].offset < cursor.end));
+        Ok(converter)
+    }
+
+    /// Handles a partition that got no records. `is_empty`: no other got any, so the response had room.
+    async fn settle(
+        &mut self,
+        mut cursor: Cursor<'a>,
+        answer: Option<PartitionData>,
+        is_empty: bool,
+        converter: &mut Converter,
+    ) -> Result<(), Trouble> {
+        let (Converter { progress, reading, .. }, index) = (converter, cursor.index);
+        let (position, is_leader) = (progress.positions[index], cursor.node == cursor.partition.leader);
+        match answer.map(|answer| (answer.error_code, answer.diverging_epoch.end_offset)) {
+            Some((0, ..0)) if is_leader || !is_empty => {}
+            // Only the leader's log can stop a table.
+            _ if !is_leader => cursor.node = cursor.partition.leader,
+            Some((0, shared_end)) => progress.pass_truncation(index, shared_end.min(position.offset), *reading)?,
+            Some((code, _)) if code == ErrorCode::OffsetOutOfRange.code() => {
+                let Some(start) = self.start_offset(index).await else { return Ok(()) };
+                if position.offset < start {
+                    progress.pass_gap(index, Gap::Deleted(start.abs_diff(position.offset)), *reading)?;
+                }
+                match position.offset <= start {
+                    // The log need not know the epoch before its start.
+                    true => progress.positions[index] = position.moved_to(start, -1),
+                    false => progress.pass_truncation(index, position.offset.min(cursor.end), *reading)?,
+                }
+            }
+            other => {
+                self.fail(
+                    index,
+                    &other.map_or_else(|| "its leader does not answer".to_owned(), |(code, _)| code_text(code, None)),
+                );
+                return Ok(());
+            }
+        }
+        if progress.positions[index].offset < cursor.end {
+            self.cursors.push(cursor);
+        }
+        Ok(())
+    }
+
+    async fn start_offset(&mut self, index: usize) -> Option<Offset> {
+        if self.starts.is_none() {
+            self.starts = Some(self.context.tables.source.offsets(self.topic, OffsetQuery::EARLIEST).await);
+        }
+        self.starts.as_ref()?[index].clone().inspect_err(|reason| self.fail(index, reason)).ok()
+    }
+
+    fn fail(&mut self, index: usize, reason: &str) {
+        self.failure.get_or_insert_with(|| format!("partition {index} cannot be read: {reason}"));
+    }
+}

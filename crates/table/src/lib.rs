@@ -1,0 +1,44 @@
+//! Copies topics into Apache Iceberg tables, and keeps these in order (ADR 0080). The rules are in [`chronik_state::table`].
+//!
+//! The leader of a topic's partition 0 writes its table. The thread `tables` starts with the node's first table, and has one
+//! task for each. Tables take turns; between two turns the log is the only buffer.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `budget`, `catalog`, `keys`, `names`, `progress`, `source`
+//! - `error`
+//! - `requests`
+//! - `tables`
+//! - `context`, `status`
+//! - `convert`, `open`
+//! - `commit`, `scan`
+//! - `ingest`, `rewrite`, `sweep`
+//! - `writer`
+//! - `thread`
+
+mod budget;
+pub mod catalog;
+mod commit;
+mod context;
+mod convert;
+mod error;
+mod ingest;
+mod keys;
+mod names;
+mod open;
+mod progress;
+mod requests;
+mod rewrite;
+mod scan;
+mod source;
+mod status;
+mod sweep;
+mod tables;
+mod thread;
+mod writer;
+
+pub use chronik_state::table::Command;
+pub use error::TableError;
+pub use requests::is_table_frame;
+pub use status::TableStatus;
+pub use tables::{TableHandles, Tables};

@@ -1,0 +1,159 @@
+//! A table during one turn. Each turn loads it anew, because only the table says how far it is.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use chronik_iceberg::{Content, DataFile, ManifestEntry, ManifestFile, read_manifest, read_manifest_list};
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::TopicId;
+use chronik_state::table::{Head, Mode, Progress, Table, Totals};
+use chronik_table_rows::{MAPPING_PROPERTY, Mapping, ParquetFile};
+
+use crate::catalog::{Catalog, LoadedTable};
+use crate::context::Context;
+use crate::error::Trouble;
+use crate::keys::Keys;
+use crate::names::{self, FileKind};
+use crate::progress;
+use crate::tables::address;
+
+pub(crate) struct OpenTable<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) catalog: &'a Catalog,
+    pub(crate) name: Arc<str>,
+    /// From before the load.
+    pub(crate) record: Arc<Table>,
+    pub(crate) loaded: LoadedTable,
+    pub(crate) progress: Progress,
+    pub(crate) mapping: Mapping,
+    /// Those of the current snapshot.
+    pub(crate) manifests: Vec<ManifestFile>,
+    /// Those of the current snapshot, once they were needed. A change takes them, and its commit puts them back.
+    pub(crate) keys: Option<Keys>,
+}
+
+impl<'a> OpenTable<'a> {
+    /// Loads the table, or creates it if its record has no commit yet.
+    pub(crate) async fn load(
+        context: &'a Context,
+        name: Arc<str>,
+        record: Arc<Table>,
+        topic_id: TopicId,
+        mode: Mode,
+    ) -> Result<Self, Trouble> {
+        let (catalog, address, is_new) = (context.catalog()?, address(&name, &record), record.head.sequence == 0);
+        if is_new {
+            context.create_root().await?;
+        } else if catalog.warehouse().key_of(&record.head.metadata_location).is_err() {
+            return Err(Trouble::Wait(format!(
+                "the table's file {} does not lie below `tables.url`. Set that key to its former place, or write a new table with `table rebuild`",
+                record.head.metadata_location
+            )));
+        }
+        let loaded = match catalog.load(&address).await? {
+            Some(loaded) => loaded,
+            None if is_new => {
+                let first =
+                    Progress { topic_id, mode, complete_ms: now_ms(), ..Progress::default() }.next_term(now_ms());
+                catalog.create(&address, progress::properties(&first), now_ms()).await?
+            }
+            None => return Err(Trouble::invalid("the table is missing in its catalog")),
+        };
+        let metadata = &loaded.metadata;
+        metadata.check_writable()?;
+        let unreadable =
+            || Trouble::invalid(format_args!("the table's property {} is missing or unreadable", progress::PROPERTY));
+        let progress = progress::find(metadata).ok_or_else(unreadable)?.continuation(&record, topic_id)?;
+        if progress.mode != mode {
+            return Err(Trouble::Wait(format!(
+                "the table was written as {}, and the topic's configs ask for {}. Change them back, or replace all rows with `table rebuild`",
+                progress.mode.name(),
+                mode.name()
+            )));
+        }
+        let mapping = match metadata.properties.get(MAPPING_PROPERTY).map(String::as_str) {
+            None if progress.sequence == 0 => Mapping::default(),
+            property => Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property)
+                .map_err(Trouble::invalid)?,
+        };
+        let mut table =
+            OpenTable { context, catalog, name, record, loaded, progress, mapping, manifests: Vec::new(), keys: None };
+        if let Some(snapshot) = table.loaded.metadata.current_snapshot() {
+            table.manifests = read_manifest_list(&table.read(&snapshot.manifest_list).await?)?;
+        }
+        table.keys = context.take_keys(&table.name, table.loaded.metadata.current_snapshot_id);
+        Ok(table)
+    }
+
+    /// Describes the loaded version for the metadata.
+    pub(crate) fn head(&self) -> Head {
+        let Progress { sequence, topic_id, mode, rows, bad_rows, missed_offsets, complete_ms, changed_ms, .. } =
+            self.progress;
+        let bytes = self.loaded.metadata.current_snapshot().and_then(|snapshot| snapshot.count("total-files-size"));
+        let files = self.manifests.iter().map(live_files).sum();
+        Head {
+            directory: self.loaded.address.directory.clone(),
+            metadata_location: self.loaded.metadata_location.clone(),
+            version: self.loaded.address.version,
+            sequence,
+            topic_id,
+            mode,
+            offsets: self.progress.positions.iter().map(|position| position.offset).collect(),
+            totals: Totals { rows, bad_rows, files, bytes: bytes.map_or(0, unsigned), missed_offsets },
+            committed_ms: changed_ms,
+            complete_ms,
+        }
+    }
+
+    pub(crate) async fn read(&self, url: &str) -> Result<Bytes, Trouble> {
+        let warehouse = self.catalog.warehouse();
+        Ok(warehouse.store().read(&warehouse.key_of(url)?).await?)
+    }
+
+    pub(crate) async fn live_entries(&self, manifest: &ManifestFile) -> Result<Vec<ManifestEntry>, Trouble> {
+        let mut entries = read_manifest(&self.read(&manifest.path).await?, manifest)?;
+        entries.retain(ManifestEntry::is_live);
+        Ok(entries)
+    }
+
+    pub(crate) fn directory_url(&self) -> String {
+        self.catalog.warehouse().url_of(&self.loaded.address.directory)
+    }
+
+    pub(crate) fn new_url(&self, kind: FileKind) -> String {
+        names::new_file(&self.directory_url(), kind, self.progress.term)
+    }
+
+    pub(crate) async fn write(&self, url: &str, bytes: Bytes) -> Result<(), Trouble> {
+        let warehouse = self.catalog.warehouse();
+        Ok(warehouse.store().put(&warehouse.key_of(url)?, bytes).await?)
+    }
+
+    pub(crate) async fn write_file(
+        &self,
+        path: String,
+        content: Content,
+        file: ParquetFile,
+    ) -> Result<DataFile, Trouble> {
+        let (record_count, size_bytes) = (file.rows as i64, file.bytes.len() as i64);
+        self.write(&path, file.bytes).await?;
+        Ok(DataFile {
+            content,
+            path,
+            record_count,
+            size_bytes,
+            columns: file.columns,
+            split_offsets: file.split_offsets,
+            ..DataFile::default()
+        })
+    }
+}
+
+pub(crate) fn live_files(manifest: &ManifestFile) -> u64 {
+    unsigned(i64::from(manifest.added_files) + i64::from(manifest.existing_files))
+}
+
+/// Iceberg's counts are signed.
+pub(crate) fn unsigned(count: i64) -> u64 {
+    u64::try_from(count).unwrap_or(0)
+}

@@ -1,0 +1,99 @@
+//! The writer's progress as JSON, in a table property and in the summary of each of its snapshots (docs/format.md).
+
+use chronik_iceberg::{Properties, TableMetadata};
+use chronik_runtime::ids::{format_id, parse_id};
+use chronik_state::ids::TopicId;
+use chronik_state::table::{Found, Mode, Position, Progress};
+use serde::{Deserialize, Serialize};
+
+pub(crate) const PROPERTY: &str = "chronik.progress";
+const VERSION: u32 = 1;
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    version: u32,
+    term: u64,
+    sequence: i64,
+    topic_id: String,
+    mode: String,
+    positions: Vec<(i64, i32, i64)>,
+    rows: u64,
+    bad_rows: u64,
+    missed_offsets: u64,
+    complete_ms: i64,
+    changed_ms: i64,
+    swept_ms: i64,
+}
+
+pub(crate) fn properties(progress: &Progress) -> Properties {
+    let Progress { term, sequence, rows, bad_rows, missed_offsets, complete_ms, changed_ms, swept_ms, .. } = *progress;
+    let positions = progress.positions.iter().map(|at| (at.offset, at.epoch, at.initial_end)).collect();
+    let (topic_id, mode) = (format_id(progress.topic_id.0), progress.mode.name().to_owned());
+    let stored = Stored {
+        version: VERSION,
+        term,
+        sequence,
+        topic_id,
+        mode,
+        positions,
+        rows,
+        bad_rows,
+        missed_offsets,
+        complete_ms,
+        changed_ms,
+        swept_ms,
+    };
+    Properties::from([(PROPERTY.to_owned(), serde_json::to_string(&stored).expect("it has only numbers and text"))])
+}
+
+/// Returns `None` if the property is missing, or one of both copies is unreadable.
+pub(crate) fn find(metadata: &TableMetadata) -> Option<Found> {
+    let snapshot = match metadata.ancestors().find_map(|snapshot| snapshot.summary.get(PROPERTY)) {
+        Some(json) => Some(parse(json)?),
+        None => None,
+    };
+    let oldest_sequence = metadata.ancestors().last().map_or(0, |oldest| oldest.sequence_number);
+    Some(Found { property: parse(metadata.properties.get(PROPERTY)?)?, snapshot, oldest_sequence })
+}
+
+fn parse(json: &str) -> Option<Progress> {
+    let stored: Stored = serde_json::from_str(json).ok()?;
+    if stored.version != VERSION || stored.positions.iter().any(|(offset, ..)| *offset < 0) {
+        return None;
+    }
+    let Stored { term, sequence, rows, bad_rows, missed_offsets, complete_ms, changed_ms, swept_ms, .. } = stored;
+    let (topic_id, mode) = (TopicId(parse_id(&stored.topic_id)?), Mode::parse(&stored.mode)?);
+    let positions =
+        stored.positions.iter().map(|&(offset, epoch, initial_end)| Position { offset, epoch, initial_end }).collect();
+    Some(Progress {
+        term,
+        sequence,
+        topic_id,
+        mode,
+        positions,
+        rows,
+        bad_rows,
+        missed_offsets,
+        complete_ms,
+        changed_ms,
+        swept_ms,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STORED: &str = r#"{"version":1,"term":2,"sequence":3,"topic_id":"AQEBAQEBAQEBAQEBAQEBAQ","mode":"upsert","positions":[[4,5,6],[0,-1,-1]],"rows":7,"bad_rows":8,"missed_offsets":9,"complete_ms":10,"changed_ms":11,"swept_ms":12}"#;
+
+    #[test]
+    fn the_stored_form_stays_and_each_changed_byte_is_refused_or_read_whole() {
+        assert_eq!(properties(&parse(STORED).unwrap())[PROPERTY], STORED);
+        assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);
+        for (at, byte) in (0..STORED.len()).flat_map(|at| (0..128_u8).map(move |byte| (at, char::from(byte)))) {
+            if let Some(read) = parse(&format!("{}{byte}{}", &STORED[..at], &STORED[at + 1..])) {
+                assert_eq!(parse(&properties(&read)[PROPERTY]), Some(read));
+            }
+        }
+    }
+}

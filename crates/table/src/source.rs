@@ -1,0 +1,106 @@
+//! Reads a topic as a `read_committed` client, with the node's own rights and without a listener.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use chronik_client::local::{Exchange, node_address};
+use chronik_client::{OffsetQuery, code_text};
+use chronik_state::ids::{BrokerId, Offset, TopicId};
+use chronik_state::metadata::{Image, Partition, Topic};
+use chronik_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use chronik_wire::messages::fetch_response::PartitionData;
+use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use chronik_wire::messages::{FetchRequest, KafkaDecode, KafkaEncode, ListOffsetsRequest, RequestResponsePair};
+use chronik_wire::{Uuid, decode_response, encode_request, message};
+use futures_util::future::join_all;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+const CLIENT_ID: &str = "chronik-table";
+const READ_COMMITTED: i8 = 1;
+/// Kafka's id of a tool that inspects a log. It gets the batches as stored, so each offset has its true leader epoch.
+const DEBUGGING_CONSUMER_ID: i32 = -2;
+/// The first version that names a topic by its id.
+const FETCH_VERSION: i16 = 13;
+const LIST_OFFSETS_VERSION: i16 = 5;
+/// Tiered records have to be loaded, and a follower learns the high watermark after its leader.
+const WAIT_MS_MAX: i32 = 500;
+const LENGTH_BYTES: usize = 4;
+
+/// For each partition, an offset or the reason why it is unknown.
+pub(crate) type Offsets = Vec<Result<Offset, String>>;
+
+pub(crate) struct Source(pub(crate) Arc<dyn Exchange>);
+
+impl Source {
+    /// Asks the leaders. The latest offset is the last stable offset.
+    pub(crate) async fn offsets(&self, topic: &Topic, query: OffsetQuery) -> Offsets {
+        let mut by_leader: BTreeMap<BrokerId, Vec<ListOffsetsPartition>> = BTreeMap::new();
+        for (index, partition) in topic.partitions.iter().filter(|(_, partition)| partition.leader >= 0) {
+            by_leader.entry(partition.leader).or_default().push(message!(ListOffsetsPartition {
+                partition_index: *index,
+                current_leader_epoch: partition.leader_epoch,
+                timestamp: query.0,
+            }));
+        }
+        let mut questions = Vec::new();
+        for (leader, partitions) in by_leader {
+            let topics = vec![message!(ListOffsetsTopic { name: (*topic.name).into(), partitions })];
+            let request = message!(ListOffsetsRequest { replica_id: -1, isolation_level: READ_COMMITTED, topics });
+            questions.push(self.ask(leader, request, LIST_OFFSETS_VERSION));
+        }
+        let responses = join_all(questions).await;
+        let mut offsets = vec![Err("it has no leader that answers".to_owned()); topic.partitions.len()];
+        for answer in
+            responses.into_iter().flatten().flat_map(|response| response.topics).flat_map(|topic| topic.partitions)
+        {
+            if let Some(offset) = offsets.get_mut(answer.partition_index as usize) {
+                *offset =
+                    if answer.error_code == 0 { Ok(answer.offset) } else { Err(code_text(answer.error_code, None)) };
+            }
+        }
+        offsets
+    }
+
+    /// Returns the answers by partition; none if the node does not answer.
+    pub(crate) async fn fetch(
+        &self,
+        node: BrokerId,
+        topic: TopicId,
+        partitions: Vec<FetchPartition>,
+        max_bytes: i32,
+    ) -> BTreeMap<usize, PartitionData> {
+        let topics = vec![message!(FetchTopic { topic_id: Uuid::from_bytes(topic.0), partitions })];
+        let request = message!(FetchRequest {
+            replica_id: DEBUGGING_CONSUMER_ID,
+            max_wait_ms: WAIT_MS_MAX,
+            min_bytes: 1,
+            max_bytes,
+            isolation_level: READ_COMMITTED,
+            session_epoch: -1,
+            topics,
+        });
+        let topics = self.ask(node, request, FETCH_VERSION).await.into_iter().flat_map(|response| response.responses);
+        topics.flat_map(|topic| topic.partitions).map(|answer| (answer.partition_index as usize, answer)).collect()
+    }
+
+    async fn ask<Q>(&self, node: BrokerId, request: Q, version: i16) -> Option<Q::Response>
+    where
+        Q: RequestResponsePair<Response: KafkaDecode> + KafkaEncode,
+    {
+        let mut buffer = BytesMut::new();
+        encode_request(&mut buffer, 0, Some(CLIENT_ID), &request, version).ok()?;
+        let response = self.0.exchange(&node_address(node), buffer.freeze().slice(LENGTH_BYTES..));
+        let frame = tokio::time::timeout(TIMEOUT, response).await.ok()?.ok()?;
+        decode_response(frame.slice(LENGTH_BYTES..), version).ok().map(|(_, response)| response)
+    }
+}
+
+/// Returns the in-sync replica from which node `own` reads: itself, one in its site and rack, or the leader.
+pub(crate) fn nearest_replica(image: &Image, partition: &Partition, own: BrokerId) -> BrokerId {
+    let site = |id| image.broker(id).and_then(|broker| broker.site.as_ref()).map(|site| &site.local);
+    let rack = |id| image.broker(id).and_then(|broker| broker.rack.as_ref());
+    let distance = |&id: &BrokerId| (id != own, site(id) != site(own), rack(id) != rack(own), id != partition.leader);
+    partition.in_sync.iter().copied().min_by_key(distance).unwrap_or(partition.leader)
+}

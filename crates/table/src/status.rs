@@ -1,0 +1,139 @@
+//! The state and the figures of tables, for commands, the console and the metrics.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use chronik_client::OffsetQuery;
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::LogId;
+use chronik_state::metadata::Image;
+use chronik_state::table::{Phase, TableSettings, Totals};
+use futures_util::future::{join, join_all};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+
+use crate::requests::Request;
+use crate::tables::Tables;
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// Each question is a connection to each leader.
+const QUESTIONS_MAX: usize = 16;
+
+/// A table as of its newest accepted commit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TableStatus {
+    pub topic: String,
+    /// `append` or `upsert`.
+    pub mode: &'static str,
+    /// `starting`, `running`, `waiting`, `stopped`, `off` or `deleting`.
+    pub state: &'static str,
+    /// The trouble of the table, with the next step.
+    pub reason: Option<String>,
+    pub writer: Option<i32>,
+    pub location: Option<String>,
+    pub metadata_location: Option<String>,
+    pub rows: u64,
+    pub bad_rows: u64,
+    pub files: u64,
+    pub bytes: u64,
+    /// Offsets that were deleted before the table got them, and that no operator has acknowledged.
+    pub missed_offsets: u64,
+    /// Stable offsets that the table lacks; `None` unless all leaders have answered.
+    pub behind_offsets: Option<u64>,
+    /// The table has all records that are older than this.
+    pub behind_ms: Option<i64>,
+    pub committed_ms: Option<i64>,
+}
+
+impl Tables {
+    /// Returns the status of those of `topics` that have a table. It asks the writers and the leaders.
+    pub async fn status(&self, topics: &[String]) -> Vec<TableStatus> {
+        let (image, deadline) = (self.handles.metadata.image(), Instant::now() + TIMEOUT);
+        let mut all: Vec<TableStatus> = topics.iter().filter_map(|topic| recorded(&image, topic)).collect();
+        let (writers, places) =
+            (BTreeSet::from_iter(all.iter().filter_map(|status| status.writer)), Semaphore::new(QUESTIONS_MAX));
+        let delays = Vec::from_iter(
+            writers.into_iter().map(|writer| timeout_at(deadline, self.ask(writer, Request::default()))),
+        );
+        let lags = Vec::from_iter(
+            all.iter().map(|status| timeout_at(deadline, self.behind_offsets(&image, &status.topic, &places))),
+        );
+        let (delays, lags) = join(join_all(delays), join_all(lags)).await;
+        let delays: BTreeMap<_, _> =
+            delays.into_iter().flatten().flatten().flat_map(|response| response.delays_ms).collect();
+        for (status, lag) in all.iter_mut().zip(lags) {
+            status.behind_offsets = lag.ok().flatten();
+            status.behind_ms = if status.behind_offsets == Some(0) { Some(0) } else { delay_ms(status, &delays) };
+        }
+        all
+    }
+
+    /// Returns the status of the tables whose writer is this node, without `behind_offsets`. It asks no other node.
+    pub fn own_status(&self) -> Vec<TableStatus> {
+        let (image, delays) = (self.handles.metadata.image(), self.delays_ms());
+        let own = image
+            .tables()
+            .names()
+            .into_iter()
+            .filter(|name| image.table_writer(name) == Some(self.handles.config.node_id));
+        own.filter_map(|name| recorded(&image, name))
+            .map(|status| TableStatus { behind_ms: delay_ms(&status, &delays), ..status })
+            .collect()
+    }
+
+    async fn behind_offsets(&self, image: &Image, name: &str, places: &Semaphore) -> Option<u64> {
+        let (topic, table) = image.topic(name).zip(image.tables().table(name))?;
+        if table.phase != Phase::Running || table.head.topic_id != topic.id || table.head.sequence == 0 {
+            return None;
+        }
+        let _place = places.acquire().await;
+        let ends = self.source.offsets(topic, OffsetQuery::LATEST).await;
+        // A table beyond the end of a log is not complete: that log was truncated.
+        let lags = (0..).zip(ends).map(|(partition, end)| {
+            u64::try_from(end.ok()? - image.table_offset(LogId { topic: topic.id, partition })?).ok()
+        });
+        lags.sum()
+    }
+}
+
+fn delay_ms(status: &TableStatus, delays: &BTreeMap<String, i64>) -> Option<i64> {
+    status.behind_ms.map(|recorded_ms| delays.get(&status.topic).copied().unwrap_or(recorded_ms))
+}
+
+fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
+    let settings = image.topic(name).and_then(|topic| TableSettings::of(&topic.configs));
+    let table = image.tables().table(name).cloned().or_else(|| settings.map(|_| Default::default()))?;
+    let head = Some(&table.head).filter(|head| head.sequence > 0);
+    let is_active = settings.is_some() || table.phase == Phase::Deleting;
+    let writer = image.table_writer(name).filter(|_| is_active);
+    let no_writer = || writer.is_none().then(|| "partition 0 has no leader, which would write the table".to_owned());
+    let trouble = table.trouble.clone().or_else(no_writer).filter(|_| is_active);
+    let state = match table.phase {
+        Phase::Deleting => "deleting",
+        _ if !is_active => "off",
+        Phase::Stopped => "stopped",
+        _ if trouble.is_some() => "waiting",
+        Phase::Running if head.is_some() => "running",
+        Phase::Running | Phase::Resuming => "starting",
+    };
+    let missed = "records were deleted before the table got them. `table resume` acknowledges that";
+    let mode = settings.filter(|_| head.is_none()).map_or(table.head.mode, |settings| settings.mode);
+    let Totals { rows, bad_rows, files, bytes, .. } = table.head.totals;
+    Some(TableStatus {
+        topic: name.to_owned(),
+        mode: if mode.is_upsert() { "upsert" } else { "append" },
+        state,
+        reason: trouble.or_else(|| (state == "running" && table.missed_offsets() > 0).then(|| missed.to_owned())),
+        writer,
+        location: head.and_then(|head| Some(head.metadata_location.rsplit_once("/metadata/")?.0.to_owned())),
+        metadata_location: head.map(|head| head.metadata_location.clone()),
+        rows,
+        bad_rows,
+        files,
+        bytes,
+        missed_offsets: table.missed_offsets(),
+        behind_offsets: None,
+        behind_ms: settings.and(head).map(|head| now_ms().saturating_sub(head.complete_ms).max(0)),
+        committed_ms: head.map(|head| head.committed_ms),
+    })
+}

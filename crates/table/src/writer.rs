@@ -1,0 +1,281 @@
+//! The task of one table: when it takes a turn, what the turn does, and what follows a failure.
+
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_client::OffsetQuery;
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::task::catch_panic;
+use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::ids::{TimestampMs, TopicId};
+use chronik_state::table::{FILES_PER_MERGE, FilePolicy, Head, Phase, Report, Table, TableSettings};
+use tokio::time::{Instant, timeout_at};
+use tracing::{debug, info, warn};
+
+use crate::context::Context;
+use crate::error::Trouble;
+use crate::ingest::{Ends, Ingested};
+use crate::names;
+use crate::open::OpenTable;
+use crate::rewrite::Settled;
+use crate::tables::{Tables, address};
+
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(15);
+/// Shorter failures, such as an election, are not reported.
+const REPORTED_AFTER: Duration = Duration::from_secs(3);
+/// A reason may contain the text of a catalog, and goes into the metadata.
+const REASON_CHARACTERS_MAX: usize = 1000;
+const RETENTION_CHECK_MS_MAX: i64 = 3_600_000;
+/// One merge can fill each of the size classes in turn.
+const REWRITES_PER_TURN: usize = 5;
+
+/// The work that the metadata give to this node for one table.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Assignment {
+    Write(TopicId, TableSettings),
+    Delete,
+}
+
+pub(crate) struct Writer {
+    context: Rc<Context>,
+    name: Arc<str>,
+    /// The last turn has left the table and its record equal. Without new records, the next need not load it.
+    is_published: bool,
+    has_failed_commit: bool,
+    /// A term has begun, and its sweep has not ended.
+    owes_sweep: bool,
+    sweep_due_ms: Option<TimestampMs>,
+    rewrite_due_ms: Option<TimestampMs>,
+    /// The sequence number at which no rewrite was due.
+    rewritten_sequence: i64,
+    settled: Settled,
+    failing_since: Option<Instant>,
+}
+
+impl Assignment {
+    pub(crate) fn of(tables: &Tables, name: &str) -> Option<Assignment> {
+        let image = tables.handles.metadata.borrow_image();
+        match image.tables().table(name).map(|table| table.phase) {
+            _ if image.table_writer(name) != Some(tables.handles.config.node_id) => None,
+            Some(Phase::Stopped) => None,
+            Some(Phase::Deleting) => Some(Assignment::Delete),
+            _ => {
+                let topic = image.topic(name).filter(|topic| !topic.configs.contains_key(RESTORE_CONFIG))?;
+                Some(Assignment::Write(topic.id, TableSettings::of(&topic.configs)?))
+            }
+        }
+    }
+}
+
+impl Writer {
+    /// Carries out the assignments of a table, until this node has none.
+    pub(crate) async fn run(context: Rc<Context>, name: Arc<str>) {
+        while let Some(assignment) = Assignment::of(&context.tables, &name) {
+            let mut writer = Writer {
+                context: Rc::clone(&context),
+                name: Arc::clone(&name),
+                is_published: false,
+                has_failed_commit: false,
+                owes_sweep: false,
+                sweep_due_ms: None,
+                rewrite_due_ms: context.config().upkeep.then_some(0),
+                rewritten_sequence: 0,
+                settled: Settled::default(),
+                failing_since: None,
+            };
+            writer.follow(assignment).await;
+            context.tables.complete_ms.lock().remove(&name);
+        }
+        context.keep_keys(&name, None);
+    }
+
+    async fn follow(&mut self, assignment: Assignment) {
+        let mut images = self.context.tables.handles.metadata.subscribe();
+        loop {
+            let (began, record) = (Instant::now(), self.context.tables.record(&self.name));
+            let result = catch_panic(pin!(self.step(assignment, record.clone()))).await;
+            self.context.end_turn(&self.name);
+            let next =
+                match result.unwrap_or_else(|panic| Err(Trouble::Wait(format!("the writer has failed: {panic}")))) {
+                    Ok(pause) => began + pause,
+                    Err(trouble) => {
+                        self.is_published = false;
+                        let pause = self.on_trouble(record.as_deref(), trouble).await;
+                        Instant::now() + pause
+                    }
+                };
+            let has_changed = |_: &()| Assignment::of(&self.context.tables, &self.name) != Some(assignment);
+            if has_changed(&()) || timeout_at(next, images.wait_for(has_changed)).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    /// Returns the time from its start to the next step.
+    async fn step(&mut self, assignment: Assignment, record: Option<Arc<Table>>) -> Result<Duration, Trouble> {
+        let (context, name) = (&self.context, &self.name);
+        match (assignment, record) {
+            (Assignment::Write(topic_id, settings), Some(record)) => {
+                return self.write(record, topic_id, settings).await;
+            }
+            (Assignment::Write(topic_id, TableSettings { mode, .. }), None) => {
+                let id = names::new_id() as u64;
+                let head = Head { directory: names::directory(name, id), topic_id, mode, ..Head::default() };
+                context.tables.report(name, id, Report::Create(head)).await?;
+                info!(topic = %name, mode = mode.name(), "table created");
+            }
+            (Assignment::Delete, Some(record)) if record.phase == Phase::Deleting => {
+                if context.config().store.is_some() || record.head.sequence > 0 {
+                    context.create_root().await?;
+                    context
+                        .catalog()?
+                        .drop_table(&address(name, &record))
+                        .await
+                        .map_err(|error| Trouble::Wait(error.to_string()))?;
+                }
+                context.tables.report(name, record.id, Report::Deleted).await?;
+                info!(topic = %name, "table deleted");
+            }
+            (Assignment::Delete, _) => {}
+        }
+        Ok(Duration::ZERO)
+    }
+
+    async fn write(
+        &mut self,
+        record: Arc<Table>,
+        topic_id: TopicId,
+        settings: TableSettings,
+    ) -> Result<Duration, Trouble> {
+        let (tables, asked_ms) = (Arc::clone(&self.context.tables), now_ms());
+        let Some(topic) = tables.handles.metadata.image().topic_by_id(topic_id).cloned() else {
+            return Ok(Duration::ZERO);
+        };
+        let ends = Ends { offsets: tables.source.offsets(&topic, OffsetQuery::LATEST).await, asked_ms };
+        let has_all = ends.offsets.iter().map(Result::as_ref).eq(record.head.offsets.iter().map(Ok));
+        let is_idle = has_all && self.is_published && !is_due(self.rewrite_due_ms) && !is_due(self.sweep_due_ms);
+        let Ingested { has_more, failure } =
+            if is_idle { Ingested::default() } else { self.turn(&record, topic_id, settings, &ends).await? };
+        let pause = Duration::from_millis(if has_more { 0 } else { settings.interval_ms.unsigned_abs() });
+        if let Some(reason) = failure {
+            let retry_pause = self.on_trouble(Some(&record), Trouble::Wait(reason)).await;
+            return Ok(if has_more { pause } else { retry_pause });
+        }
+        if !has_more {
+            tables.complete_ms.lock().insert(Arc::clone(&self.name), asked_ms);
+        }
+        if record.trouble.is_some() || (record.phase == Phase::Resuming && !has_more) {
+            tables.report(&self.name, record.id, Report::Run { is_complete: !has_more }).await?;
+            info!(topic = %self.name, "the table is written again");
+        }
+        self.failing_since = None;
+        Ok(pause)
+    }
+
+    async fn turn(
+        &mut self,
+        record: &Arc<Table>,
+        topic_id: TopicId,
+        settings: TableSettings,
+        ends: &Ends,
+    ) -> Result<Ingested, Trouble> {
+        let context = Rc::clone(&self.context);
+        let turn = context.turn().await;
+        let mut table =
+            OpenTable::load(&context, Arc::clone(&self.name), Arc::clone(record), topic_id, settings.mode).await?;
+        if self.has_failed_commit {
+            // A catalog that refuses all commits must not cost a data file for each attempt.
+            table.begin_term(Vec::new()).await?;
+            (self.has_failed_commit, self.owes_sweep) = (false, true);
+        }
+        if table.progress.sequence > 0 && (!self.is_published || table.head() != record.head) {
+            table.publish().await?;
+        }
+        let missed_before = table.progress.missed_offsets;
+        let mut ingested = table.ingest(ends).await?;
+        if let offsets @ 1.. = table.progress.missed_offsets.saturating_sub(missed_before) {
+            warn!(topic = %self.name, offsets, "records were deleted before the table got them");
+        }
+        let mut sweeping = None;
+        if context.config().upkeep {
+            ingested.note(self.rewrite(&mut table, settings).await)?;
+            sweeping = context.sweeps.try_acquire().ok().filter(|_| self.owes_sweep || is_due(table.sweep_due_ms()));
+            if sweeping.is_some() {
+                self.owes_sweep = true;
+                table.begin_term(table.expired_snapshots()).await?;
+            }
+        }
+        context.keep_keys(&self.name, table.keys.take().zip(table.loaded.metadata.current_snapshot_id));
+        drop(turn);
+        if sweeping.is_some() {
+            self.owes_sweep = !ingested.note(table.sweep().await)?;
+        }
+        self.sweep_due_ms = self.owes_sweep.then_some(0).or(table.sweep_due_ms()).filter(|_| context.config().upkeep);
+        self.is_published = ingested.failure.is_none();
+        Ok(ingested)
+    }
+
+    async fn rewrite(&mut self, table: &mut OpenTable<'_>, settings: TableSettings) -> Result<(), Trouble> {
+        let commits = table.progress.sequence.abs_diff(self.rewritten_sequence);
+        if commits < FILES_PER_MERGE as u64 && !is_due(self.rewrite_due_ms) && !table.has_sparse_file() {
+            return Ok(());
+        }
+        self.rewrite_due_ms = Some(0);
+        let policy =
+            FilePolicy { file_bytes: self.context.budget.file_bytes as u64, retention_ms: settings.retention_ms };
+        for _ in 0..REWRITES_PER_TURN {
+            if !table.rewrite(policy, &mut self.settled).await? {
+                self.rewritten_sequence = table.progress.sequence;
+                self.rewrite_due_ms = settings.retention_ms.map(|ms| now_ms() + (ms / 10).min(RETENTION_CHECK_MS_MAX));
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Logs and reports a trouble. Returns the pause before the next attempt.
+    async fn on_trouble(&mut self, record: Option<&Table>, trouble: Trouble) -> Duration {
+        let failing = self.failing_since.get_or_insert_with(Instant::now).elapsed();
+        self.has_failed_commit |= matches!(trouble, Trouble::Commit(_));
+        let is_stop = matches!(trouble, Trouble::Stop(_));
+        let (Trouble::Wait(reason) | Trouble::Commit(reason) | Trouble::Stop(reason)) = trouble;
+        let reason = String::from_iter(reason.chars().take(REASON_CHARACTERS_MAX)).replace(char::is_control, " ");
+        debug!(topic = %self.name, "a turn of the table has failed: {reason}");
+        if let Some(record) =
+            record.filter(|record| is_stop || (failing >= REPORTED_AFTER && record.trouble.as_ref() != Some(&reason)))
+        {
+            let (report, state) = if is_stop {
+                (Report::Stop(reason.clone()), "has stopped")
+            } else {
+                (Report::Wait(reason.clone()), "waits")
+            };
+            // After a failure, the next attempt reports it.
+            if self.context.tables.report(&self.name, record.id, report).await.is_ok()
+                && (is_stop || record.trouble.is_none())
+            {
+                warn!(topic = %self.name, "the table {state}: {reason}");
+            }
+        }
+        (failing / 2).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX)
+    }
+}
+
+impl Ingested {
+    /// Returns whether upkeep has succeeded. A file that cannot be merged or deleted does not hold up new rows.
+    fn note(&mut self, upkeep: Result<(), Trouble>) -> Result<bool, Trouble> {
+        match upkeep {
+            Err(Trouble::Wait(reason)) => {
+                self.failure.get_or_insert(reason);
+                Ok(false)
+            }
+            other => other.map(|()| true),
+        }
+    }
+}
+
+fn is_due(time_ms: Option<TimestampMs>) -> bool {
+    time_ms.is_some_and(|time_ms| time_ms <= now_ms())
+}
