@@ -212,6 +212,38 @@ groups:
           summary: "the topic {{ $labels.topic }} of the link {{ $labels.link }} is {{ $labels.state }}"
           description: "`chronik-server link status` names the cause and the fix."
 
+      - alert: ChronikTableInTrouble
+        expr: max by (cluster, topic, state) (chronik_table_state{state=~"waiting|stopped"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the table of {{ $labels.topic }} is {{ $labels.state }}"
+          description: Retention waits for it for at most a day. `chronik-server table describe` names the cause and the fix.
+
+      - alert: ChronikTableBehind
+        expr: max by (cluster, topic) (chronik_table_lag_seconds) > 2 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the table of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind"
+          description: Retention waits for it for at most a day. Look for a slow store, or raise `tables.threads`.
+
+      - alert: ChronikTableMissedRecords
+        expr: max by (cluster, topic) (chronik_table_missed_offsets) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "the table of {{ $labels.topic }} has missed {{ $value }} offsets"
+          description: They were deleted before the table got them. `chronik-server table resume` acknowledges that.
+
+      - alert: ChronikTableKeysFillMemory
+        expr: chronik_table_key_memory_bytes > 0.5 * chronik_table_key_memory_limit_bytes
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: the keys of upsert tables use more than half of their memory"
+          description: The memory of a table doubles as it grows, and the table stops at the limit. Raise `tables.memory`.
+
       - alert: ChronikNodeRefused
         expr: sum by (cluster, instance, error) (rate(chronik_node_connections_refused_total{error!="handshake"}[5m])) > 0
         for: 10m

@@ -92,6 +92,11 @@ impl Gateway {
         &self.node.schemas
     }
 
+    /// Returns the Iceberg tables. No right is checked.
+    pub fn tables(&self) -> &Arc<chronik_table::Tables> {
+        &self.node.tables
+    }
+
     /// Writes the audit line of a change that is no Kafka request.
     pub fn audit(&self, change: &HttpChange<'_>) {
         self.node.audit.http_change(change);

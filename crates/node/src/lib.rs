@@ -54,6 +54,7 @@ pub use chronik_runtime::live::is_reloadable;
 pub use chronik_runtime::socket::bind;
 pub use chronik_runtime::{config, settings};
 pub use chronik_state::health;
+pub use chronik_table as tables;
 pub use config::http::HttpSecurity;
 pub use config::security::{DEFAULT_LISTENER, ListenerConfig, OpenPort, SecurityConfig};
 pub use config::{

@@ -69,6 +69,7 @@ pub(crate) struct Observed {
     pub(crate) exporter: Exporter,
     pub(crate) search: Arc<Search>,
     pub(crate) schemas: SchemaStore,
+    pub(crate) tables: Arc<chronik_table::Tables>,
     pub(crate) cluster_id: String,
     pub(crate) cluster_client: Arc<ClusterClient>,
     pub(crate) transport: Arc<Transport>,

@@ -95,6 +95,7 @@ fn run_node(
         node.kafka.socket_server.open_local_connections(*address, &dealt);
     }
     drop((dealt, starting));
+    runtime.spawn_local(boxed(Arc::clone(&node.observed.tables).start_when_needed()));
     observer.enter(Phase::Serving);
     node.kafka.protections.review();
     node.coordinator.coordinators.start_loading();

@@ -541,6 +541,60 @@ pub(crate) const LINK_LAG_SECONDS: Metric = Metric {
     help: "The mirror has every record that the source had this long ago, in the partitions that this node leads; 0 while it keeps up.",
     ..gauge("chronik_link_lag_seconds")
 };
+pub(crate) const TABLE_STATE: Metric = Metric {
+    labels: &["topic", "state"],
+    detail: Detail::Topic,
+    help: "1 for the state of each table that this node writes: starting, running, waiting, stopped, off or deleting.",
+    ..gauge("chronik_table_state")
+};
+pub(crate) const TABLE_ROWS: Metric = Metric {
+    labels: &["topic"],
+    detail: Detail::Topic,
+    help: "Rows of the table, including the bad ones.",
+    ..gauge("chronik_table_rows")
+};
+pub(crate) const TABLE_BAD_ROWS: Metric = Metric {
+    labels: &["topic"],
+    detail: Detail::Topic,
+    help: "Rows of the table whose record could not be decoded.",
+    ..gauge("chronik_table_bad_rows")
+};
+pub(crate) const TABLE_FILES: Metric = Metric {
+    labels: &["topic"],
+    detail: Detail::Topic,
+    help: "Data and delete files of the table's current snapshot.",
+    ..gauge("chronik_table_files")
+};
+pub(crate) const TABLE_SIZE: Metric = Metric {
+    labels: &["topic"],
+    unit: BYTES,
+    detail: Detail::Topic,
+    help: "Size of the files of the table's current snapshot.",
+    ..gauge("chronik_table_size_bytes")
+};
+pub(crate) const TABLE_MISSED: Metric = Metric {
+    labels: &["topic"],
+    detail: Detail::Topic,
+    help: "Offsets that were deleted before the table got them, since the last `table resume`.",
+    ..gauge("chronik_table_missed_offsets")
+};
+pub(crate) const TABLE_LAG: Metric = Metric {
+    labels: &["topic"],
+    unit: SECONDS,
+    detail: Detail::Topic,
+    help: "The table has every record that was committed this long ago. It rises to the table's interval between two turns.",
+    ..gauge("chronik_table_lag_seconds")
+};
+pub(crate) const TABLE_KEY_MEMORY: Metric = Metric {
+    unit: BYTES,
+    help: "Memory of the keys of the upsert tables that this node writes.",
+    ..gauge("chronik_table_key_memory_bytes")
+};
+pub(crate) const TABLE_KEY_MEMORY_LIMIT: Metric = Metric {
+    unit: BYTES,
+    help: "Most memory for the keys of upsert tables. A table that needs more stops.",
+    ..gauge("chronik_table_key_memory_limit_bytes")
+};
 pub(crate) const OPEN_TRANSACTION_AGE: Metric = Metric {
     unit: SECONDS,
     help: "Age of the oldest open transaction in the partitions that this node leads; 0 if there is none.",
@@ -994,6 +1048,15 @@ pub static METRICS: &[&Metric] = &[
     &SCHEMA_VERSIONS,
     &SCHEMA_OFFSET,
     &SCHEMA_STALE,
+    &TABLE_STATE,
+    &TABLE_ROWS,
+    &TABLE_BAD_ROWS,
+    &TABLE_FILES,
+    &TABLE_SIZE,
+    &TABLE_MISSED,
+    &TABLE_LAG,
+    &TABLE_KEY_MEMORY,
+    &TABLE_KEY_MEMORY_LIMIT,
     &OPEN_TRANSACTION_AGE,
     &STABLE_OFFSET_LAG,
     &STORE_REQUESTS,

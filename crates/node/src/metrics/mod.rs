@@ -18,6 +18,7 @@ mod search;
 mod security;
 mod shares;
 mod store;
+mod tables;
 mod text;
 mod tier;
 mod transactions;
@@ -75,5 +76,6 @@ pub(crate) struct Exporter {
     pub(crate) socket_server: Arc<SocketServer>,
     pub(crate) search: Arc<Search>,
     pub(crate) schemas: SchemaStore,
+    pub(crate) tables: Arc<chronik_table::Tables>,
     pub(crate) reporter: Arc<ClusterReporter>,
 }

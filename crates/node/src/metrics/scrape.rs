@@ -65,6 +65,7 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
     super::tier::write(&mut text, &exporter.tier);
     super::search::write(&mut text, &exporter.search);
     super::schemas::write(&mut text, &exporter.schemas);
+    super::tables::write(&mut text, &exporter.tables);
     super::transactions::write(&mut text, &exporter.partitions, &image);
     if exporter.live.load().metrics.exporter_names {
         exporters::cluster(&mut text, exporter, &image);

@@ -8,6 +8,7 @@ mod coordinator;
 mod kafka;
 mod replica;
 mod runtime;
+mod tables;
 mod threads;
 
 use std::net::SocketAddr;
@@ -113,6 +114,7 @@ impl Node {
             cluster_id: controller.cluster_id.clone(),
         });
         search.set_decoder(Arc::new(schemas.clone()));
+        let tables = tables::create(&runtime, &controller, &kafka, &schemas);
         let links = Arc::new(Links::new(
             Arc::clone(&runtime.config),
             Arc::clone(&controller.metadata),
@@ -170,6 +172,7 @@ impl Node {
             socket_server: Arc::clone(&kafka.socket_server),
             search: Arc::clone(&search),
             schemas: schemas.clone(),
+            tables: Arc::clone(&tables),
             reporter: Arc::clone(&reporter),
         };
         let observed = Arc::new(Observed {
@@ -191,6 +194,7 @@ impl Node {
             quotas: Arc::clone(&kafka.quotas),
             socket_server: Arc::clone(&kafka.socket_server),
             thread_names: reactors.names(),
+            tables,
             publisher,
             reporter,
             exporter,

@@ -107,6 +107,9 @@ impl Node {
     ) -> impl Future<Output = ()> + use<> {
         if dispatcher.thread().index() == 0 {
             spawn_local(Arc::clone(&self.coordinator.coordinators).run(dispatcher.thread().clone()));
+            spawn_local(
+                Arc::clone(&self.observed.tables).serve_changes(Rc::clone(dispatcher.thread().appender().reactor())),
+            );
             spawn_local(self.observed.schemas.clone().serve_log(Rc::clone(dispatcher.thread().appender())));
         }
         let is_alone = self.controller.cluster.is_none() && self.runtime.stores.directories.has_ledger();
@@ -270,7 +273,11 @@ impl Node {
                 search: Box::new(LoginCheck::new(config, Searches(Arc::clone(&node.search)))),
                 local_connections: relayed,
                 snapshots: Box::new(Snapshots(Arc::clone(&node.replica.tier))),
-                requests: Rc::new(NodeRequests { schemas: node.observed.schemas.clone(), kafka: requests }),
+                requests: Rc::new(NodeRequests {
+                    schemas: node.observed.schemas.clone(),
+                    tables: Arc::clone(&node.observed.tables),
+                    kafka: requests,
+                }),
             }
         };
         control::spawn(handles, Box::new(handlers)).map(Some)

@@ -12,6 +12,7 @@ use chronik_log::records::AcceptedIds;
 use chronik_schema_store::{SchemaStore, is_log_frame};
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::configs::TopicSettings;
+use chronik_table::{Tables, is_table_frame};
 use futures_util::future::LocalBoxFuture;
 
 /// Gives Produce the ids that a topic accepts.
@@ -27,9 +28,10 @@ impl SchemaSource for AcceptedSchemas {
     }
 }
 
-/// Serves the reads and appends of other nodes to the registry's topic, and passes all other requests to `kafka`.
+/// Serves the requests of other nodes for the registry's topic and for tables, and passes all others to `kafka`.
 pub(crate) struct NodeRequests {
     pub(crate) schemas: SchemaStore,
+    pub(crate) tables: Arc<Tables>,
     pub(crate) kafka: Rc<dyn RequestHandler>,
 }
 
@@ -37,6 +39,7 @@ impl RequestHandler for NodeRequests {
     fn serve(self: Rc<Self>, origin: Origin, frame: Bytes) -> LocalBoxFuture<'static, Option<Bytes>> {
         match origin.is_node && is_log_frame(&frame) {
             true => Box::pin(self.schemas.clone().serve_node(frame)),
+            false if origin.is_node && is_table_frame(&frame) => Box::pin(Arc::clone(&self.tables).serve_node(frame)),
             false => Rc::clone(&self.kafka).serve(origin, frame),
         }
     }

@@ -1,0 +1,33 @@
+//! Creates the part that writes Iceberg tables.
+
+use std::sync::Arc;
+
+use chronik_schema_store::SchemaStore;
+use chronik_table::{TableHandles, Tables};
+
+use super::controller::ControllerLayer;
+use super::kafka::KafkaLayer;
+use super::runtime::RuntimeLayer;
+
+pub(super) fn create(
+    runtime: &RuntimeLayer,
+    controller: &ControllerLayer,
+    kafka: &KafkaLayer,
+    schemas: &SchemaStore,
+) -> Arc<Tables> {
+    let (server, cluster_client) = (Arc::clone(&kafka.socket_server), Arc::clone(&controller.cluster_client));
+    let client = chronik_link::local_settings("chronik-table", runtime.config.node_id, server, cluster_client);
+    let (authorizer, storage) = (Arc::clone(&kafka.authorizer), Arc::clone(&runtime.storage));
+    Arc::new(Tables::new(TableHandles {
+        config: Arc::clone(&runtime.config),
+        live: Arc::clone(&runtime.live),
+        shutdown: Arc::clone(&runtime.shutdown),
+        metadata: Arc::clone(&controller.metadata),
+        cluster: controller.cluster.clone(),
+        cluster_client: Arc::clone(&controller.cluster_client),
+        schemas: schemas.clone(),
+        exchange: client.exchange.expect("a local client has no network"),
+        enforces_acls: Box::new(move || authorizer.is_enforced()),
+        disk_free_bytes: Box::new(move || storage.disk_space().ok().map(|space| space.usable_bytes)),
+    }))
+}
