@@ -36,10 +36,12 @@ pub(crate) fn tool(name: &str, server: &Path) -> Result<Option<(&'static str, Os
             toolchain::require_browser()?;
             Ok(Some((CONSOLE_TOOLS, console_tools()?.into())))
         }
+        "debezium" => Ok(Some(("E2E_DEBEZIUM", debezium()?.into()))),
         "helm" => Ok(Some(("E2E_HELM", helm()?.into()))),
         "iceberg" => Ok(Some(("E2E_ICEBERG", iceberg()?.into()))),
         "old-kafka" => Ok(Some(("E2E_OLD_KAFKA", old_kafka()?.into()))),
-        "registries" => Ok(registries()?.map(|programs| (REGISTRIES, programs.into()))),
+        "postgresql" => servers("E2E_POSTGRESQL", name, "PostgreSQL"),
+        "registries" => servers(REGISTRIES, name, "Consul and etcd"),
         "packages" => {
             let packages = cache().join("packages");
             // Those of another version would stay.
@@ -51,16 +53,16 @@ pub(crate) fn tool(name: &str, server: &Path) -> Result<Option<(&'static str, Os
     }
 }
 
-/// Installs Consul and etcd from conda-forge. Returns the directory of their programs; none without micromamba, which
-/// Debian does not have.
-fn registries() -> Result<Option<PathBuf>> {
-    if let Some(programs) = std::env::var_os(REGISTRIES) {
-        return Ok(Some(programs.into()));
+/// Installs servers from conda-forge, unless `variable` is set. Returns it with the directory of their programs; none
+/// without micromamba, which Debian does not have.
+fn servers(variable: &'static str, name: &str, what: &str) -> Result<Option<(&'static str, OsString)>> {
+    if let Some(programs) = std::env::var_os(variable) {
+        return Ok(Some((variable, programs)));
     }
     if Command::new("micromamba").arg("--version").output().is_err() {
         return Ok(None);
     }
-    Ok(Some(conda_forge("registries", "Consul and etcd")?.join("bin")))
+    Ok(Some((variable, conda_forge(name, what)?.join("bin").into())))
 }
 
 /// Installs the packages of `tests/NAME.txt` with micromamba. Returns their prefix.
@@ -112,6 +114,18 @@ fn iceberg() -> Result<PathBuf> {
         let mut maven = Command::new("mvn");
         maven.args(["--batch-mode", "--quiet", "--file"]).arg(&pom).arg("dependency:copy-dependencies");
         run("fetching Apache Iceberg", maven.arg(format!("-DoutputDirectory={}", directory.display())))
+    })?;
+    Ok(directory)
+}
+
+/// Fetches Debezium's connector for PostgreSQL. Returns the directory of its jars.
+fn debezium() -> Result<PathBuf> {
+    let (pom, directory) = (root().join("tests/debezium/pom.xml"), cache().join("debezium"));
+    when_changed(&directory, std::slice::from_ref(&pom), || {
+        let mut maven = Command::new("mvn");
+        maven.args(["--batch-mode", "--quiet", "--file"]).arg(&pom);
+        maven.arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies");
+        run("fetching Debezium", maven.arg(format!("-DoutputDirectory={}", directory.display())))
     })?;
     Ok(directory)
 }

@@ -9,10 +9,12 @@ CASES = {}
 # The tools that take long to build or fetch, with the environment variables that name them.
 TOOLS = {
     "browser": "E2E_CONSOLE_TOOLS",
+    "debezium": "E2E_DEBEZIUM",
     "helm": "E2E_HELM",
     "iceberg": "E2E_ICEBERG",
     "old-kafka": "E2E_OLD_KAFKA",
     "packages": "E2E_PACKAGES",
+    "postgresql": "E2E_POSTGRESQL",
     "registries": "E2E_REGISTRIES",
 }
 
