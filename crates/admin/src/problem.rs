@@ -31,6 +31,7 @@ struct Fields {
 pub(crate) enum Dialect {
     Native,
     Elasticsearch,
+    Iceberg,
     SchemaRegistry,
 }
 
@@ -141,6 +142,10 @@ impl Problem {
                 let error = json!({ "type": kind, "reason": text, "root_cause": [{ "type": kind, "reason": text }] });
                 ("application/json", json!({ "error": error, "status": status.as_u16() }))
             }
+            Dialect::Iceberg => {
+                let error = json!({ "type": iceberg_type(*status, code), "message": text, "code": status.as_u16() });
+                ("application/json", json!({ "error": error }))
+            }
             Dialect::SchemaRegistry => {
                 ("application/vnd.schemaregistry.v1+json", json!({ "error_code": status.as_u16(), "message": text }))
             }
@@ -212,6 +217,19 @@ impl From<ClusterError> for Problem {
             Some(code) => Problem::new(status_of_kafka(code.name()), code.name(), error.to_string()),
             None => Problem::unavailable(error.to_string()),
         }
+    }
+}
+
+/// Iceberg's clients choose their exception by it.
+fn iceberg_type(status: StatusCode, code: &str) -> &'static str {
+    match (status.as_u16(), code) {
+        (_, "NO_SUCH_TABLE") => "NoSuchTableException",
+        (_, "NO_SUCH_NAMESPACE") => "NoSuchNamespaceException",
+        (401, _) => "NotAuthorizedException",
+        (403, _) => "ForbiddenException",
+        (404, _) => "NotFoundException",
+        (429 | 500.., _) => "ServiceUnavailableException",
+        _ => "BadRequestException",
     }
 }
 

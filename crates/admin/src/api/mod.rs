@@ -18,6 +18,7 @@ pub mod response;
 mod route;
 mod search;
 mod session;
+mod tables;
 mod topics;
 mod values;
 
@@ -42,6 +43,8 @@ const TABLE: &[&[Route]] = &[
     groups::ROUTES,
     cluster::ROUTES,
     links::ROUTES,
+    tables::ROUTES,
+    tables::catalog::ROUTES,
     access::ROUTES,
     search::ROUTES,
     elastic::ROUTES,
@@ -102,6 +105,7 @@ pub(crate) fn find(surface: Surface, method: &Method, path: &str) -> Option<(Fou
 fn dialect_of(pattern: &str) -> Dialect {
     match route::segments(pattern).next().unwrap_or_default() {
         "api" => Dialect::Native,
+        "iceberg" => Dialect::Iceberg,
         first if first == "es" || first.starts_with(['_', '{']) => Dialect::Elasticsearch,
         _ => Dialect::SchemaRegistry,
     }
