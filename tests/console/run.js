@@ -11,9 +11,10 @@ import * as pages from "./pages.js";
 import * as proxy from "./proxy.js";
 import * as records from "./records.js";
 import * as resend from "./resend.js";
+import * as tables from "./tables.js";
 
 /** @type {Record<string, (ui: Console, ...rest: string[]) => Promise<void>>} */
-const SCENARIOS = { ...changes, ...legible, ...links, ...logins, ...pages, ...proxy, ...records, ...resend };
+const SCENARIOS = { ...changes, ...legible, ...links, ...logins, ...pages, ...proxy, ...records, ...resend, ...tables };
 
 const [names, port, ...rest] = process.argv.slice(2);
 const browser = await launch();

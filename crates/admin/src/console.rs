@@ -63,6 +63,7 @@ static FILES: &[(&str, &[u8])] = files![
     "pages/schemas/subject.js",
     "pages/topics/configs.js",
     "pages/topics/list.js",
+    "pages/topics/table.js",
     "pages/topics/topic.js",
     "style/base.css",
     "style/pages.css",

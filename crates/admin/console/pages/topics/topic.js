@@ -1,4 +1,4 @@
-// One topic: its figures, partitions, groups and configs.
+// One topic: its figures, partitions, groups, configs and table.
 
 import { call, path } from "../../lib/api.js";
 import { bytes, count, label, plural } from "../../lib/format.js";
@@ -16,6 +16,7 @@ import { toast } from "../../ui/toast.js";
 import { ProduceDialog } from "../records/produce.js";
 import { Configs } from "./configs.js";
 import { lastRecord, rate, storeBytes, topicBadges } from "./list.js";
+import { TopicTable } from "./table.js";
 
 /** @import { Offset } from "../../lib/format.js" */
 /** @import { List } from "../../lib/list.js" */
@@ -84,10 +85,12 @@ export function TopicPage({ name, query }) {
               ["partitions", "Partitions", topic.partitions],
               ["groups", "Groups"],
               ["configs", "Configs"],
+              ...(topic.operations.includes("Read") ? [["table", "Table"]] : []),
             ]}
           />
           ${tab === "partitions" && html`<${Partitions} key=${topic.partitions} name=${name} />`}
           ${tab === "groups" && html`<${Groups} name=${name} />`}
+          ${tab === "table" && html`<${TopicTable} name=${name} mayChange=${may("AlterConfigs")} />`}
           ${tab === "configs" && html`<${Configs} target=${target} mayChange=${may("AlterConfigs")} />`}`,
     )}
     ${dialog}`;
