@@ -24,6 +24,7 @@ use crate::resend::arguments::ResendArguments;
 use crate::schema::arguments::SchemaCommand;
 use crate::search::arguments::SearchArguments;
 use crate::setting::arguments::SettingCommand;
+use crate::table::arguments::TableCommand;
 use crate::topic::arguments::TopicCommand;
 use crate::transaction::arguments::TransactionCommand;
 use crate::user::arguments::UserCommand;
@@ -79,6 +80,9 @@ pub(crate) enum Command {
     /// List, print, register, check, delete and import the schemas of the registry
     #[command(subcommand, visible_alias = "schemas")]
     Schema(Box<SchemaCommand>),
+    /// List, describe, rebuild, resume and delete the Iceberg tables of topics
+    #[command(subcommand, visible_alias = "tables")]
+    Table(Box<TableCommand>),
     /// Create, list and delete users, and change their passwords
     #[command(subcommand, visible_alias = "users")]
     User(UserCommand),
@@ -150,6 +154,7 @@ impl Command {
             Command::Group(command) => command.complete(before),
             Command::Quota(command) => command.complete(before),
             Command::Schema(command) => command.complete(before),
+            Command::Table(command) => command.complete(before),
             Command::Setting(command) => command.complete(before),
             Command::Transaction(command) => command.complete(before),
             Command::Bench(command) => command.complete(before),

@@ -13,7 +13,7 @@
 //! - `configuration`
 //! - `acl`, `backup`, `certs`, `compact`, `config_check`, `config_import`, `consume`, `produce`, `schema`, `setting`, `user`
 //! - `bench`, `partitions`, `repair`, `search`, `topic`
-//! - `cluster`, `group`, `link`, `resend`, `transaction`
+//! - `cluster`, `group`, `link`, `resend`, `table`, `transaction`
 //! - `complete`, `kafka_tools`, `quota`, `start`
 //! - `command_line`
 
@@ -64,6 +64,7 @@ mod setting;
 mod start;
 mod start_failure;
 mod store;
+mod table;
 mod text;
 mod topic;
 mod transaction;
@@ -115,6 +116,7 @@ pub fn main() -> ExitCode {
         Command::Search(arguments) => search::run(&arguments, &old),
         Command::Resend(arguments) => resend::run(&arguments, &old),
         Command::Schema(command) => schema::run(&command, &old),
+        Command::Table(command) => table::run(&command, &old),
         Command::Setting(command) => setting::run(&command, &old),
         Command::Transaction(command) => transaction::run(&command, &old),
         Command::Produce(arguments) => produce::run(&arguments, &old),

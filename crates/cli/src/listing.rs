@@ -51,7 +51,7 @@ pub(crate) fn finish(columns: Columns<'_>, changed: Vec<Changed>, output: Output
     exits.first().map_or(Exit::Done, |first| if failed < count { Exit::Partly } else { *first })
 }
 
-fn cell(value: &Json) -> String {
+pub(crate) fn cell(value: &Json) -> String {
     match value {
         Json::Null => "-".to_owned(),
         Json::String(text) => escaped(text),

@@ -1,0 +1,92 @@
+//! `table rebuild`, `resume` and `delete`: commit the change, then wait until the table's writer has carried it out.
+
+use std::time::Duration;
+
+use serde_json::Value as Json;
+
+use super::arguments::ChangeArguments;
+use super::requests::{description, path_of, statuses};
+use super::show::state;
+use crate::confirm::confirm_in;
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::follow::until_done;
+use crate::http_client::{HttpClient, Method};
+use crate::listing::cell;
+use crate::outcome::{self, Outcome};
+use crate::print;
+use crate::text::counted;
+
+const WAIT_DEFAULT: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Change {
+    Rebuild,
+    Resume,
+    Delete,
+}
+
+impl Change {
+    pub(super) async fn run(
+        self,
+        client: &HttpClient,
+        arguments: &ChangeArguments,
+        is_confirmed: bool,
+    ) -> Result<Exit, Failure> {
+        let (method, verb, result) = match self {
+            Change::Rebuild => (Method::POST, ":rebuild", "rebuilding"),
+            Change::Resume => (Method::POST, ":resume", "resumed"),
+            Change::Delete => (Method::DELETE, "", "deleted"),
+        };
+        let before = description(client, &arguments.topic).await?;
+        if !is_confirmed {
+            confirm_in(&format!("the cluster at {}", client.url()), &self.question(&before))?;
+        }
+        let response = client.send(method, &(path_of(&arguments.topic) + verb), None).await?;
+        if !response.is_success() {
+            return Err(response.failure());
+        }
+        let exit = if arguments.no_wait { Exit::Done } else { self.wait(client, arguments, &before).await? };
+        let result = if arguments.no_wait || exit != Exit::Done { "requested" } else { result };
+        outcome::finish(
+            "TABLE",
+            vec![Outcome::new(cell(&before["table"]), Ok(result))],
+            arguments.common.output.output,
+        );
+        Ok(exit)
+    }
+
+    fn question(self, table: &Json) -> String {
+        let (name, rows) = (cell(&table["table"]), counted(table["rows"].as_u64().unwrap_or(0) as usize, "row"));
+        match self {
+            Change::Delete => format!("delete table `{name}` with its {rows}"),
+            _ => format!("replace the {rows} of table `{name}` by the records that its topic still has"),
+        }
+    }
+
+    async fn wait(self, client: &HttpClient, arguments: &ChangeArguments, before: &Json) -> Result<Exit, Failure> {
+        let (timeout, mut last) = (arguments.common.connection.brokers.timeout.unwrap_or(WAIT_DEFAULT), None::<Json>);
+        let waited = until_done(Some(timeout), async || {
+            last =
+                statuses(client, &arguments.topic).await?.into_iter().find(|table| table["topic"] == before["topic"]);
+            Ok(self.is_done(before, last.as_ref()))
+        })
+        .await;
+        if !matches!(waited, Ok(Exit::Done)) {
+            let state = last.map(|table| format!("; {}", state(&table))).unwrap_or_default();
+            print::remark(&format!("the change is committed, but not known to be carried out{state}"));
+        }
+        waited
+    }
+
+    /// A rebuilt table has a new directory.
+    fn is_done(self, before: &Json, now: Option<&Json>) -> bool {
+        let Some(now) = now else { return self == Change::Delete };
+        let is_settled = now["state"] == "running" || now["state"] == "off";
+        match self {
+            Change::Rebuild => is_settled && now["location"] != before["location"],
+            Change::Resume => is_settled,
+            Change::Delete => false,
+        }
+    }
+}

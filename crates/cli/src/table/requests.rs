@@ -1,0 +1,44 @@
+//! The requests that the commands for tables share.
+
+use serde_json::Value as Json;
+
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::http_client::{HttpClient, Method, segment};
+use crate::search::pages::list;
+
+const PATH: &str = "/api/v1/tables";
+
+pub(super) fn path_of(topic: &str) -> String {
+    format!("{PATH}/{}", segment(topic))
+}
+
+/// Returns the state of each table that has `part` in the name of its topic.
+pub(super) async fn statuses(client: &HttpClient, part: &str) -> Result<Vec<Json>, Failure> {
+    let (mut tables, mut cursor) = (Vec::new(), String::new());
+    loop {
+        let page = read(client, &format!("{PATH}?limit=1000&q={}&cursor={cursor}", segment(part))).await?;
+        tables.extend_from_slice(list(&page["items"]));
+        match page["next_cursor"].as_str() {
+            Some(next) => cursor = segment(next),
+            None => return Ok(tables),
+        }
+    }
+}
+
+/// Returns the state, the columns and the readers of a table.
+pub(super) async fn description(client: &HttpClient, topic: &str) -> Result<Json, Failure> {
+    read(client, &path_of(topic)).await
+}
+
+async fn read(client: &HttpClient, path: &str) -> Result<Json, Failure> {
+    let response = client.send(Method::GET, path, None).await?;
+    let is_missing = |body: Json| body["code"] == "NOT_FOUND";
+    if response.status == 404 && serde_json::from_slice(&response.body).is_ok_and(is_missing) {
+        return Err(Failure::new(
+            response.failure().problem.fix("use a node of version 0.13 or later"),
+            Exit::NotFound,
+        ));
+    }
+    response.into_json()
+}
