@@ -64,6 +64,23 @@ pub fn read_manifest_list(bytes: &[u8]) -> Result<Vec<ManifestFile>, FormatError
     })
 }
 
+impl Snapshot {
+    /// Checks its manifest list against its summary, since an Avro file that was cut between two blocks is valid.
+    ///
+    /// # Errors
+    /// The manifests have fewer files than the summary counts.
+    pub fn check_manifests(&self, manifests: &[ManifestFile]) -> Result<(), FormatError> {
+        let found: i64 = manifests.iter().map(|it| i64::from(it.added_files) + i64::from(it.existing_files)).sum();
+        let totals = ["total-data-files", "total-delete-files"].into_iter().filter_map(|name| self.count(name));
+        match totals.fold(0, i64::saturating_add) {
+            expected if found < expected => {
+                Err(FormatError::new(format!("{:.300} lists {found} of {expected} files", self.manifest_list)))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 fn schema() -> serde_json::Value {
     let partition = [
         required(509, "contains_null", "boolean"),

@@ -80,6 +80,7 @@ impl<'a> OpenTable<'a> {
             OpenTable { context, catalog, name, record, loaded, progress, mapping, manifests: Vec::new(), keys: None };
         if let Some(snapshot) = table.loaded.metadata.current_snapshot() {
             table.manifests = read_manifest_list(&table.read(&snapshot.manifest_list).await?)?;
+            snapshot.check_manifests(&table.manifests)?;
         }
         table.keys = context.take_keys(&table.name, table.loaded.metadata.current_snapshot_id);
         Ok(table)

@@ -101,6 +101,15 @@ fn a_manifest_that_was_cut_anywhere_is_an_error() {
 }
 
 #[test]
+fn a_manifest_list_that_was_cut_anywhere_is_an_error() {
+    let snapshot = Snapshot { summary: summary("append", None, &[&DataFile::default()], &[]), ..Snapshot::default() };
+    for length in 0..=LIST.len() {
+        let checked = read_manifest_list(&LIST[..length]).and_then(|list| snapshot.check_manifests(&list));
+        assert_eq!(checked.is_ok(), length == LIST.len(), "{length}");
+    }
+}
+
+#[test]
 fn damaged_files_cause_no_panic() {
     for copy in MANIFESTS.into_iter().chain([LIST]).flat_map(|file| damaged_copies(file, 300)) {
         let _ = read_manifest_list(&copy);
