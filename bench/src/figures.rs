@@ -8,6 +8,7 @@ mod compaction;
 mod compressed;
 mod console;
 mod coordinator_load;
+mod data_dirs;
 mod fetch;
 mod idle;
 mod java_clients;
@@ -94,6 +95,7 @@ pub(crate) const ALL: &[Figure] = &[
     network_disk::FIGURE,
     streams::LOCAL_DISK,
     three_disks::FIGURE,
+    data_dirs::FIGURE,
     slow_follower::FIGURE,
     sites::FIGURE,
     quorum_cost::FIGURE,
