@@ -157,6 +157,21 @@ groups:
           summary: "{{ $labels.instance }}: less than 10 % of the disk is free"
           description: With less free space than disk_reserve, the node rejects produce requests. Shorten the retention, or free disk space.
 
+      - alert: ChronikDiskOffline
+        expr: chronik_data_dir_offline > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: the directory {{ $labels.directory }} is offline"
+          description: Its replicas are copied to the node's other disks, and last copies are unavailable. chronik-server cluster status shows the reason. Mount, repair or replace the disk, and restart the node.
+
+      - alert: ChronikDataDirFull
+        expr: chronik_data_dir_free_bytes / chronik_data_dir_total_bytes < 0.1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: less than 10 % of the disk of {{ $labels.directory }} is free"
+          description: With less free space than disk_reserve, the replicas on this disk take no records. Shorten the retention, or free disk space.
+
       - alert: ChronikWalDiskFull
         expr: chronik_wal_disk_free_bytes / chronik_wal_disk_total_bytes < 0.25
         for: 5m
