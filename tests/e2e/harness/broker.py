@@ -187,6 +187,7 @@ OWN_KEYS = {
     "default.replication.factor": "replication_factor",
     "min.insync.replicas": "min_insync_replicas",
     "broker.rack": "rack",
+    "data_dirs": "data_dirs",
 }
 
 

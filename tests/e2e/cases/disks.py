@@ -1,0 +1,298 @@
+"""`data_dirs`: a node with several disks, which fail, hang, fill up, and return in any state."""
+
+import shutil
+from pathlib import Path
+
+from harness import commands, frozen, http, released, wire
+from harness.broker import Chronik
+from harness.cluster import tolerant
+from harness.context import equal, eventually
+from harness.disks import contents, give, layout, swap
+from harness.flow import read_all
+from harness.members import ElasticCluster
+from harness.records import produce_all
+from harness.registry import Skipped, breadth, case
+
+from cases.members_recover import ACCEPT, recover
+from cases.wal_directory import assert_refused
+
+NOT_LEADER, STORAGE_ERROR = 6, 56
+
+
+def write(cx, topic, partitions, value):
+    producer = cx.producer(enable_idempotence=True)
+    for partition in partitions:
+        produce_all(producer, topic, [(None, value)], partition=partition)
+
+
+def values(cx, topic, count):
+    """Returns the joined values of each partition."""
+    read = sorted(read_all(cx, topic, count))
+    return [b"".join(value for partition, _, value in read if partition == index) for index in range(count)]
+
+
+def produce_error(node, topic, partition):
+    with wire.Connection(node.port, 90) as connection:
+        body = wire.produce_body(topic, partition, wire.batch([b""]), timeout_ms=90_000)
+        return wire.produce_error(connection.request(wire.PRODUCE, 3, body))
+
+
+def wait_for_offline(node, topic, expected):
+    def offline():
+        return sorted(index for index, one in wire.metadata(node.port, [topic]).topics[topic][1].items() if one.leader < 0)
+
+    eventually(lambda: offline() == expected, lambda: f"{expected} have no leader, not {offline()}", timeout_s=60)
+
+
+def wait_for_status(cx, *words):
+    def status():
+        return " ".join(commands.run(cx, "cluster", "status", code=None).out.split())
+
+    eventually(lambda: all(map(status().__contains__, words)), lambda: f"the status says {words}: {status()}", timeout_s=60)
+
+
+def start_with_records(cx, node, *names):
+    """Starts a node with a topic that has two partitions in each directory, and `a` in each partition."""
+    paths = give(node, *names)
+    cx.use(node.start())
+    topic = cx.topic(partitions=2 * len(names))
+    write(cx, topic, range(2 * len(names)), b"a")
+    return topic, layout(node, topic), paths
+
+
+@case(fresh=True, only_chronik=True)
+def replicas_spread_over_the_disks_and_follow_them(cx):
+    node = cx.new_broker("node")
+    topic, placed, (_, second, third) = start_with_records(cx, node, "data", "second", "third")
+    equal({name: len(partitions) for name, partitions in placed.items()}, {"data": 2, "second": 2, "third": 2})
+    node.kill()
+    swap(second, third)
+    equal(layout(node.start(), topic), placed | {"second": placed["third"], "third": placed["second"]})
+    write(cx, topic, range(6), b"b")
+    equal(values(cx, topic, 6), [b"ab"] * 6)
+    commands.run(cx, "cluster", "status")
+    equal(node.stop(), 0)
+
+
+@case(fresh=True, only_chronik=True)
+def a_last_copy_waits_for_its_disk(cx):
+    node = cx.new_broker("node")
+    topic, placed, (first, second) = start_with_records(cx, node, "data", "second")
+    away = second.rename(cx.directory / "away")
+    wait_for_offline(node, topic, placed["second"])
+    equal(layout(node, topic), placed | {"second": None})
+    wait_for_status(cx, f"the directory {second} of node 1 is offline")
+    equal([http.scrape(node)("chronik_data_dir_offline", directory=path) for path in (first, second)], [0, 1])
+    write(cx, topic, placed["data"], b"b")
+    equal(layout(node, cx.topic(partitions=2))["data"], [0, 1])
+    equal(node.stop(), 0)
+
+    (second / "lost+found").mkdir(parents=True)
+    wait_for_offline(node.start(), topic, placed["second"])
+    wait_for_status(cx, f"{second} of node 1 is offline: it is empty")
+    node.kill()
+    equal(contents(second), {})
+
+    swap(second, away)
+    wait_for_offline(node.start(), topic, [])
+    write(cx, topic, placed["second"], b"b")
+    equal(values(cx, topic, 4), [b"ab"] * 4)
+    commands.run(cx, "cluster", "status")
+
+
+@case(nodes=3, only_chronik=True)
+def the_replicas_of_a_failed_disk_are_rebuilt(cx):
+    cluster = ElasticCluster(cx)
+    node = cluster[1]
+    _, second, _ = give(node, "data", "second", "third")
+    give(cluster[2], "second", "third")
+    cluster.start()
+    topic = cx.topic(partitions=6)
+    write(cx, topic, range(6), b"a")
+    cluster.wait_in_sync(topic)
+    equal((len(layout(node, topic)["second"]), layout(cluster[2], topic)["data"]), (2, []))
+    away = second.rename(cx.directory / "away")
+    write(cx, topic, range(6), b"b")
+
+    def wait_until_rebuilt(in_second):
+        def counts():
+            return {name: held and len(held) for name, held in layout(node, topic).items()}
+
+        eventually(lambda: counts() == {"data": 3, "second": in_second, "third": 3}, lambda: f"rebuilt: {counts()}", timeout_s=60)
+        cluster.wait_in_sync(topic, of=node)
+        for partition in range(6):
+            leader = cluster.leader(topic, partition)
+            agrees = tolerant(lambda: len({repr(wire.fetch_from_replica(one.port, topic, partition, 0)) for one in (node, leader)}) == 1)  # noqa: B023
+            eventually(agrees, f"node 1 has the records of partition {partition}")
+
+    wait_until_rebuilt(None)
+    wait_for_status(cx, f"the directory {second} of node 1 is offline")
+    write(cx, topic, range(6), b"c")
+    # The returning disk has outdated copies.
+    equal(node.stop(), 0)
+    away.rename(second)
+    cluster.come_back([node])
+    wait_until_rebuilt([])
+    equal(values(cx, topic, 6), [b"abc"] * 6)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_disk_that_hangs_stops_only_its_partitions(cx):
+    if not frozen.available():
+        raise Skipped("needs root and loop devices")
+    node = cx.new_broker("node", storage={"disk_timeout": "15s", "disk_reserve": "32MiB"})
+    node.disk = frozen.HangingDisk(node.directory / "second")
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    node.disk.freeze()
+    write(cx, topic, placed["data"], b"b")
+    assert produce_error(node, topic, placed["second"][0]) in (NOT_LEADER, STORAGE_ERROR)
+    wait_for_offline(node, topic, placed["second"])
+    wait_for_status(cx, f"{second} of node 1 is offline: its disk has not answered")
+    write(cx, topic, placed["data"], b"c")
+    node.kill()
+
+    node.disk.freeze()
+    node.start()
+    wait_for_status(cx, f"{second} of node 1 is offline: its disk has not answered")
+    node.kill()
+    wait_for_offline(node.start(), topic, [])
+    write(cx, topic, placed["second"], b"bc")
+    equal(values(cx, topic, 4), [b"abc"] * 4)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_wrong_disk_stays_untouched_until_it_is_accepted(cx):
+    other, node = cx.new_broker("other"), cx.new_broker("node")
+    _, foreign = give(other, "data", "second")
+    other.start().stop()
+    topic, placed, (first, second) = start_with_records(cx, node, "data", "second")
+    node.stop()
+    old_first, old = (shutil.copytree(path, path.with_suffix(".old")) for path in (first, second))
+    node.start()
+    write(cx, topic, range(4), b"b")
+    node.stop()
+
+    for wrong, words in ((old_first, "it is newer than data_dir"), (second, "not its data_dir")):
+        swap(first, wrong)
+        assert_refused(node, words)
+        swap(first, wrong)
+    for wrong, words in ((foreign, "it belongs to another node"), (old, "it is an older copy")):
+        before = contents(wrong)
+        swap(second, wrong)
+        wait_for_offline(node.start(), topic, placed["second"])
+        wait_for_status(cx, f"{second} of node 1 is offline: {words}")
+        node.stop()
+        swap(second, wrong)
+        assert contents(wrong) == before, f"{wrong} was changed"
+
+    swap(second, old)
+    (second / "accept-disk").touch()
+    wait_for_offline(node.start(), topic, [])
+    equal(values(cx, topic, 4), [b"a" if index in placed["second"] else b"ab" for index in range(4)])
+    assert not (second / "accept-disk").exists()
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def only_an_operator_gives_up_the_last_copies_of_a_replaced_disk(cx):
+    node = cx.new_broker("node")
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    node.stop()
+    shutil.rmtree(second)
+    second.mkdir()
+    (second / "accept-disk").touch()
+    wait_for_offline(node.start(), topic, placed["second"])
+    wait_for_status(cx, f"{second} (replaced) of node 1 is offline")
+    commands.run(cx, "cluster", "elect", "--unclean", "--topic", topic, code=commands.REFUSED)
+    commands.run(cx, "cluster", "elect", "--unclean", "--topic", topic, "--yes")
+    write(cx, topic, range(4), b"b")
+    equal(values(cx, topic, 4), [b"b" if index in placed["second"] else b"ab" for index in range(4)])
+    equal(layout(node, topic), placed)
+    commands.run(cx, "cluster", "status")
+
+
+class SmallSecondDisk(Chronik):
+    """A node whose directory `second` is a small disk in a mount namespace of the process."""
+
+    def _command(self):
+        mount = 'mkdir -p "$0" && mount -t tmpfs -o size=64m tmpfs "$0" && exec "$@"'
+        return ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, self.directory / "second", *super()._command()]
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_full_disk_rejects_only_its_own_records(cx):
+    node = cx.end_with_case(SmallSecondDisk(cx.directory / "node", storage={"disk_reserve": "32MiB"}))
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    filler = Path(f"/proc/{node.pid}/root{second}/filler")
+    filler.write_bytes(bytes(36 << 20))
+    wait_for_status(cx, f"the directory {second} of node 1 has only")
+    assert produce_error(node, topic, placed["second"][0]) in (NOT_LEADER, STORAGE_ERROR)
+    write(cx, topic, placed["data"], b"b")
+    equal(layout(node, cx.topic(partitions=2)), {"data": [0, 1], "second": []})
+    filler.unlink()
+    write(cx, topic, placed["second"], b"b")
+    equal(values(cx, topic, 4), [b"ab"] * 4)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_released_directory_gets_more_disks_through_log_dirs(cx):
+    node = cx.new_broker("node", storage={"wal_file_size": "4MiB"})
+    program, node.binary = node.binary, released.program(released.V0_11)
+    cx.use(node.start())
+    before = cx.topic(partitions=2)
+    write(cx, before, range(2), b"a")
+    node.kill()
+    node.binary = program
+    node.start()
+    commands.run(cx, "cluster", "upgrade")
+    node.stop()
+    equal([*node.data_dir.glob("ledger*"), *node.data_dir.glob("label*")], [])
+
+    second = node.directory / "second"
+    second.mkdir()
+    node.settings["log.dirs"] = f"{second},{node.data_dir}"
+    node.start()
+    after = cx.topic(partitions=2)
+    write(cx, after, range(2), b"b")
+    equal((layout(node, before), len(layout(node, after)["second"])), ({"data": [0, 1], "second": []}, 1))
+    equal(values(cx, before, 2) + values(cx, after, 2), [b"a", b"a", b"b", b"b"])
+    lost = layout(node, after)["second"]
+    node.stop()
+
+    # Neither a forgotten setting nor the old program makes an empty partition of a missing one.
+    del node.settings["log.dirs"]
+    wait_for_offline(node.start(), after, lost)
+    node.stop()
+    node.binary = released.program(released.V0_11)
+    assert_refused(node, "node.properties")
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def commands_on_a_stopped_node_cover_all_disks(cx):
+    cluster = ElasticCluster(cx)
+    node = cluster[1]
+    _, second = give(node, "data", "second")
+    cluster.start()
+    topic = cx.topic(partitions=4, configs={"chronik.commit": "in-sync"})
+    cluster.wait_in_sync(topic)
+    write(cx, topic, range(4), b"a")
+    cluster.kill()
+    check = ["config", "check", "--config", node.directory / "chronik.toml"]
+    each = [check, ["repair"], ["compact"]]
+    for command in each:
+        commands.run(cx, *command, "--data-dir", node.data_dir, bootstrap=False)
+    away = second.rename(cx.directory / "away")
+    for command in each:
+        ended = commands.run(cx, *command, "--data-dir", node.data_dir, bootstrap=False, code=None)
+        print(command, ended)
+        assert str(second) in ended.out + ended.error and (ended.code or command is check), ended
+    recover(cx, [node], ACCEPT, code=commands.REFUSED, says="--without-lost-disks")
+    recover(cx, [node], ACCEPT, "--store-dir", away)
+    away.rename(second)
+    node.start()
+    equal(values(cx, topic, 4), [b"a"] * 4)
