@@ -113,8 +113,8 @@ impl Survey {
     fn count(&self, image: &Image, log: LogId, partition: &Partition) -> Option<Count> {
         let voters = partition.voters()?;
         let replica = |&id: &BrokerId| {
-            let log = self.current(image, log, partition, id).map(|received| &received.report);
             let fitness = self.conditions.of_candidate(image, log, partition, id);
+            let log = self.current(image, log, partition, id).map(|received| &received.report);
             ReplicaReport { id, may_lead: image.is_online(partition, id), fitness, log }
         };
         // A directory that an operator has given up never reports.
