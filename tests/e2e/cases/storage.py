@@ -45,6 +45,34 @@ def more_than_the_write_ahead_log_holds(cx):
             equal(count(connection, topic, partition), 200_000, f"records in partition {partition} after a kill")
 
 
+@case(fresh=True, only_chronik=True, timeout_s=240)
+def a_replay_larger_than_its_memory_keeps_records_and_producers(cx):
+    """The producers come from a whole row, from a row with one of them, and from 25 MB of the write-ahead log."""
+    broker = cx.use(cx.new_broker("little-memory", limits={"memory": "128MiB"}).start())
+    topic = topic_that_serves(cx)
+
+    def send(producer_id, sequence):
+        batch = wire.batch([b"v"], producer_id=producer_id, producer_epoch=0, base_sequence=sequence)
+        with Connection(cx.port) as connection:
+            return wire.produce_error(connection.request(wire.PRODUCE, 3, wire.produce_body(topic, 0, batch)))
+
+    answers = {}
+    for batches in ([(1, 0), (2, 0), (3, 0)], [(2, 1)]):
+        answers |= {batch: send(*batch) for batch in batches}
+        broker.stop()
+        broker.start()
+    answers[3, 1] = send(3, 1)
+    equal(list(answers.values()), [(0, offset) for offset in range(5)])
+    with Connection(cx.port) as connection:
+        produce(connection, topic, 250, in_flight=1)
+    for _ in range(2):
+        broker.kill()
+        broker.start()
+        equal({batch: send(*batch) for batch in answers}, answers, "the answers to retries")
+        with Connection(cx.port) as connection:
+            equal(count(connection, topic, 0), 25_005)
+
+
 @case(fresh=True, settings={"log.retention.check.interval.ms": "300"})
 def small_segments_and_retention(cx):
     """Old segments go, whole; what is left is read from the new start of the log."""
