@@ -73,7 +73,7 @@ fn run(lab: &mut Lab, loads: &[Load], records: usize, one: One) -> Result<Outcom
 
 fn one(lab: &mut Lab, peer: Peer, load: &Load, records: usize) -> Result<[f64; 5]> {
     let (directory, port) = (lab.node_directory()?, free_port()?);
-    let mut command = server(lab.chronik(peer)?, &directory, port, "commit", &[])?;
+    let mut command = server(lab.programs.chronik(peer)?, &directory, port, "commit", &[])?;
     // Leaves the descriptors to the segments.
     command.env("CHRONIK_LIMITS__MAX_CONNECTIONS", "100");
     let (disk, broker) = (Disk::under(&directory)?, Broker::start(command, port, directory)?);
