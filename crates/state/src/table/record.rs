@@ -255,6 +255,9 @@ impl Image {
             (Command::Resume, Phase::Deleting) => {
                 return Err("the table is being deleted, which cannot be undone".into());
             }
+            (Command::Resume, Phase::Running) if table.missed_offsets() == 0 => {
+                return Err("the table has not stopped, and has missed no offsets".into());
+            }
             (Command::Resume, _) => table.acknowledged_offsets = table.head.totals.missed_offsets,
         }
         Ok(self.replace_table(name, Some(table)))
