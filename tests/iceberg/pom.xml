@@ -31,6 +31,12 @@
       <artifactId>hadoop-client-runtime</artifactId>
       <version>3.4.1</version>
     </dependency>
+    <!-- The peer of `cargo xtask tables`. -->
+    <dependency>
+      <groupId>org.apache.iceberg</groupId>
+      <artifactId>iceberg-kafka-connect</artifactId>
+      <version>${iceberg.version}</version>
+    </dependency>
     <!-- The catalog: a servlet of Iceberg's tests, on Jetty and SQLite. -->
     <dependency>
       <groupId>org.apache.iceberg</groupId>

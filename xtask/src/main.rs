@@ -12,6 +12,7 @@ mod opensearch;
 mod package;
 mod prepare;
 mod process;
+mod tables;
 mod test;
 mod tidy;
 mod toolchain;
@@ -66,6 +67,8 @@ cargo xtask <command>
         The same random requests to Apache Kafka and to this server: what differs, but for what tests/differ/explained.toml
         explains. The same seed repeats the same requests.
 
+  tables [--only cpu|memory|delay|files] [--records N]
+        The figures of Iceberg tables, beside Iceberg's sink for Kafka Connect.
   opensearch [--seed N] [--requests N]
         The same records and random searches to OpenSearch and to this server's Elasticsearch subset: the responses that differ.
         Needs micromamba.
@@ -109,6 +112,7 @@ fn main() -> ExitCode {
         Some("conformance") => conformance::run(&arguments[1..]),
         Some("differ") => differ::run(&arguments[1..]),
         Some("fuzz") => fuzz::run(&arguments[1..]),
+        Some("tables") => tables::run(&arguments[1..]),
         Some("opensearch") => opensearch::run(&arguments[1..]),
         Some("stress") => test::stress(&arguments[1..]),
         Some("stores") => test::stores(&arguments[1..]),
