@@ -504,6 +504,54 @@ pub enum Rule {
     HandoversWaitForAcknowledged,
     /// Meanwhile acks=1 waits for the followers. Else the records between the check and the election are lost.
     DrainingLeadersWaitForFollowers,
+    /// An entry of the journal is written after its parts. Else a crash leaves a point without its records.
+    EntriesFollowTheirParts,
+    /// After a refused or unanswered entry the writer reads the journal again. Else its next entry continues another one.
+    FailedEntriesAreReadBack,
+    /// A writer stops for a later one of the same cluster ID. Else two copies of a data directory write in turns.
+    OneWriterOfTheJournal,
+    /// A hold is granted when no commit is writing its markers. Else a point has a part of that transaction.
+    HoldsWaitForMarkers,
+    /// The commits of an earlier coordinator count as being written. Else a hold keeps back the rest of their markers.
+    InheritedMarkersCount,
+    /// A hold counts only if no commit began during it. Else one that has expired passes for unbroken.
+    HoldsAreConfirmed,
+    /// A point has the offsets of groups from before the ends of the logs. Else a group skips records without output.
+    OffsetsPrecedeTheEnds,
+    /// Holds and ends count if their leader confirms the same epoch afterwards. Else a successor has written more.
+    PointsNeedConfirmedLeaders,
+    /// A hold ends after its time. Else a backup that dies stops all transactions.
+    HoldsEndByThemselves,
+    /// A failed hold is not repeated at once. Else one stuck commit delays all others in every interval.
+    FailedHoldsBackOff,
+    /// A restore takes the last exact point, unless the operator asks for the newest. Else it has parts of transactions.
+    RestoresTakeExactPoints,
+    /// A start does not choose between an exact point and a much later one. Else it gives up hours without a word.
+    DistantPointsNeedAChoice,
+    /// A base serves only points at or after all of its ends. Else compaction has replaced records of the point.
+    BasesServeLaterPoints,
+    /// A point is inexact if its copy has met compacted batches. Else it lacks keys whose values lie after it.
+    OvertakenPointsAreInexact,
+    /// A copy that is further behind than `delete.retention.ms` needs a new base. Else deleted keys return.
+    MissedTombstonesEndTheHistory,
+    /// A log that lacks the last copied batch needs a new base. Else a restore joins records of two histories.
+    TruncationsEndTheHistory,
+    /// A base serves only the history in which it began. Else it brings back truncated records.
+    BasesKeepTheirHistory,
+    /// A base that was ahead of the journal at a change of leader is made again. Else it may have records that were truncated unseen.
+    BasesAheadOfANewLeaderAreDropped,
+    /// Expiry keeps seals. Else the old cluster finds the number free after a long pause, and writes on.
+    SealsStay,
+    /// A cluster writes only a journal that names it. Else an empty cluster replaces and expires the lost one.
+    JournalsNeedATakeover,
+    /// A start waits for a store that does not answer (AutoMQ 3177). Else the cluster serves without its records.
+    UnreachableIsNotEmpty,
+    /// Expiry keeps the base of the oldest kept point, and all entries after it (Litestream 1270).
+    ExpiryKeepsTheBase,
+    /// Each entry names the checksum of its predecessor (Litestream 224). Else a restore skips a missing one.
+    EntriesFormAChain,
+    /// The lag is the age of the last stored point that is exact and has a base. Else it hides a loss.
+    LagCountsRestorablePoints,
     /// Below the minimum, a follower joins only with the records that a drain has counted as safe. Else it can lead without them.
     JoinsWithTheDrained,
 }
@@ -727,6 +775,34 @@ impl Rule {
 }
 
 impl Rule {
+    /// The rules of exact points and of the journal, which are not in [`Rule::ALL`].
+    pub const BACKUP: [Rule; 24] = [
+        Rule::EntriesFollowTheirParts,
+        Rule::FailedEntriesAreReadBack,
+        Rule::OneWriterOfTheJournal,
+        Rule::HoldsWaitForMarkers,
+        Rule::InheritedMarkersCount,
+        Rule::HoldsAreConfirmed,
+        Rule::OffsetsPrecedeTheEnds,
+        Rule::PointsNeedConfirmedLeaders,
+        Rule::HoldsEndByThemselves,
+        Rule::FailedHoldsBackOff,
+        Rule::RestoresTakeExactPoints,
+        Rule::DistantPointsNeedAChoice,
+        Rule::BasesServeLaterPoints,
+        Rule::OvertakenPointsAreInexact,
+        Rule::MissedTombstonesEndTheHistory,
+        Rule::TruncationsEndTheHistory,
+        Rule::BasesKeepTheirHistory,
+        Rule::BasesAheadOfANewLeaderAreDropped,
+        Rule::SealsStay,
+        Rule::JournalsNeedATakeover,
+        Rule::UnreachableIsNotEmpty,
+        Rule::ExpiryKeepsTheBase,
+        Rule::EntriesFormAChain,
+        Rule::LagCountsRestorablePoints,
+    ];
+
     /// The rules of links, which are not in [`Rule::ALL`].
     pub const LINKS: [Rule; 34] = [
         Rule::MarksPrecedeTheirBatches,

@@ -1,8 +1,13 @@
-//! The rules of backup and restore that could lose, repeat or reveal records (ADR 0039).
+//! The rules of backup and restore that could lose, repeat or reveal records (ADR 0039, 0077).
 
+pub mod copy;
+pub mod hold;
+pub mod journal;
+pub mod point;
 #[cfg(test)]
 mod tests;
 mod users;
+pub mod writer;
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -78,6 +83,22 @@ pub struct Markers(BTreeMap<(ProducerId, Offset), bool>);
 impl Markers {
     pub fn insert(&mut self, producer_id: ProducerId, offset: Offset, is_commit: bool) {
         self.0.insert((producer_id, offset), is_commit);
+    }
+
+    /// Adds a producer's newest marker. It replaces the one before it if both have the same result, which changes no answer of
+    /// [`Markers::is_committed`] for an end after it. So the size grows only with aborts.
+    pub fn push(&mut self, producer_id: ProducerId, offset: Offset, is_commit: bool) {
+        match self.0.range((producer_id, Offset::MIN)..=(producer_id, Offset::MAX)).next_back() {
+            Some((&(_, last_offset), _)) if last_offset >= offset => return,
+            Some((&last, &was_commit)) if was_commit == is_commit => _ = self.0.remove(&last),
+            _ => {}
+        }
+        self.insert(producer_id, offset, is_commit);
+    }
+
+    /// Returns the producer, offset and result of each marker, in that order.
+    pub fn iter(&self) -> impl Iterator<Item = (ProducerId, Offset, bool)> {
+        self.0.iter().map(|((producer_id, offset), is_commit)| (*producer_id, *offset, *is_commit))
     }
 
     pub fn remove(&mut self, producer_id: ProducerId, offset: Offset) {

@@ -76,3 +76,28 @@ fn a_restore_gives_an_existing_user_no_old_password() {
     assert_eq!(restore(&[("c", 1, 32), ("d", 1, 0)]), (false, 0));
     assert_eq!(restore(&[("c", 1, 32), ("d", 9, 64)]), (false, 0));
 }
+
+#[test]
+fn a_run_of_markers_with_one_result_needs_only_its_last() {
+    for results in 0..1 << 6 {
+        let (mut all, mut runs) = (Markers::default(), Markers::default());
+        for number in (0..6).chain(0..3) {
+            all.insert(1, 2 * number + 1, results >> number & 1 == 1);
+            runs.push(1, 2 * number + 1, results >> number & 1 == 1);
+        }
+        assert!((0..13).all(|offset| all.is_committed(1, offset, 12) == runs.is_committed(1, offset, 12)));
+        assert!(results != 0b111_111 || runs.iter().count() == 1);
+    }
+}
+
+#[test]
+fn a_commit_waits_only_for_the_holds_before_it() {
+    let mut gate = hold::MarkerGate::default();
+    gate.hold(1, 100, 0);
+    let arrival = gate.arrive(false);
+    gate.hold(2, i64::MAX, 50);
+    assert!(gate.grant(1) && gate.grant(2));
+    assert_eq!([gate.start(arrival, 99), gate.start(arrival, 100)], [Err(100), Ok(())]);
+    assert_eq!(gate.start(gate.arrive(false), 100), Err(50 + hold::HOLD_MS_MAX));
+    assert!(!gate.release(1) && !gate.release(2) && !gate.release(3));
+}

@@ -31,6 +31,13 @@ pub(super) struct CommittedOffset {
     pub(super) record_offset: Offset,
 }
 
+impl Groups {
+    /// Returns the names of the groups that have committed offsets.
+    pub fn with_offsets(&self) -> impl Iterator<Item = &str> {
+        self.offsets.by_group.keys().map(String::as_str)
+    }
+}
+
 impl Offsets {
     pub(super) fn of_group(&self, group_id: &str) -> Option<&GroupOffsets> {
         self.by_group.get(group_id)

@@ -1,0 +1,46 @@
+//! Decides whether the journal's copy of a partition still continues its log.
+
+use crate::ids::{LeaderEpoch, Offset};
+use crate::rule::{Rule, upheld};
+
+/// The leader epoch and the checksum of a batch.
+pub type Fingerprint = (LeaderEpoch, u32);
+
+/// The consequence of a batch that compaction has changed before it was copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Overtaken {
+    /// A record of the point may have given way to one after it. Every later point has that one.
+    pub is_inexact: bool,
+    /// A tombstone or a marker may have come and gone, which ends records that the journal has.
+    pub needs_base: bool,
+}
+
+/// Returns whether a confirmed leader with this high watermark has lost copied records.
+pub fn is_truncated(copied_end_offset: Offset, high_watermark: Offset) -> bool {
+    high_watermark < copied_end_offset && upheld(Rule::TruncationsEndTheHistory)
+}
+
+/// Returns whether the log has another batch in the place of the last copied one. Compaction keeps only the epoch.
+pub fn is_replaced(copied: Fingerprint, found: Fingerprint, is_rewritten: bool) -> bool {
+    (copied.0 != found.0 || (copied.1 != found.1 && !is_rewritten)) && upheld(Rule::TruncationsEndTheHistory)
+}
+
+/// `behind_ms` is the age of the last point that was copied in full; none if the journal has no record of the partition.
+pub fn overtaken(behind_ms: Option<i64>, delete_retention_ms: i64) -> Overtaken {
+    let may_miss_tombstones = behind_ms.is_some_and(|behind_ms| !(0..delete_retention_ms).contains(&behind_ms));
+    Overtaken {
+        is_inexact: upheld(Rule::OvertakenPointsAreInexact),
+        needs_base: may_miss_tombstones && upheld(Rule::MissedTombstonesEndTheHistory),
+    }
+}
+
+/// Returns whether a base with this end of a partition serves a point.
+pub fn base_serves(base_end_offset: Offset, point_end_offset: Offset) -> bool {
+    base_end_offset <= point_end_offset || !upheld(Rule::BasesServeLaterPoints)
+}
+
+/// Returns whether a base may have records that a new leader lacks. The journal ended at `checked_end_offset` when it met that
+/// leader during the base, and has compared only the records before it.
+pub fn base_is_doubtful(base_end_offset: Offset, checked_end_offset: Offset) -> bool {
+    base_end_offset > checked_end_offset && upheld(Rule::BasesAheadOfANewLeaderAreDropped)
+}

@@ -1,0 +1,179 @@
+//! The chain of the journal: its owner, its bases, the points that can be restored, and their expiry.
+//!
+//! ```text
+//!   entry   7      8      9      10     11     12
+//!           ●──────●──────●──────●──────●──────●
+//!           └ a base begins      └ adopts it   └ restored from that base and the entries 8 to 12
+//! ```
+//! A *history* is a run of entries in which every log only grows. It can be restored from its first adopted base on.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::ids::TimestampMs;
+use crate::rule::{Rule, upheld};
+
+/// A start gives up at most so much for an exact point.
+pub const CHOICE_MS: i64 = 60_000;
+/// Every point is kept for so long, and only the bases after that.
+pub const POINTS_KEPT_MS: i64 = 86_400_000;
+
+/// The state of the chain after an entry. Each entry stores it. The default is that of an empty journal.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Head {
+    /// From 1 on.
+    pub number: u64,
+    /// The entry has no change from after this time.
+    pub time_ms: TimestampMs,
+    /// The owner of the journal.
+    pub cluster_id: String,
+    /// The term of the metadata leader that wrote the entry; 0 without elections.
+    pub term: i32,
+    /// Random, and new with each start of a writer.
+    pub writer_id: u64,
+    /// The first entry of the history.
+    pub history_number: u64,
+    /// The base that serves this point; none until the history has one.
+    pub base_id: Option<String>,
+    /// The last entry before that base began.
+    pub base_number: u64,
+    /// The first point that it serves.
+    pub adoption_number: u64,
+    /// The last point that has a base, and its time.
+    pub newest_number: Option<u64>,
+    pub newest_ms: TimestampMs,
+    /// The last of them that is exact, and the last time at which the cluster was found in its state.
+    pub exact_number: Option<u64>,
+    pub exact_ms: TimestampMs,
+    /// Entries up to this one have expired, and so may bases that began before it.
+    pub expired_number: u64,
+    /// Earlier points have expired.
+    pub first_point_number: u64,
+    /// The entries by which clusters have taken the journal over.
+    pub seals: Vec<u64>,
+    /// The entry is a seal, whose cluster restores its point before it writes.
+    pub awaits_restore: bool,
+}
+
+impl Head {
+    pub fn is_seal(&self) -> bool {
+        self.seals.last() == Some(&self.number)
+    }
+
+    /// Returns the head of the next entry. The first of a journal, and the first after a seal, begin a history.
+    pub fn next(&self, time_ms: TimestampMs) -> Head {
+        // A time names one point.
+        let time_ms = if time_ms == self.time_ms { time_ms + 1 } else { time_ms };
+        let mut next = Head { number: self.number + 1, time_ms, awaits_restore: false, ..self.clone() };
+        if self.number == 0 || self.is_seal() {
+            next.begin_history();
+        }
+        next
+    }
+
+    /// Returns the entry by which a cluster takes the journal over. The old owner finds its next number taken.
+    pub fn seal(&self, cluster_id: &str, awaits_restore: bool, time_ms: TimestampMs) -> Head {
+        let mut seal =
+            Head { cluster_id: cluster_id.into(), term: 0, writer_id: 0, awaits_restore, ..self.next(time_ms) };
+        seal.seals.push(seal.number);
+        seal.begin_history();
+        seal
+    }
+
+    /// The logs of this entry do not continue those of its predecessor.
+    pub fn begin_history(&mut self) {
+        (self.history_number, self.base_id) = (self.number, None);
+    }
+
+    /// Returns whether a base that began after entry `base_number` can serve this history.
+    pub fn accepts_base(&self, base_number: u64) -> bool {
+        base_number < self.number && (self.history_number <= base_number || !upheld(Rule::BasesKeepTheirHistory))
+    }
+
+    /// Lets an accepted base serve this point and the later ones. The point was taken after the base was complete.
+    pub fn adopt(&mut self, base_id: &str, base_number: u64) {
+        (self.base_id, self.base_number, self.adoption_number) = (Some(base_id.into()), base_number, self.number);
+    }
+
+    /// Enters this entry as a point. Also called when the cluster is found unchanged.
+    pub fn mark(&mut self, is_exact: bool, time_ms: TimestampMs) {
+        if self.base_id.is_some() {
+            (self.newest_number, self.newest_ms) = (Some(self.number), time_ms);
+            if is_exact {
+                (self.exact_number, self.exact_ms) = (Some(self.number), time_ms);
+            }
+        }
+    }
+
+    pub fn is_exact(&self) -> bool {
+        self.exact_number == Some(self.number)
+    }
+
+    /// Returns the point for a restore up to this entry. A journal of Apache Kafka has no exact one.
+    pub fn choose(&self, wants_newest: bool) -> Option<u64> {
+        self.exact_number.filter(|_| !wants_newest && upheld(Rule::RestoresTakeExactPoints)).or(self.newest_number)
+    }
+
+    /// Returns whether only an operator may choose between the last exact point and the newest.
+    pub fn needs_choice(&self) -> bool {
+        let is_near = self.exact_number.is_some() && self.newest_ms.abs_diff(self.exact_ms) <= CHOICE_MS as u64;
+        self.exact_number != self.newest_number && !is_near && upheld(Rule::DistantPointsNeedAChoice)
+    }
+
+    /// Gives up the points before the base of `oldest`, which [`Head::choose`] has returned for an earlier entry.
+    ///
+    /// The driver deletes only after this head is stored. A seal therefore ends expiry too, and no clock can take the newest base.
+    pub fn expire(&mut self, oldest: &Head) {
+        let number = if upheld(Rule::ExpiryKeepsTheBase) { oldest.base_number } else { oldest.number - 1 };
+        self.expired_number = self.expired_number.max(number);
+        self.first_point_number = self.first_point_number.max(oldest.adoption_number);
+    }
+
+    /// Returns whether an entry and its parts may be deleted.
+    pub fn is_expired(&self, number: u64) -> bool {
+        number <= self.expired_number && !(self.seals.contains(&number) && upheld(Rule::SealsStay))
+    }
+
+    /// Returns whether a kept point may need the base that began after entry `base_number`.
+    pub fn needs_base(&self, base_number: u64) -> bool {
+        base_number >= self.expired_number
+    }
+}
+
+/// Returns whether an entry continues the one that was read before it.
+pub fn follows<C: PartialEq + ?Sized>(named_checksum: &C, previous_checksum: &C) -> bool {
+    named_checksum == previous_checksum || !upheld(Rule::EntriesFormAChain)
+}
+
+/// The next step of a node with `restore_if_empty`, whose cluster has no topics except those of its own unfinished restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    Serve,
+    WaitForStore,
+    /// Seal the journal, unless it grows.
+    TakeOver,
+    Restore {
+        number: u64,
+    },
+    /// The journal has no point with a base.
+    NoPoint,
+    /// See [`Head::needs_choice`].
+    NeedsChoice,
+}
+
+impl Start {
+    /// `head` is none if the store has not answered.
+    pub fn of(head: Option<&Head>, cluster_id: &str) -> Start {
+        let Some(head) = head else {
+            return if upheld(Rule::UnreachableIsNotEmpty) { Start::WaitForStore } else { Start::Serve };
+        };
+        let is_own = head.cluster_id == cluster_id;
+        match head.choose(false) {
+            _ if head.number == 0 || (is_own && !head.awaits_restore) => Start::Serve,
+            None => Start::NoPoint,
+            Some(number) if is_own => Start::Restore { number },
+            Some(_) if head.needs_choice() => Start::NeedsChoice,
+            Some(_) => Start::TakeOver,
+        }
+    }
+}
