@@ -44,6 +44,8 @@ pub(super) async fn take(options: &TransferOptions, cluster: &Cluster) -> Result
         selection: sorted(options.topics.iter().cloned().collect()),
         skipped: sorted(options.skip.iter().map(|part| part.name().to_owned()).collect()),
         lacks,
+        inexact: Some("the backup has not held the transactions".to_owned()),
+        journal_number: None,
         topics: 0,
         size_bytes: 0,
     };

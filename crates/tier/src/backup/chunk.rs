@@ -14,7 +14,7 @@ use super::repository::DATA;
 pub const CHUNK_BYTES: usize = 8 << 20;
 
 /// The entry of a chunk in a manifest.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Chunk {
     /// The end of the previous chunk, or the start of the log. The first batch may begin later, or reach over the start.
     pub start_offset: i64,

@@ -17,7 +17,7 @@ pub struct Manifest {
 }
 
 /// The part that a listing reads.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Summary {
     pub version: u64,
     pub id: String,
@@ -31,12 +31,18 @@ pub struct Summary {
     /// The parts of the selection that the backup lacks or may lack, in words.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<String>,
+    /// The reason why transactions may be restored in part, or disagree with the offsets of groups. None for an exact point.
+    #[serde(default = "made_without_hold")]
+    pub inexact: Option<String>,
+    /// Marks a base: the last entry of the journal before it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journal_number: Option<u64>,
     pub topics: usize,
     /// Of all chunks, including those that other backups share.
     pub size_bytes: u64,
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Contents {
     pub topics: Vec<Topic>,
     pub groups: Vec<Group>,
@@ -46,7 +52,7 @@ pub struct Contents {
     pub quotas: Vec<Quota>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Topic {
     pub name: String,
     /// In hexadecimal.
@@ -61,7 +67,7 @@ pub struct Topic {
     pub partitions: Vec<Partition>,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Partition {
     pub start_offset: i64,
     /// Exclusive.
@@ -69,7 +75,7 @@ pub struct Partition {
     pub chunks: Vec<Chunk>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Group {
     pub name: String,
     /// The offsets of a share group are its start offsets.
@@ -77,7 +83,7 @@ pub struct Group {
     pub offsets: Vec<GroupOffset>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GroupOffset {
     pub topic: String,
     pub partition: i32,
@@ -86,7 +92,7 @@ pub struct GroupOffset {
 }
 
 /// The dynamic configs of a broker, of all brokers, of a group, or of a client metrics subscription.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Settings {
     pub resource_type: i8,
     pub name: String,
@@ -94,7 +100,7 @@ pub struct Settings {
 }
 
 /// A SCRAM credential as a server stores it (RFC 5802).
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Credential {
     pub user: String,
     pub mechanism: i32,
@@ -105,7 +111,7 @@ pub struct Credential {
 }
 
 /// With the numbers of CreateAcls.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Acl {
     pub resource_type: i8,
     pub resource_name: String,
@@ -116,7 +122,7 @@ pub struct Acl {
     pub permission_type: i8,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Quota {
     /// Names by entity type; none for the default entity.
     pub entity: BTreeMap<String, Option<String>>,
@@ -139,8 +145,8 @@ impl Summary {
     pub const VERSION: u64 = 1;
 
     /// Backups with the same series replace each other. An incomplete one replaces no complete one.
-    pub fn series(&self) -> (&str, &[String], &[String], bool) {
-        (&self.cluster_id, &self.selection, &self.skipped, self.lacks.is_empty())
+    pub fn series(&self) -> (&str, &[String], &[String], bool, bool) {
+        (&self.cluster_id, &self.selection, &self.skipped, self.lacks.is_empty(), self.journal_number.is_some())
     }
 
     pub(super) fn decode(key: &str, bytes: &[u8]) -> Result<Summary, BackupError> {
@@ -172,7 +178,11 @@ impl Topic {
     }
 }
 
-fn decode_line<T: DeserializeOwned>(key: &str, bytes: &[u8], index: usize) -> Result<T, BackupError> {
+fn made_without_hold() -> Option<String> {
+    Some("a version before 0.13 has made the backup".to_owned())
+}
+
+pub(super) fn decode_line<T: DeserializeOwned>(key: &str, bytes: &[u8], index: usize) -> Result<T, BackupError> {
     match bytes.split(|byte| *byte == b'\n').nth(index).and_then(|line| line.split_at_checked(32)) {
         Some((stored, [b' ', json @ ..])) if stored == checksum(json).as_bytes() => {
             serde_json::from_slice(json).map_err(|error| BackupError::damaged(key, error))

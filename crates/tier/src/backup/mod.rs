@@ -1,6 +1,7 @@
 //! Backups in a store: their layout (docs/format.md), and the work for each batch. The command line talks to the cluster.
 
 mod chunk;
+pub mod journal;
 mod lease;
 mod manifest;
 mod replay;

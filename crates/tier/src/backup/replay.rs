@@ -42,6 +42,11 @@ impl Replay {
         Replay { offsets: partition.start_offset..end_offset, markers, next_offset, requests: Vec::new() }
     }
 
+    /// Adds the markers of the journal that continues the chunks.
+    pub fn add_markers(&mut self, markers: &Markers) {
+        markers.iter().for_each(|(producer_id, offset, is_commit)| self.markers.insert(producer_id, offset, is_commit));
+    }
+
     /// Returns the `records` of the requests for the next chunk.
     pub fn requests(&mut self, chunk: &[u8]) -> Result<Vec<Bytes>, Box<dyn Error>> {
         let markers =

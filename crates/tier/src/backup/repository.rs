@@ -58,6 +58,12 @@ impl Repository {
         Manifest::decode(&key, &self.read(&key).await?)
     }
 
+    /// Fails with [`BackupError::Missing`] if the backup was deleted.
+    pub async fn check_exists(&self, id: &str) -> Result<(), BackupError> {
+        let key = manifest_key(id);
+        self.store.head(&key).await.map(drop).map_err(|error| missing(&key, error))
+    }
+
     /// Completes a backup, after a check that all its chunks exist.
     pub async fn commit(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let inventory = self.inventory().await?;
@@ -139,6 +145,6 @@ fn manifest_key(id: &str) -> String {
     format!("{MANIFESTS}/{id}.manifest")
 }
 
-fn missing(key: &str, error: StoreError) -> BackupError {
+pub(super) fn missing(key: &str, error: StoreError) -> BackupError {
     if error.kind == ErrorKind::NotFound { BackupError::Missing(key.to_owned()) } else { error.into() }
 }

@@ -53,6 +53,15 @@ impl Store {
         steps
     }
 
+    /// Fails if the store ignores the condition of [`Store::put_new`]. Leaves a small object at `key`.
+    pub async fn require_conditional_puts(&self, key: &str) -> Result<(), StoreError> {
+        match self.write(key, CONTENTS, PutMode::Create).await {
+            Ok(()) => self.check_condition(key).await,
+            Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     async fn check_condition(&self, key: &str) -> Result<(), StoreError> {
         match self.write(key, CONTENTS, PutMode::Create).await {
             Ok(()) => Err(self.defect("ignores the condition of a write, and has replaced an object")),

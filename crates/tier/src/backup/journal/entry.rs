@@ -1,0 +1,176 @@
+//! An entry: one line with a checksum and JSON, as in a manifest, and then its last part.
+
+use std::collections::BTreeMap;
+
+use chronik_state::backup::copy::Fingerprint;
+use chronik_state::backup::journal::Head;
+use serde::{Deserialize, Serialize};
+
+use crate::backup::manifest::decode_line;
+use crate::backup::{BackupError, Contents, Group, checksum};
+
+const CHECKSUM_DIGITS: usize = 32;
+
+/// The changes since the entry before it. A *full* entry also lists everything that has not changed.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Entry {
+    pub version: u64,
+    #[serde(with = "HeadFields")]
+    pub head: Head,
+    /// The checksum of the predecessor's line.
+    pub previous: String,
+    /// The last full entry, which may be this one.
+    pub full_number: u64,
+    /// That of its writer.
+    pub interval_ms: i64,
+    /// The time of the last point whose records were all copied.
+    pub caught_up_ms: i64,
+    /// The times of the oldest and the newest base.
+    pub oldest_base_ms: Option<i64>,
+    pub newest_base_ms: Option<i64>,
+    /// The reason why the point is not exact.
+    pub inexact: Option<String>,
+    /// The records that were truncated, or deleted before they were copied, in words.
+    pub gaps: Vec<String>,
+    /// All topics, settings, users, ACLs and quotas, without partitions and groups.
+    pub definitions: Option<Contents>,
+    /// A group without offsets is gone.
+    pub groups: Vec<Group>,
+    /// By the ID of the topic.
+    pub logs: BTreeMap<String, Vec<LogChange>>,
+    /// The last entry that has each deleted topic, by its name.
+    pub deleted: BTreeMap<String, u64>,
+    /// The last one follows the line.
+    pub parts: Vec<PartName>,
+}
+
+/// The new state of a partition. An entry may have thousands, so it is stored as an array.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(from = "LogFields", into = "LogFields")]
+pub struct LogChange {
+    pub index: i32,
+    pub start_offset: i64,
+    /// The parts have the batches from here to the end.
+    pub from_offset: i64,
+    pub end_offset: i64,
+    pub last_batch: Option<Fingerprint>,
+    /// The producer, offset and result of the last marker in each run with one result.
+    pub markers: Vec<(i64, i64, bool)>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PartName {
+    pub size_bytes: u64,
+    pub checksum: String,
+}
+
+/// An entry with the checksum and the length of its line.
+#[derive(Clone, Default)]
+pub struct StoredEntry {
+    pub entry: Entry,
+    pub checksum: String,
+    pub line_bytes: u64,
+}
+
+type LogFields = (i32, i64, i64, i64, Option<Fingerprint>, Vec<(i64, i64, bool)>);
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Head")]
+struct HeadFields {
+    number: u64,
+    time_ms: i64,
+    cluster_id: String,
+    term: i32,
+    writer_id: u64,
+    history_number: u64,
+    base_id: Option<String>,
+    base_number: u64,
+    adoption_number: u64,
+    newest_number: Option<u64>,
+    newest_ms: i64,
+    exact_number: Option<u64>,
+    exact_ms: i64,
+    expired_number: u64,
+    first_point_number: u64,
+    seals: Vec<u64>,
+    awaits_restore: bool,
+}
+
+impl Entry {
+    pub const VERSION: u64 = 1;
+
+    pub fn is_full(&self) -> bool {
+        self.full_number == self.head.number
+    }
+
+    /// Returns the entry as a reader finds it, and its object.
+    pub(super) fn encode(mut self, last_part: &[u8]) -> (StoredEntry, Vec<u8>) {
+        self.parts.push(PartName::of(last_part));
+        let json = serde_json::to_vec(&self).expect("all keys are strings");
+        let checksum = checksum(&json);
+        let object = [checksum.as_bytes(), b" ", &json, b"\n", last_part].concat();
+        (StoredEntry { entry: self, checksum, line_bytes: (object.len() - last_part.len()) as u64 }, object)
+    }
+}
+
+impl StoredEntry {
+    /// Returns an entry without changes that follows this one.
+    pub fn successor(&self, head: Head) -> Entry {
+        let Entry { full_number, interval_ms, caught_up_ms, oldest_base_ms, newest_base_ms, .. } = self.entry;
+        Entry {
+            version: Entry::VERSION,
+            head,
+            previous: self.checksum.clone(),
+            full_number,
+            interval_ms,
+            caught_up_ms,
+            oldest_base_ms,
+            newest_base_ms,
+            ..Entry::default()
+        }
+    }
+
+    /// Decodes the line at the start of `bytes`.
+    pub(super) fn decode(key: &str, number: u64, bytes: &[u8]) -> Result<StoredEntry, BackupError> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            version: u64,
+        }
+        let length =
+            bytes.iter().position(|byte| *byte == b'\n').ok_or_else(|| BackupError::damaged(key, "it is cut short"))?;
+        let decoded = decode_line::<Entry>(key, bytes, 0);
+        let version = match &decoded {
+            Ok(entry) => entry.version,
+            Err(_) => decode_line::<Versioned>(key, bytes, 0)?.version,
+        };
+        if version != Entry::VERSION {
+            return Err(BackupError::Version { key: key.to_owned(), version });
+        }
+        let entry = decoded?;
+        let Head { base_number, adoption_number, expired_number, first_point_number, .. } = entry.head;
+        let earlier = [entry.full_number, base_number, adoption_number, expired_number, first_point_number];
+        if entry.head.number != number || earlier.iter().any(|earlier| *earlier > number) {
+            return Err(BackupError::damaged(key, "it is an entry with another number"));
+        }
+        let checksum = String::from_utf8_lossy(&bytes[..CHECKSUM_DIGITS]).into_owned();
+        Ok(StoredEntry { entry, checksum, line_bytes: length as u64 + 1 })
+    }
+}
+
+impl PartName {
+    pub fn of(bytes: &[u8]) -> PartName {
+        PartName { size_bytes: bytes.len() as u64, checksum: checksum(bytes) }
+    }
+}
+
+impl From<LogFields> for LogChange {
+    fn from((index, start_offset, from_offset, end_offset, last_batch, markers): LogFields) -> LogChange {
+        LogChange { index, start_offset, from_offset, end_offset, last_batch, markers }
+    }
+}
+
+impl From<LogChange> for LogFields {
+    fn from(change: LogChange) -> LogFields {
+        (change.index, change.start_offset, change.from_offset, change.end_offset, change.last_batch, change.markers)
+    }
+}

@@ -1,0 +1,13 @@
+//! The journal of a continuous backup in a store (docs/format.md). Its rules are in [`chronik_state::backup::journal`].
+
+mod entry;
+mod objects;
+mod part;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+
+pub use entry::{Entry, LogChange, PartName, StoredEntry};
+pub use objects::{Journal, PartPlace};
+pub use part::{Slice, push_slice, slices};
+pub use snapshot::{Log, Snapshot};

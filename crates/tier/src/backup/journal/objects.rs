@@ -1,0 +1,180 @@
+//! The objects of the journal. Their order comes from their numbers; a listing is only a place to begin.
+
+use std::cell::Cell;
+
+use bytes::Bytes;
+use chronik_state::backup::journal::Head;
+
+use super::{Entry, PartName, StoredEntry};
+use crate::backup::repository::missing;
+use crate::backup::{BackupError, checksum};
+use crate::{ErrorKind, Store, StoreError};
+
+const JOURNAL: &str = "backups/journal";
+const CONDITION_CHECK: &str = "backups/condition-check";
+/// One page of a listing finds the last directory, and another its last entry.
+const ENTRIES_PER_DIRECTORY: u64 = 1000;
+const NUMBER_DIGITS: usize = 15;
+const LINE_BYTES_MIN: u64 = 16 << 10;
+/// Bounds the memory for an object without a line break.
+const LINE_BYTES_MAX: u64 = 256 << 20;
+
+pub struct Journal<'a> {
+    store: &'a Store,
+    /// The range that a read of a line asks for first. It follows the lines that were read.
+    expected_line_bytes: Cell<u64>,
+}
+
+/// The object and the range of a part.
+#[derive(Clone, Debug)]
+pub struct PartPlace {
+    /// That of its entry.
+    pub number: u64,
+    pub key: String,
+    position: u64,
+    pub name: PartName,
+}
+
+impl<'a> Journal<'a> {
+    pub fn new(store: &'a Store) -> Journal<'a> {
+        Journal { store, expected_line_bytes: Cell::new(LINE_BYTES_MIN) }
+    }
+
+    pub fn key(number: u64) -> String {
+        format!("{JOURNAL}/{:012}/{number:0NUMBER_DIGITS$}", number / ENTRIES_PER_DIRECTORY)
+    }
+
+    /// Fails for a store in which two writers could take the same number.
+    pub async fn check_store(&self) -> Result<(), StoreError> {
+        self.store.require_conditional_puts(CONDITION_CHECK).await
+    }
+
+    /// Returns the number of the last entry, or 0.
+    pub async fn last_number(&self) -> Result<u64, StoreError> {
+        let mut number = self.listed_before(u64::MAX).await?.unwrap_or(0);
+        // A listing may be late. The bound ends the pursuit of a writer that is as fast as these requests.
+        let (mut step, bound) = (1, number + ENTRIES_PER_DIRECTORY);
+        while step > 0 && number < bound {
+            (number, step) =
+                if self.has(number + step).await? { (number + step, 2 * step) } else { (number, step / 2) };
+        }
+        Ok(number)
+    }
+
+    /// Returns the last listed entry before `end_number`.
+    pub async fn listed_before(&self, end_number: u64) -> Result<Option<u64>, StoreError> {
+        for (_, directory) in self.directories().await?.iter().rev().filter(|(first, _)| *first < end_number) {
+            let objects = self.store.list(directory).await?;
+            let entries = objects
+                .iter()
+                .filter_map(|object| number_of(&object.key).filter(|number| Self::key(*number) == object.key));
+            if let Some(number) = entries.filter(|number| *number < end_number).max() {
+                return Ok(Some(number));
+            }
+        }
+        Ok(None)
+    }
+
+    pub async fn has(&self, number: u64) -> Result<bool, StoreError> {
+        match self.store.head(&Self::key(number)).await {
+            Err(error) if error.kind == ErrorKind::NotFound => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+
+    /// Reads an entry without its parts.
+    pub async fn read(&self, number: u64) -> Result<StoredEntry, BackupError> {
+        let (key, mut wanted_bytes) = (Self::key(number), self.expected_line_bytes.get());
+        loop {
+            let bytes = self.read_range(&key, 0, wanted_bytes).await?;
+            if bytes.contains(&b'\n') || (bytes.len() as u64) < wanted_bytes || wanted_bytes >= LINE_BYTES_MAX {
+                let stored = StoredEntry::decode(&key, number, &bytes)?;
+                if !stored.entry.is_full() {
+                    self.expected_line_bytes
+                        .update(|bytes| (bytes * 7 / 8).max(stored.line_bytes * 5 / 4).max(LINE_BYTES_MIN));
+                }
+                return Ok(stored);
+            }
+            wanted_bytes = (8 * wanted_bytes).min(LINE_BYTES_MAX);
+        }
+    }
+
+    /// Reads a part, and compares it with its checksum.
+    pub async fn read_part(&self, place: &PartPlace) -> Result<Bytes, BackupError> {
+        let bytes = self.read_range(&place.key, place.position, place.name.size_bytes).await?;
+        match checksum(&bytes) == place.name.checksum {
+            true => Ok(bytes),
+            false => Err(BackupError::damaged(&place.key, "the checksum of its records does not match")),
+        }
+    }
+
+    /// Writes a part of entry `number`. Equal keys have equal contents, so two writers cannot replace each other's.
+    pub async fn write_part(&self, number: u64, name: &PartName, bytes: Bytes) -> Result<(), StoreError> {
+        self.store.put(&part_key(number, name), bytes).await
+    }
+
+    /// Writes an entry whose other parts are stored. Fails with [`ErrorKind::AlreadyExists`] if its number is taken.
+    pub async fn append(&self, entry: Entry, last_part: Vec<u8>) -> Result<StoredEntry, StoreError> {
+        let (stored, object) = entry.encode(&last_part);
+        drop(last_part);
+        self.store.put_new(&Self::key(stored.entry.head.number), object.into()).await?;
+        Ok(stored)
+    }
+
+    /// Deletes the entries that a stored head has given up, with their parts and those of failed attempts.
+    pub async fn delete_expired(&self, head: &Head) -> Result<(), StoreError> {
+        for (_, directory) in self.directories().await?.iter().filter(|(first, _)| *first <= head.expired_number) {
+            let keys = self.store.list(directory).await?.into_iter().map(|object| object.key);
+            let expired: Vec<_> =
+                keys.filter(|key| number_of(key).is_some_and(|number| head.is_expired(number))).collect();
+            self.store.delete_all(&expired).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the first number and the key of each directory.
+    async fn directories(&self) -> Result<Vec<(u64, String)>, StoreError> {
+        let own = |name: String| {
+            Some((name.parse::<u64>().ok()?.checked_mul(ENTRIES_PER_DIRECTORY)?, format!("{JOURNAL}/{name}")))
+        };
+        Ok(self.store.directories(JOURNAL).await?.into_iter().filter_map(own).collect())
+    }
+
+    async fn read_range(&self, key: &str, position: u64, bytes: u64) -> Result<Bytes, BackupError> {
+        let read = |store: Store| async move { store.read_range(key, position..position.saturating_add(bytes)).await };
+        match read(self.store.with_patience(std::time::Duration::ZERO)).await {
+            Ok(bytes) => return Ok(bytes),
+            Err(error) if error.kind == ErrorKind::NotFound => return Err(missing(key, error)),
+            Err(_) => {}
+        }
+        // The refusal of a range after the end of the object looks like an outage of some stores.
+        if self.store.head(key).await.map_err(|error| missing(key, error))?.size_bytes <= position {
+            return Err(BackupError::damaged(key, "it is cut short"));
+        }
+        read(self.store.clone()).await.map_err(|error| missing(key, error))
+    }
+}
+
+impl StoredEntry {
+    /// Returns its parts that have records, in their order.
+    pub fn part_places(&self) -> impl Iterator<Item = PartPlace> {
+        let (number, count) = (self.entry.head.number, self.entry.parts.len());
+        self.entry.parts.iter().enumerate().filter(|(_, name)| name.size_bytes > 0).map(move |(index, name)| {
+            let (key, position) =
+                if index + 1 == count { (Journal::key(number), self.line_bytes) } else { (part_key(number, name), 0) };
+            PartPlace { number, key, position, name: name.clone() }
+        })
+    }
+}
+
+fn part_key(number: u64, name: &PartName) -> String {
+    format!("{}-{}", Journal::key(number), name.checksum)
+}
+
+/// Returns the number in the key of an entry or a part; none for an object of another program.
+fn number_of(key: &str) -> Option<u64> {
+    let number = key.rsplit('/').next()?.get(..NUMBER_DIGITS)?.parse().ok()?;
+    let is_checksum = |text: &str| text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let rest = key.strip_prefix(&Journal::key(number))?;
+    (rest.is_empty() || rest.strip_prefix('-').is_some_and(is_checksum)).then_some(number)
+}
