@@ -298,7 +298,7 @@ fn developers_log_filter(settings: &mut Settings, variables: &[(String, String)]
     }
 }
 
-/// Returns the object store at `location`, or else the one that `tier.url` names. The caller need not run on a node.
+/// Returns the object store at `location`, or else the one that `backup.url` or `tier.url` names. The caller need not run on a node.
 ///
 /// # Errors
 /// All problems, if one is an error or if no store is given.
@@ -307,6 +307,7 @@ pub fn load_store(
     location: Option<Location>,
 ) -> Result<StoreConfig, Vec<Problem>> {
     let (settings, mut problems) = lay(command_layers(flags, &environment::process_variables()));
+    let location = location.or_else(|| store::backup_location(&settings, &mut problems));
     let config = store::config(&settings, location, &mut problems);
     if problems.iter().any(|problem| problem.severity == Severity::Error) {
         return Err(problems);

@@ -53,7 +53,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         connections_ceiling: Config::default().connections_ceiling,
         segment_descriptors_max: Config::default().segment_descriptors_max,
         memory: MemoryConfig {
-            has_journal: false,
+            has_journal: crate::store::is_on(settings, &schema::backup::CONTINUOUS),
             request_bytes: optional_bytes(settings, &schema::REQUEST_MEMORY),
             has_tables: crate::tables::is_configured(settings),
             ..memory_budget(settings)
@@ -70,6 +70,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         links: links::config(settings, problems),
         unlinked_sites: links::unlinked_sites(settings, problems),
         stops_on_hangup: false,
+        backup: crate::store::continuous_backup(settings, problems),
         tier: crate::store::of_node(settings, problems),
         metrics: MetricsConfig {
             detail: match settings.text(&schema::METRICS_DETAIL) {

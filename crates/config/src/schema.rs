@@ -4,6 +4,7 @@
 pub(crate) mod acl;
 pub(crate) mod api;
 pub mod audit;
+pub(crate) mod backup;
 pub(crate) mod datacenters;
 pub(crate) mod discovery;
 pub(crate) mod nodes;
@@ -571,6 +572,13 @@ pub static KEYS: &[&Key] = &[
     &tables::CLIENT_SECRET_FILE,
     &tables::OAUTH_URL,
     &tables::SCOPE,
+    &backup::CONTINUOUS,
+    &backup::URL,
+    &backup::INTERVAL,
+    &backup::BASE_INTERVAL,
+    &backup::KEEP,
+    &backup::HOLD,
+    &backup::RESTORE_IF_EMPTY,
     &tier::URL,
     &tier::ENDPOINT,
     &tier::REGION,

@@ -9,8 +9,9 @@ use crate::value::{Address, Value};
 use crate::{datacenters, links, listeners};
 
 /// Tables whose keys should be the same on all nodes.
-const TABLES: [&str; 9] = [
+const TABLES: [&str; 10] = [
     "audit",
+    "backup",
     "schema_registry",
     "raft",
     "replication",

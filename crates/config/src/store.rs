@@ -1,19 +1,63 @@
-//! Turns the keys of `[tier]` into the settings of the object store.
+//! Turns the keys of `[tier]` and `[backup]` into the settings of the object store.
 
 use std::mem::discriminant;
 use std::path::PathBuf;
 
 use chronik_runtime::config::TierConfig;
+use chronik_runtime::config::backup::BackupConfig;
 use chronik_tier::{Location, StoreConfig, Variables};
 
 use crate::problem::{Code, Place, Problem};
-use crate::schema::Key;
 use crate::schema::tier::{CACHE_SIZE, CONCURRENCY, CREDENTIALS_FILE, ENDPOINT, PROFILE, REGION, REQUEST_TIMEOUT, URL};
+use crate::schema::{Key, backup};
 use crate::settings::Settings;
 use crate::value::Value;
 
 pub(crate) fn of_node(settings: &Settings, problems: &mut Vec<Problem>) -> TierConfig {
     TierConfig { store: config(settings, None, problems), cache_bytes: settings.bytes(&CACHE_SIZE) as usize }
+}
+
+pub(crate) fn is_on(settings: &Settings, key: &Key) -> bool {
+    settings.entry(key).value == Some(Value::Boolean(true))
+}
+
+pub(crate) fn continuous_backup(settings: &Settings, problems: &mut Vec<Problem>) -> Option<BackupConfig> {
+    let (location, restores_if_empty) =
+        (backup_location(settings, problems), is_on(settings, &backup::RESTORE_IF_EMPTY));
+    let place = |key: &Key| Place::Given(settings.entry(key).origin.to_string());
+    if !is_on(settings, &backup::CONTINUOUS) {
+        problems.extend(restores_if_empty.then(|| {
+            Problem::error(Code::Contradiction, "`backup.restore_if_empty` needs `backup.continuous`")
+                .at(place(&backup::RESTORE_IF_EMPTY))
+                .why("the restored cluster takes the journal over, and has to continue it")
+                .fix("set `continuous = true`; for a drill, remove both keys and run `chronik-server backup restore`")
+        }));
+        return None;
+    }
+    if [&backup::URL, &URL].iter().all(|key| settings.entry(key).value.is_none()) {
+        let problem = Problem::error(Code::Missing, "`backup.continuous` has no object store");
+        problems.push(problem.at(place(&backup::CONTINUOUS)).fix("set `url` in [backup] or in [tier]"));
+    }
+    Some(BackupConfig {
+        // `of_node` reports the problems of `[tier]`.
+        store: config(settings, location, &mut Vec::new())?,
+        interval_ms: settings.duration_ms(&backup::INTERVAL),
+        base_interval_ms: settings.duration_ms(&backup::BASE_INTERVAL),
+        keep_ms: settings.duration_ms(&backup::KEEP),
+        hold_ms: settings.duration_ms(&backup::HOLD),
+        restores_if_empty,
+    })
+}
+
+/// Returns the place that `backup.url` names.
+pub(crate) fn backup_location(settings: &Settings, problems: &mut Vec<Problem>) -> Option<Location> {
+    let entry = settings.entry(&backup::URL);
+    let refuse = |why: &str| {
+        let problem =
+            Problem::error(Code::Malformed, "`backup.url` is malformed").at(Place::Given(entry.origin.to_string()));
+        problems.push(problem.why(why).fix("write it like s3://bucket/prefix or file:///mnt/nfs/chronik"));
+    };
+    entry.value.as_ref()?.to_string().parse::<Location>().map_err(refuse).ok()
 }
 
 /// Returns the store at `location`, or else the one that `tier.url` names.
@@ -45,7 +89,7 @@ pub(crate) fn config(
     };
     let location = location.or_else(|| text(&URL).and_then(parse))?;
     // The endpoint and the credentials of one provider must not reach another.
-    let configured = text(&URL).and_then(|url| url.parse::<Location>().ok());
+    let configured = text(&URL).or_else(|| text(&backup::URL)).and_then(|url| url.parse::<Location>().ok());
     let is_foreign =
         |other: &Location| !matches!(other, Location::Directory(_)) && discriminant(other) != discriminant(&location);
     let applies = !configured.as_ref().is_some_and(is_foreign);

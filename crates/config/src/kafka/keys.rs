@@ -124,9 +124,10 @@ fn data_directory(translation: &mut Translation<'_>) {
 /// Nodes, links and object stores tell clusters apart by their IDs, and many Compose files have the same one.
 fn cluster_id(translation: &mut Translation<'_>, role: &Role) {
     let Some(id) = translation.take_first(&["cluster.id", "kraft.cluster.id"]) else { return };
-    let has_partner =
-        [&schema::FOLLOWERS, &schema::RECEIVER, &schema::tier::URL].into_iter().any(|key| translation.is_own(key))
-            || translation.own.iter().any(|layer| !layer.links.is_empty());
+    let has_partner = [&schema::FOLLOWERS, &schema::RECEIVER, &schema::tier::URL, &schema::backup::URL]
+        .into_iter()
+        .any(|key| translation.is_own(key))
+        || translation.own.iter().any(|layer| !layer.links.is_empty());
     if has_partner || !matches!(role, Role::Single) {
         translation.ignore(&id, "only a single node without links and tiering takes a given cluster ID");
     } else if id.value.len() > 64

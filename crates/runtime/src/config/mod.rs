@@ -1,5 +1,6 @@
 //! The configuration that a node starts with. Plain data: `chronik-config` parses and checks it.
 
+pub mod backup;
 pub mod discovery;
 pub mod http;
 pub mod links;
@@ -86,6 +87,8 @@ pub struct Config {
     pub stops_on_hangup: bool,
     /// The object store and its use.
     pub tier: TierConfig,
+    /// None without a continuous backup.
+    pub backup: Option<backup::BackupConfig>,
     /// The Iceberg tables of topics.
     pub tables: tables::TablesConfig,
     /// The detail and size of `/metrics`.
@@ -420,6 +423,7 @@ impl Default for Config {
             cluster: None,
             stops_on_hangup: false,
             tier: TierConfig::default(),
+            backup: None,
             tables: tables::TablesConfig::default(),
             metrics: MetricsConfig { detail: Detail::Partition, exporter_names: false, series_max: 50_000 },
             schema_registry: SchemaRegistryConfig { is_enabled: true, compatibility: "BACKWARD".to_owned() },
