@@ -48,7 +48,7 @@ mod settings;
 mod stream;
 
 pub use chronik_wire::{
-    Activity, ActivityQuery, ApiKey, ErrorCode, Uuid, Versions, consumer_assignment, decode_response, disk_silence,
+    Activity, ActivityQuery, ApiKey, ErrorCode, Uuid, Versions, backup, consumer_assignment, decode_response, disk_silence,
     has_offline_coordinators, leader_silence, links, members, message, messages, offline_reason, stored_users,
     tier_status, transaction_age,
 };

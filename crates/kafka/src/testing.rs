@@ -190,6 +190,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 listeners: Arc::clone(&listeners),
             },
             transactions: TransactionApis {
+                journal_status: Default::default(),
                 config: Arc::clone(config),
                 shutdown: Arc::clone(&base.shutdown),
                 metadata: Arc::clone(metadata),

@@ -7,7 +7,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `activity`, `api`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `offline_reason`, `reader`, `tier_status`, `writer`
+//! - `activity`, `api`, `backup`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `offline_reason`, `reader`, `tier_status`, `writer`
 //! - `decode`, `leader_silence`, `links`, `offline_coordinators`, `stored_users`, `transaction_age`
 //! - `assignment`, `frame`
 //! - `api_versions`, `consumer_protocol`, `produce`, `throttle`
@@ -19,6 +19,7 @@ mod api_versions;
 mod build;
 mod api;
 mod assignment;
+pub mod backup;
 pub mod consumer_protocol;
 mod decode;
 mod disk_silence;

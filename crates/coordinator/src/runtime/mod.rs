@@ -162,6 +162,15 @@ impl<M: Machine> CoordinatorRuntime<M> {
         Ok(found)
     }
 
+    /// Reads the machine of one partition at once; none if its log is empty. The caller has to confirm the leadership afterwards.
+    pub fn look_unconfirmed<T>(&self, id: LogId, query: impl FnOnce(&M) -> T) -> Result<Option<T>, ErrorCode> {
+        let shard = self.shard(id).ok_or(ErrorCode::NotCoordinator)?;
+        if shard.partition.log.log_end_offset() == shard.partition.log.log_start_offset() {
+            return Ok(None);
+        }
+        Ok(Some(shard.look(query)?.0))
+    }
+
     /// Returns the shards that exist now, loaded or not.
     pub(crate) fn shards(&self) -> Vec<Arc<Shard<M>>> {
         self.shards.lock().values().map(Arc::clone).collect()

@@ -18,6 +18,7 @@ use chronik_state::transaction::{
 };
 use tokio::sync::watch;
 
+use super::hold::{Holds, Passage};
 use super::{codec, markers};
 use crate::internal_topic::{InternalTopic, TRANSACTIONS};
 use crate::runtime::{LoadError, Machine, Output};
@@ -27,6 +28,7 @@ pub struct TransactionContext {
     pub(super) settings: Arc<Settings>,
     pub(super) metadata: Arc<Metadata>,
     pub(super) client: Arc<ClusterClient>,
+    pub(super) holds: Arc<Holds>,
 }
 
 /// The transactions of one partition of `__transaction_state`.
@@ -34,6 +36,8 @@ pub struct TransactionMachine {
     pub transactions: Transactions,
     /// The ids whose markers are being written. Dropping a sender wakes the requests that wait for them.
     completing: HashMap<String, watch::Sender<()>>,
+    /// The next effects are those of the load, whose markers an earlier coordinator has decided.
+    is_loading: bool,
 }
 
 impl TransactionMachine {
@@ -59,7 +63,7 @@ impl Machine for TransactionMachine {
             id_expiration_ms: context.settings.transactional_id_expiration_ms,
             expiration_check_interval_ms: context.settings.transaction_expiration_check_interval.as_millis() as i64,
         };
-        TransactionMachine { transactions: Transactions::new(config), completing: HashMap::new() }
+        TransactionMachine { transactions: Transactions::new(config), completing: HashMap::new(), is_loading: true }
     }
 
     fn replay_batch(&mut self, batch: &BatchView<'_>, _: &Image) -> Result<(), LoadError> {
@@ -102,10 +106,18 @@ impl Machine for TransactionMachine {
             effects = self.transactions.on_appended(decision, outcome, output.now);
         }
         output.reply(effects.reply);
+        let is_inherited = std::mem::take(&mut self.is_loading);
         for markers in effects.markers {
             let (sender, completion) = watch::channel(());
             self.completing.insert(markers.transactional_id.clone(), sender);
-            spawn_local(markers::complete(output.thread.clone(), Arc::clone(output.shard), markers, completion));
+            let passage = markers.commit.then(|| Passage::begin(&output.shard.context().holds, is_inherited));
+            spawn_local(markers::complete(
+                output.thread.clone(),
+                Arc::clone(output.shard),
+                markers,
+                passage,
+                completion,
+            ));
         }
     }
 }

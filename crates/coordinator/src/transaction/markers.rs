@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::TransactionMachine;
+use super::hold::Passage;
 use crate::runtime::Shard;
 use crate::thread::ThreadContext;
 
@@ -29,11 +30,15 @@ pub(super) async fn complete(
     thread: ThreadContext,
     shard: Arc<Shard<TransactionMachine>>,
     markers: Markers,
+    mut passage: Option<Passage>,
     mut completion: watch::Receiver<()>,
 ) {
     let work = async {
         // A decision that is not committed may be reversed by the next coordinator.
         shard.committed(shard.look(|_| ())?.1).await?;
+        if let Some(passage) = &mut passage {
+            passage.started().await;
+        }
         write_all(&thread, &shard, &markers).await;
         let now = shard.now_ms();
         shard.tell(&thread, now, |machine| machine.on_markers_committed(&markers, now))

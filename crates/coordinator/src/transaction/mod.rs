@@ -1,6 +1,7 @@
 //! The transaction coordinator: drives [`chronik_state::transaction`] on `__transaction_state`.
 
 mod codec;
+mod hold;
 mod machine;
 mod markers;
 #[cfg(test)]
@@ -23,6 +24,7 @@ use self::machine::TransactionContext;
 use crate::error::CoordinatorError;
 use crate::runtime::{CoordinatorRuntime, RuntimeHandles};
 use crate::thread::ThreadContext;
+pub use hold::Holds;
 pub use machine::TransactionMachine;
 
 /// How long a request waits for the markers of the previous transaction before it gets CONCURRENT_TRANSACTIONS.
@@ -31,6 +33,7 @@ const MARKERS_WAIT: Duration = Duration::from_millis(500);
 /// Coordinates the transactional ids whose partition of `__transaction_state` this node leads, and sends their markers.
 /// Queries reach a transaction through the methods of [`CoordinatorRuntime`].
 pub struct TransactionCoordinator {
+    pub holds: Arc<Holds>,
     runtime: CoordinatorRuntime<TransactionMachine>,
     node_id: BrokerId,
     metadata: Arc<Metadata>,
@@ -48,8 +51,14 @@ impl Deref for TransactionCoordinator {
 impl TransactionCoordinator {
     pub fn new(handles: RuntimeHandles, settings: Arc<Settings>, client: Arc<ClusterClient>) -> Self {
         let (node_id, metadata) = (handles.config.node_id, Arc::clone(&handles.metadata));
-        let context = TransactionContext { settings, metadata: Arc::clone(&metadata), client: Arc::clone(&client) };
-        TransactionCoordinator { runtime: CoordinatorRuntime::new(handles, context), node_id, metadata, client }
+        let holds = Arc::new(Holds::default());
+        let context = TransactionContext {
+            settings,
+            metadata: Arc::clone(&metadata),
+            client: Arc::clone(&client),
+            holds: Arc::clone(&holds),
+        };
+        TransactionCoordinator { holds, runtime: CoordinatorRuntime::new(handles, context), node_id, metadata, client }
     }
 
     /// Feeds InitProducerId or EndTxn to the machine of `transactional_id`. `event` gets an unused producer id if it has asked for one.

@@ -166,6 +166,7 @@ fn families(
             listeners: Arc::clone(&kafka.listeners),
         },
         transactions: TransactionApis {
+            journal_status: Default::default(),
             config: Arc::clone(&runtime.config),
             shutdown: Arc::clone(&runtime.shutdown),
             metadata: Arc::clone(&controller.metadata),

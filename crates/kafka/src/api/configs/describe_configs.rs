@@ -40,7 +40,7 @@ serves!(DescribeConfigs, ConfigApis, InHandler);
 
 /// The client ids of links, the commands and the console. Up to version 0.11, these recognise a mirror, a closed source and an
 /// unfinished restore only by a config that is set on the topic. They copy and compare values, and get them as stored.
-const OWN_CLIENTS: [&str; 3] = ["chronik-link", "chronik-server", "chronik-http"];
+const OWN_CLIENTS: [&str; 4] = ["chronik-backup", "chronik-link", "chronik-server", "chronik-http"];
 
 /// The memory for the configs of one topic in a response, without their documentation.
 const RESOURCE_BYTES: usize = 16 << 10;

@@ -71,6 +71,8 @@ async fn create(request: &Request<'_, SecurityApis>, users: StoredUsers) -> Resu
 
 fn check_super_user(request: &Request<'_, SecurityApis>, action: &str) -> Result<(), Failure> {
     match &request.connection.caller {
+        // The journal saves and restores the users.
+        Caller::Node if request.apis.config.backup.is_some() => Ok(()),
         Caller::Client(principal) if request.apis.authorizer.is_super_user(principal) => {
             tracing::info!(principal = principal.as_str(), peer = %request.connection.peer, "{action} of the stored SCRAM credentials");
             Ok(())

@@ -26,6 +26,9 @@ const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let body: ListTransactionsRequest = request.decode_large().await?;
+    if let Some(query) = chronik_wire::backup::from_fields(&body.unknown_tagged_fields) {
+        return request.reply(&Box::pin(super::backup_query::serve(&request, query)).await);
+    }
     let mut response = match list(&request, &body).await {
         Ok(transaction_states) => message!(ListTransactionsResponse { transaction_states }),
         Err(code) => message!(ListTransactionsResponse { error_code: code.code() }),

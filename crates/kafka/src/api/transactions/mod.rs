@@ -2,6 +2,7 @@
 
 pub(crate) mod add_offsets_to_txn;
 pub(crate) mod add_partitions_to_txn;
+mod backup_query;
 pub(crate) mod describe_transactions;
 pub(crate) mod end_txn;
 pub(crate) mod init_producer_id;
@@ -9,7 +10,7 @@ pub(crate) mod list_transactions;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod write_txn_markers;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use chronik_controller::metadata::Metadata;
 use chronik_coordinator::groups::GroupCoordinator;
@@ -18,6 +19,7 @@ use chronik_coordinator::transaction::TransactionCoordinator;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_wire::backup::JournalStatus;
 
 /// The parts that the handlers of the transaction APIs use.
 pub struct TransactionApis {
@@ -35,4 +37,6 @@ pub struct TransactionApis {
     pub group_coordinator: Arc<GroupCoordinator>,
     /// Keeps the transactions.
     pub transaction_coordinator: Arc<TransactionCoordinator>,
+    /// Describes the continuous backup. A node that has one sets it before the first request.
+    pub journal_status: OnceLock<Box<dyn Fn() -> JournalStatus + Send + Sync>>,
 }

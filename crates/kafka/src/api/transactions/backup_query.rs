@@ -1,0 +1,137 @@
+//! This node's part of a backup's point, and the state of its journal. Both travel in a tagged field of ListTransactions.
+//!
+//! [`chronik_state::backup::point`] explains the steps.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_log::disk::IoClass;
+use chronik_replica::partition::Partition;
+use chronik_runtime::readers::on_reader_thread;
+use chronik_runtime::turn::Turns;
+use chronik_state::group::Groups;
+use chronik_state::ids::LogId;
+use chronik_state::metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use chronik_state::partition::leader::Proof;
+use chronik_wire::backup::{
+    self, Action, BackupQuery, BackupReply, CommittedPartition, CommittedTopic, LedPartition, LedTopic,
+};
+use chronik_wire::messages::ListTransactionsResponse;
+use chronik_wire::{ErrorCode, message};
+use tokio::time::{Instant, timeout_at};
+
+use super::TransactionApis;
+use crate::authorizer::{Operation, Resource};
+use crate::request::Request;
+
+/// A partition whose followers are silent for longer stays unconfirmed.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Ordered by topic.
+type Led = Vec<(Arc<Partition>, LedPartition)>;
+
+pub(super) async fn serve(request: &Request<'_, TransactionApis>, query: BackupQuery) -> ListTransactionsResponse {
+    let needed = if query.action() == Action::Status { Operation::Describe } else { Operation::ClusterAction };
+    // A refusal is no denial for the audit trail: commands try this, and go on without it.
+    if !request.access().allows(needed, Resource::Cluster) {
+        return message!(ListTransactionsResponse { error_code: ErrorCode::ClusterAuthorizationFailed.code() });
+    }
+    let apis = request.apis;
+    let mut reply = BackupReply { metadata_index: apis.metadata.applied_index(), ..BackupReply::default() };
+    let led = match query.action() {
+        Action::Unknown => return message!(ListTransactionsResponse { error_code: ErrorCode::InvalidRequest.code() }),
+        Action::Hold => hold(apis, query).await,
+        Action::Offsets => offsets(apis, &mut reply.offsets).await,
+        Action::Ends => led(apis, None).await,
+        Action::Confirm => {
+            reply.is_unbroken = apis.transaction_coordinator.holds.release(query.token);
+            confirmed(apis).await
+        }
+        Action::Compaction => compacted(apis).await,
+        Action::Status => {
+            reply.status = apis.journal_status.get().map(|status| status());
+            Led::new()
+        }
+    };
+    for run in led.chunk_by(|one, next| one.0.id.topic == next.0.id.topic) {
+        let partitions = run.iter().map(|(_, found)| *found).collect();
+        reply.topics.push(LedTopic { id: run[0].0.id.topic.0.to_vec(), partitions });
+    }
+    message!(ListTransactionsResponse { unknown_tagged_fields: backup::to_fields(&reply) })
+}
+
+/// Returns the partitions of one topic, or of all, that this node leads with a known high watermark.
+async fn led(apis: &TransactionApis, name: Option<&str>) -> Led {
+    let (image, mut led, mut turns) = (apis.metadata.image(), Led::new(), Turns::default());
+    for topic in image.topics().filter(|topic| name.is_none_or(|name| *topic.name == *name)) {
+        for (index, _) in topic.partitions.iter() {
+            let Some(partition) = apis.partitions.partition(LogId { topic: topic.id, partition: *index }) else {
+                continue;
+            };
+            let Some(leader_epoch) = partition.epoch_as_leader().filter(|_| partition.high_watermark_is_known()) else {
+                continue;
+            };
+            let (start_offset, end_offset) = (partition.start_offset(), partition.high_watermark());
+            led.push((partition, LedPartition { index: *index, leader_epoch, start_offset, end_offset }));
+            turns.step().await;
+        }
+    }
+    led
+}
+
+/// The hold counts only for loaded coordinators: the others may have inherited commits.
+async fn hold(apis: &TransactionApis, query: BackupQuery) -> Led {
+    let (coordinator, mut led) = (&apis.transaction_coordinator, led(apis, Some(TRANSACTION_STATE)).await);
+    led.retain(|(partition, _)| coordinator.look_unconfirmed(partition.id, |_| ()).is_ok());
+    if coordinator.holds.hold(query.token, query.hold_ms).await { led } else { Led::new() }
+}
+
+/// An offset whose record is not committed yet does no harm: its consumer has done the work.
+async fn offsets(apis: &TransactionApis, offsets: &mut Vec<CommittedTopic>) -> Led {
+    let mut collect = |groups: &Groups| {
+        for group in groups.with_offsets() {
+            offsets.extend(groups.fetch_all_offsets(group).into_iter().map(|(topic, fetched)| {
+                let partitions = fetched.into_iter().filter(|found| found.offset >= 0).map(|found| {
+                    CommittedPartition { index: found.partition, offset: found.offset, metadata: found.metadata }
+                });
+                CommittedTopic { group: group.to_owned(), topic, partitions: partitions.collect() }
+            }));
+        }
+    };
+    let mut led = led(apis, Some(CONSUMER_OFFSETS)).await;
+    led.retain(|(partition, _)| apis.group_coordinator.look_unconfirmed(partition.id, &mut collect).is_ok());
+    led
+}
+
+async fn confirmed(apis: &TransactionApis) -> Led {
+    let (mut confirmed, mut probes, mut turns) = (Led::new(), Vec::new(), Turns::default());
+    let can_probe = apis.metadata.image().is_level_6();
+    for (partition, found) in led(apis, None).await {
+        if !partition.is_replicated() || apis.config.one_leader.is_some() {
+            confirmed.push((partition, found));
+        } else if can_probe {
+            probes.push((partition.probe(Proof::NoSuccessor, found.leader_epoch), partition, found));
+            turns.step().await;
+        }
+    }
+    let deadline = Instant::now() + PROBE_TIMEOUT;
+    for (probe, partition, found) in probes {
+        if let Ok(Ok(())) = timeout_at(deadline, probe.proven()).await {
+            confirmed.push((partition, found));
+        }
+        turns.step().await;
+    }
+    confirmed
+}
+
+async fn compacted(apis: &TransactionApis) -> Led {
+    let mut led = led(apis, None).await;
+    led.retain(|(partition, _)| partition.settings().compact);
+    on_reader_thread(IoClass::ColdRead, move || {
+        for (partition, found) in &mut led {
+            found.end_offset = partition.log.compacted_end_offset().unwrap_or(i64::MAX);
+        }
+        led
+    })
+    .await
+}

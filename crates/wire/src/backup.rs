@@ -1,0 +1,135 @@
+//! The requests of backups to one node: the steps of a point, and the state of the journal (docs/format.md).
+//!
+//! They travel in a tagged field of ListTransactions. Another broker ignores the field, and answers without it.
+
+use kafka_wire_core::{TaggedField, TaggedFields};
+use prost::{Enumeration, Message};
+
+const TAG: u32 = 10_077;
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct BackupQuery {
+    #[prost(enumeration = "Action", tag = "1")]
+    pub action: i32,
+    /// Names the hold.
+    #[prost(fixed64, tag = "2")]
+    pub token: u64,
+    #[prost(int64, tag = "3")]
+    pub hold_ms: i64,
+}
+
+/// [`Action::Status`] needs Describe on the cluster, and all others need ClusterAction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Action {
+    Unknown = 0,
+    Hold = 1,
+    Offsets = 2,
+    Ends = 3,
+    Confirm = 4,
+    /// Returns, as the end of each compacted log, the offset before which records may have replaced older ones.
+    Compaction = 5,
+    Status = 6,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct BackupReply {
+    /// The partitions that the node leads, and for which the action has succeeded.
+    #[prost(message, repeated, tag = "1")]
+    pub topics: Vec<LedTopic>,
+    #[prost(message, repeated, tag = "2")]
+    pub offsets: Vec<CommittedTopic>,
+    /// The hold was granted, and no commit has begun since.
+    #[prost(bool, tag = "3")]
+    pub is_unbroken: bool,
+    /// The last entry of the metadata log that the node has applied.
+    #[prost(uint64, tag = "4")]
+    pub metadata_index: u64,
+    /// None without `backup.continuous`.
+    #[prost(message, optional, tag = "5")]
+    pub status: Option<JournalStatus>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct LedTopic {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: Vec<u8>,
+    #[prost(message, repeated, tag = "2")]
+    pub partitions: Vec<LedPartition>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct LedPartition {
+    #[prost(int32, tag = "1")]
+    pub index: i32,
+    #[prost(int32, tag = "2")]
+    pub leader_epoch: i32,
+    #[prost(int64, tag = "3")]
+    pub start_offset: i64,
+    #[prost(int64, tag = "4")]
+    pub end_offset: i64,
+}
+
+/// The offsets of one group in one topic.
+#[derive(Clone, PartialEq, Message)]
+pub struct CommittedTopic {
+    #[prost(string, tag = "1")]
+    pub group: String,
+    #[prost(string, tag = "2")]
+    pub topic: String,
+    #[prost(message, repeated, tag = "3")]
+    pub partitions: Vec<CommittedPartition>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct CommittedPartition {
+    #[prost(int32, tag = "1")]
+    pub index: i32,
+    #[prost(int64, tag = "2")]
+    pub offset: i64,
+    #[prost(string, tag = "3")]
+    pub metadata: String,
+}
+
+/// The continuous backup as one node sees it. Only the metadata leader knows more than the URL and the interval.
+#[derive(Clone, PartialEq, Message)]
+pub struct JournalStatus {
+    #[prost(string, tag = "1")]
+    pub url: String,
+    #[prost(int64, tag = "2")]
+    pub interval_ms: i64,
+    /// For how long this node has been the writer.
+    #[prost(int64, optional, tag = "3")]
+    pub writing_ms: Option<i64>,
+    /// The age of the last exact point that is stored, or was found unchanged.
+    #[prost(int64, optional, tag = "4")]
+    pub lag_ms: Option<i64>,
+    /// A time at which `--until` chooses that point.
+    #[prost(int64, optional, tag = "5")]
+    pub point_ms: Option<i64>,
+    /// The time of the oldest base.
+    #[prost(int64, optional, tag = "6")]
+    pub oldest_ms: Option<i64>,
+    /// The reason why the last point is not stored, or is not exact.
+    #[prost(string, optional, tag = "7")]
+    pub trouble: Option<String>,
+    /// The trouble lasts until an operator acts.
+    #[prost(bool, tag = "8")]
+    pub is_stopped: bool,
+    /// The failure of the last base or expiry.
+    #[prost(string, optional, tag = "9")]
+    pub base_failure: Option<String>,
+    /// The last loss or truncation of records, until a later base than the one that it has started.
+    #[prost(string, optional, tag = "10")]
+    pub gap: Option<String>,
+}
+
+/// Returns the tagged fields that carry a query or a reply.
+pub fn to_fields(message: &impl Message) -> TaggedFields {
+    TaggedFields::from_sorted(vec![TaggedField::new(TAG, message.encode_to_vec().into())]).unwrap_or_default()
+}
+
+/// Returns none if the field is absent or cannot be decoded.
+pub fn from_fields<M: Message + Default>(fields: &TaggedFields) -> Option<M> {
+    M::decode(&fields.iter().find(|field| field.tag() == TAG)?.data()[..]).ok()
+}
