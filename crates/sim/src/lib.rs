@@ -6,9 +6,10 @@
 //!
 //! - `random`
 //! - `disk`, `model`
-//! - `bank`, `crash`, `lost_files`
+//! - `backup`, `bank`, `crash`, `lost_files`
 //! - `cluster`, `link`, `tier`
 
+pub mod backup;
 pub mod bank;
 pub mod cluster;
 pub mod crash;

@@ -1,0 +1,133 @@
+//! Clusters write one journal under faults, are lost, and come back from it. Restores of the kept points check it all the time.
+
+use chronik_state::backup::journal::{CHOICE_MS, Start};
+
+use super::bucket::{Bucket, Entry};
+use super::log::{Log, Record, table};
+use super::writer::Process;
+use super::{Counts, ensure};
+use crate::random::Random;
+
+const EVENTS: u32 = 4_000;
+const KEYS: u64 = 12;
+const PROCESSES_MAX: usize = 3;
+
+#[derive(Default)]
+struct World {
+    now_ms: i64,
+    /// The partition of each cluster. The index is the cluster's ID.
+    logs: Vec<Log>,
+    /// The cluster that clients use.
+    current: usize,
+    term: i32,
+    /// The newest is the last. The others do not know that they were replaced.
+    processes: Vec<Process>,
+    bucket: Bucket,
+    delayed: Vec<Entry>,
+}
+
+pub fn run(seed: u64) -> Result<Counts, &'static str> {
+    let (mut world, random, mut counts) =
+        (World { logs: vec![Log::default()], ..World::default() }, &mut Random::new(seed), Counts::new());
+    world.start_writer(random);
+    for value in 1..EVENTS {
+        world.now_ms += 1 + random.below(400) as i64;
+        *counts.entry(world.step(value, random)?).or_default() += 1;
+    }
+    Ok(counts)
+}
+
+impl World {
+    fn step(&mut self, value: u32, random: &mut Random) -> Result<&'static str, &'static str> {
+        let (now_ms, count) = (self.now_ms, self.processes.len());
+        let process =
+            &mut self.processes[if random.chance(75) { count - 1 } else { random.below(count as u64) as usize }];
+        let log = &mut self.logs[process.cluster];
+        match random.below(1000) {
+            0..250 => log.records.push(Record {
+                key: random.below(KEYS),
+                value,
+                is_tombstone: random.chance(25),
+                epoch: log.epoch,
+                time_ms: now_ms,
+                is_removed: false,
+            }),
+            250..290 => log.compact(now_ms),
+            290..305 => log.elect(random.below(4) as usize),
+            305..307 => process.paused_until_ms = now_ms + random.below(100_000) as i64,
+            307 => process.inexact_until_ms = now_ms + 2 * CHOICE_MS,
+            308..312 => self.start_writer(random),
+            312..315 => return self.replace_cluster(random),
+            315..340 => _ = self.delayed.pop().map(|entry| self.bucket.put_new(&entry)).transpose()?,
+            340..400 => return self.check_restore(random),
+            _ if now_ms < process.paused_until_ms => {}
+            400..480 => process.step_base(log, &mut self.bucket, random),
+            _ => return process.step(log, &mut self.bucket, &mut self.delayed, now_ms, random),
+        }
+        Ok("steps")
+    }
+
+    fn start_writer(&mut self, random: &mut Random) {
+        self.term += 1;
+        self.processes.push(Process::new(self.current, self.term, random.number()));
+        if self.processes.len() > PROCESSES_MAX {
+            self.processes.remove(0);
+        }
+    }
+
+    /// An empty cluster starts with `restore_if_empty`. The old one may be only cut off.
+    fn replace_cluster(&mut self, random: &mut Random) -> Result<&'static str, &'static str> {
+        let (last, id) = (self.bucket.last(), self.logs.len().to_string());
+        match Start::of(random.chance(80).then_some(&last.head), &id) {
+            Start::Serve => {
+                return ensure(last.head.number == 0, "a cluster serves without the records of its journal")
+                    .map(|()| "steps");
+            }
+            Start::TakeOver => {}
+            _ => return Ok("refused starts"),
+        }
+        let seal = Entry {
+            head: last.head.seal(&id, true, self.now_ms),
+            checksum: random.number(),
+            previous: last.checksum,
+            ..Entry::default()
+        };
+        self.bucket.put_new(&seal)?;
+        let Start::Restore { number } = Start::of(Some(&seal.head), &id) else {
+            return Err("a cluster does not restore after its seal");
+        };
+        let records = self.bucket.restore(number, None).ok_or("the point of a takeover cannot be restored")?;
+        ensure(
+            last.head.newest_ms - self.bucket.entries[&number].head.time_ms <= CHOICE_MS,
+            "a start gives up over a minute",
+        )?;
+        self.current = self.logs.len();
+        self.logs.push(Log::restored(records));
+        self.start_writer(random);
+        Ok("takeovers")
+    }
+
+    /// Restores the newest or any kept point.
+    fn check_restore(&self, random: &mut Random) -> Result<&'static str, &'static str> {
+        let last = self.bucket.last().head;
+        let until = last.number - random.below(2) * random.below(last.number - last.first_point_number + 1);
+        let Some(number) = self.bucket.entries.get(&until).and_then(|entry| entry.head.choose(false)) else {
+            return Ok("steps");
+        };
+        if number < last.first_point_number {
+            return ensure(until < last.number, "the newest point has expired").map(|()| "steps");
+        }
+        let records = self.bucket.restore(number, None).ok_or("a kept point cannot be restored")?;
+        let point = &self.bucket.entries[&number];
+        let has_exact =
+            self.bucket.entries.range(last.first_point_number..=until).any(|(_, entry)| entry.head.is_exact());
+        ensure(point.is_exact || !has_exact, "a restore takes an inexact point unasked")?;
+        ensure(
+            !point.is_exact || table(&records) == point.truth,
+            "an exact point differs from the partition at its time",
+        )?;
+        let is_noticed =
+            point.head.base_number + 1 == number || self.bucket.restore(number, Some(number - 1)).is_none();
+        ensure(is_noticed, "a restore skips a lost entry").map(|()| "restores")
+    }
+}

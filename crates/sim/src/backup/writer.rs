@@ -1,0 +1,184 @@
+//! One writer of the journal. Each step is one request, and anything may happen between two of them.
+
+use chronik_state::backup::copy::{base_is_doubtful, base_serves, is_replaced, is_truncated, overtaken};
+use chronik_state::backup::writer::Writer;
+
+use super::bucket::{Bucket, Entry};
+use super::ensure;
+use super::log::{DELETE_RETENTION_MS, Log, Record, table};
+use crate::random::Random;
+
+const KEEP_MS: i64 = 60_000;
+
+#[derive(Default)]
+pub(super) struct Process {
+    pub(super) cluster: usize,
+    pub(super) paused_until_ms: i64,
+    /// No hold succeeds before this time.
+    pub(super) inexact_until_ms: i64,
+    rules: Writer,
+    last: Entry,
+    stage: Stage,
+    checked_epoch: Option<i32>,
+    base: Option<Base>,
+}
+
+#[derive(Default)]
+enum Stage {
+    #[default]
+    Idle,
+    /// With the leader epoch of the point.
+    Copying(Entry, i32),
+    Storing(Entry, i32),
+}
+
+struct Base {
+    number: u64,
+    /// Its ID and its end, once it is stored.
+    stored: Option<(String, usize)>,
+    checked_end: Option<usize>,
+}
+
+impl Process {
+    pub(super) fn new(cluster: usize, term: i32, id: u64) -> Process {
+        Process { cluster, rules: Writer::new(&cluster.to_string(), term, id), ..Process::default() }
+    }
+
+    /// Returns the event to count. `delayed` gets an entry whose request the store serves later.
+    pub(super) fn step(
+        &mut self,
+        log: &Log,
+        bucket: &mut Bucket,
+        delayed: &mut Vec<Entry>,
+        now_ms: i64,
+        random: &mut Random,
+    ) -> Result<&'static str, &'static str> {
+        match std::mem::take(&mut self.stage) {
+            Stage::Idle if self.rules.must_read() => {
+                (self.last, self.checked_epoch, self.base) = (bucket.last(), None, None);
+                return Ok(if self.rules.on_read(&self.last.head).is_ok() { "reads" } else { "refusals" });
+            }
+            Stage::Idle => {
+                let entry = Entry {
+                    head: self.rules.next(&self.last.head, now_ms),
+                    checksum: random.number(),
+                    previous: self.last.checksum,
+                    caught_up_ms: now_ms,
+                    end: log.records.len(),
+                    truth: table(&log.records),
+                    is_exact: now_ms >= self.inexact_until_ms && random.chance(90),
+                    ..Entry::default()
+                };
+                self.stage = Stage::Copying(entry, log.epoch);
+            }
+            Stage::Copying(_, epoch) if epoch != log.epoch => return Ok("fenced fetches"),
+            Stage::Copying(mut entry, epoch) => {
+                self.copy(&mut entry, log, now_ms);
+                self.adopt(&mut entry, bucket, if random.chance(5) { i64::MAX } else { now_ms });
+                entry.head.mark(entry.is_exact, entry.head.time_ms);
+                self.rules.on_part_sent();
+                self.stage = Stage::Storing(entry, epoch);
+            }
+            Stage::Storing(entry, epoch) if !self.rules.may_write_entry() => {
+                bucket.parts.insert(entry.checksum);
+                self.rules.on_part_stored();
+                self.stage = Stage::Storing(entry, epoch);
+            }
+            Stage::Storing(entry, epoch) => return self.store(entry, epoch, bucket, delayed, random),
+        }
+        Ok("steps")
+    }
+
+    /// Begins a base, or reads the log for it.
+    pub(super) fn step_base(&mut self, log: &Log, bucket: &mut Bucket, random: &mut Random) {
+        match &mut self.base {
+            None if matches!(self.stage, Stage::Idle) && self.checked_epoch.is_some() => {
+                self.base = Some(Base { number: self.last.head.number, stored: None, checked_end: None });
+            }
+            Some(Base { number, stored: stored @ None, .. }) => {
+                let id = random.number().to_string();
+                bucket.bases.insert(id.clone(), (*number, log.records.clone()));
+                *stored = Some((id, log.records.len()));
+            }
+            _ => {}
+        }
+    }
+
+    fn copy(&mut self, entry: &mut Entry, log: &Log, now_ms: i64) {
+        let (from, is_new_leader) = (self.last.end, self.checked_epoch != Some(log.epoch));
+        if let Some(base) = self.base.as_mut().filter(|_| is_new_leader) {
+            base.checked_end.get_or_insert(from);
+        }
+        let before = |end: usize| log.records.get(end.checked_sub(1)?);
+        let differs = |(copied, found): (_, &Record)| is_replaced(copied, found.fingerprint(), found.is_removed);
+        if is_truncated(from as i64, entry.end as i64)
+            || (is_new_leader && self.last.last_batch.zip(before(from)).is_some_and(differs))
+        {
+            entry.head.begin_history();
+        }
+        entry.records = log.records[from.min(entry.end)..entry.end].to_vec();
+        entry.last_batch = before(entry.end).map(Record::fingerprint);
+        if entry.records.iter().any(|record| record.is_removed) {
+            let overtaken = overtaken(Some(now_ms - self.last.caught_up_ms), DELETE_RETENTION_MS);
+            entry.is_exact &= !overtaken.is_inexact;
+            if overtaken.needs_base {
+                entry.head.begin_history();
+            }
+        }
+        if entry.head.history_number == entry.head.number {
+            entry.records.clear();
+        }
+    }
+
+    /// `clock_ms` may be far ahead.
+    fn adopt(&mut self, entry: &mut Entry, bucket: &Bucket, clock_ms: i64) {
+        let Some(Base { number, stored: Some((id, end)), checked_end }) =
+            self.base.take_if(|base| base.stored.is_some())
+        else {
+            return;
+        };
+        let is_doubtful = checked_end.is_some_and(|checked_end| base_is_doubtful(end as i64, checked_end as i64));
+        if entry.head.accepts_base(number) && base_serves(end as i64, entry.end as i64) && !is_doubtful {
+            entry.head.adopt(&id, number);
+            let old = bucket
+                .entries
+                .range(entry.head.first_point_number..=number)
+                .rfind(|(_, old)| old.head.time_ms <= clock_ms - KEEP_MS);
+            if let Some(oldest) = old.and_then(|(_, old)| bucket.entries.get(&old.head.choose(false)?)) {
+                entry.head.expire(&oldest.head);
+            }
+        }
+    }
+
+    fn store(
+        &mut self,
+        entry: Entry,
+        epoch: i32,
+        bucket: &mut Bucket,
+        delayed: &mut Vec<Entry>,
+        random: &mut Random,
+    ) -> Result<&'static str, &'static str> {
+        let is_confirmed = match random.below(100) {
+            0..3 => false,
+            3..6 => bucket.put_new(&entry).map(|_| false)?,
+            6..9 => {
+                delayed.push(entry.clone());
+                false
+            }
+            _ => bucket.put_new(&entry)?,
+        };
+        (self.last, self.checked_epoch) = (entry, Some(epoch));
+        let Entry { head, is_exact, caught_up_ms, .. } = &self.last;
+        if !is_confirmed {
+            self.rules.on_failure();
+            return Ok("failed entries");
+        }
+        self.rules.on_stored(head, *is_exact, *caught_up_ms);
+        ensure(self.rules.covered_ms() <= head.exact_number.map(|_| head.exact_ms), "the lag hides a loss")?;
+        if head.adoption_number == head.number {
+            bucket.expire(head);
+            return Ok("adopted bases");
+        }
+        Ok(if head.history_number == head.number { "histories" } else { "entries" })
+    }
+}
