@@ -7,11 +7,12 @@
 //! - `partitions`, `patterns`, `position`
 //! - `error`
 //! - `requests`
-//! - `acls`, `activity`, `configs`, `credentials`, `epochs`, `links`, `old_kafka`, `quotas`, `sizes`
+//! - `acls`, `activity`, `backup_query`, `configs`, `credentials`, `epochs`, `links`, `old_kafka`, `quotas`, `sizes`
 //! - `groups`, `moves`, `samples`, `settings`, `status`, `topics`, `transactions`
 
 pub mod acls;
 pub mod activity;
+pub mod backup_query;
 pub mod configs;
 pub mod credentials;
 pub mod epochs;

@@ -119,7 +119,7 @@ pub struct JournalStatus {
     /// The failure of the last base or expiry.
     #[prost(string, optional, tag = "9")]
     pub base_failure: Option<String>,
-    /// The last loss or truncation of records, until a later base than the one that it has started.
+    /// The last loss or truncation of records, for an hour.
     #[prost(string, optional, tag = "10")]
     pub gap: Option<String>,
 }

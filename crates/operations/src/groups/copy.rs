@@ -62,6 +62,22 @@ pub async fn read(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Vec<Group>, O
     denied.into_values().next().map_or(Ok(groups), Err)
 }
 
+/// Returns the start offsets of all share groups.
+pub async fn read_shares(cluster: &Cluster) -> Result<Vec<Group>, OperationError> {
+    let request = message!(ListGroupsRequest { types_filter: vec!["share".into()] });
+    let listed = ask_coordinators(cluster, CONSUMER_OFFSETS, async |id| {
+        let response = cluster.ask(To::Broker(id), &request, Versions::new(5, 5), |_| 0).await?;
+        check("list the groups", response.error_code, None).map(|()| response.groups)
+    });
+    let groups = stream::iter(listed.await?).map(|listed| async move {
+        let name = listed.group_id.to_string();
+        let mut offsets = start_offsets(cluster, &name).await?;
+        offsets.retain(|found| found.offset >= 0);
+        Ok(Group { name, is_share_group: true, offsets })
+    });
+    groups.buffered(PARALLEL_GROUPS).try_collect().await
+}
+
 /// Reads all listed groups, as far as the client may describe them.
 pub async fn survey(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Survey, OperationError> {
     let is_stable = wanted.is_stable && serves(cluster, ApiKey::OffsetFetch, Versions::new(7, 7)).await?;

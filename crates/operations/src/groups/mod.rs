@@ -11,4 +11,4 @@ pub mod plan;
 pub mod share;
 mod streams;
 
-pub use copy::{Group, GroupOffset, Members, Survey, Wanted, may_hide_groups, read, restore, survey};
+pub use copy::{Group, GroupOffset, Members, Survey, Wanted, may_hide_groups, read, read_shares, restore, survey};

@@ -36,6 +36,7 @@ pub fn json(found: &Found, health: &Health, complete: &dyn Fn(&str) -> String) -
         },
         "nodes": health.nodes.iter().map(|node| node_json(found, health, node, lags.get(&node.id))).collect::<Vec<_>>(),
         "sites": health.sites.iter().map(site_json).collect::<Vec<_>>(),
+        "backup": found.backup().map(super::backup::json),
         "topics": counts.topics,
         "partitions": counts.partitions,
         "offline_partitions": counts.offline,

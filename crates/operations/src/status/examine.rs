@@ -78,6 +78,7 @@ pub fn examine(found: &Found) -> Health {
         });
     }
     let mut health = examination.finish();
+    found.backup().into_iter().for_each(|status| super::backup::add_troubles(&mut health, status));
     let reports = found.own.values().filter_map(|own| own.as_ref().ok()?.links.clone());
     // A silent node is a problem of its own.
     super::links::add_troubles(&mut health, &crate::links::merge(reports.collect(), Vec::new()));

@@ -40,6 +40,8 @@ const WAL_DISK_FREE: &str = "chronik.wal.disk.free.bytes";
 /// The name of `disk_reserve` there.
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
 /// The name of an invalid record of the schema registry there.
+/// The highest level of the first version with a continuous backup.
+const BACKUP_LEVEL: i16 = 11;
 const SCHEMA_FAILURE: &str = "chronik.schema.registry.failure";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 const COMMIT: &str = "chronik.commit";
@@ -134,6 +136,8 @@ pub struct Own {
     pub report: MemberReport,
     /// None for a version without links.
     pub links: Option<LinkReport>,
+    /// None without a continuous backup.
+    pub backup: Option<chronik_client::backup::JournalStatus>,
     /// The parts of its state for which a request has failed.
     pub unexamined: BTreeSet<&'static str>,
 }
@@ -554,11 +558,29 @@ async fn ask_own(
     [own.memory_budget_bytes, own.memory_used_bytes] = memory.map(|bytes| bytes?.parse().ok());
     own.version = versions::ask(&mut speaker, id).await;
     own.open_ports = open_ports::ask(&mut speaker, id).await;
+    // An older node would list its transactions instead, which waits for its followers.
+    if own.version.as_ref().is_none_or(|version| version.newest >= BACKUP_LEVEL) {
+        match super::backup::ask(&mut speaker).await {
+            Ok(backup) => own.backup = backup,
+            Err(_) => own.unexamined.extend(["backup"]),
+        }
+    }
     match super::links::ask(&mut speaker).await {
         Ok(links) => own.links = links,
         Err(_) => own.unexamined.extend(["links"]),
     }
     Ok((speaker, own))
+}
+
+impl Found {
+    /// Returns the state of the continuous backup, from its latest writer if there is one.
+    pub fn backup(&self) -> Option<&chronik_client::backup::JournalStatus> {
+        self.own
+            .values()
+            .flatten()
+            .filter_map(|own| own.backup.as_ref())
+            .min_by_key(|status| status.writing_ms.unwrap_or(i64::MAX))
+    }
 }
 
 impl Own {

@@ -1,5 +1,6 @@
 //! The status of a cluster: asks every node, and derives the verdict from their answers.
 
+pub mod backup;
 mod broker_config;
 mod directories;
 pub mod document;

@@ -1,0 +1,93 @@
+//! The state and the problems of the continuous backup.
+
+use chronik_client::ClusterError;
+use chronik_client::backup::{self, BackupReply, JournalStatus};
+use chronik_state::health::{Health, Problem, Severity, Verdict};
+use chronik_units::time::rfc3339;
+use serde_json::{Value as Json, json};
+
+use super::speaker::Speaker;
+use crate::backup_query::{request, status_query};
+
+/// A failover or a retry at the store may cost so much beyond two intervals.
+const TOLERATED_LAG_MS: i64 = 10_000;
+const PAGE: &str = "see docs/operate/continuous-backup.md";
+
+pub(super) async fn ask(speaker: &mut Speaker) -> Result<Option<JournalStatus>, ClusterError> {
+    match speaker.ask(0, &request(status_query())).await {
+        Err(ClusterError::Version { .. }) => Ok(None),
+        response => {
+            Ok(backup::from_fields::<BackupReply>(&response?.unknown_tagged_fields).and_then(|reply| reply.status))
+        }
+    }
+}
+
+/// Adds the problems of the writer's status, or of another node's if no node writes.
+pub fn add_troubles(health: &mut Health, status: &JournalStatus) {
+    let base = status.base_failure.as_ref().map(|failure| {
+        let fix = "the node tries again. Until then the journal grows, and a restore takes longer";
+        (Severity::Degraded, "BACKUP_BASE_FAILING", failure.clone(), fix)
+    });
+    let gap = status.gap.as_ref().map(|gap| {
+        (
+            Severity::Note,
+            "BACKUP_GAP",
+            format!("the backup has a gap: {gap}"),
+            "earlier points stay as they are, and later ones get a new base",
+        )
+    });
+    for (severity, code, title, fix) in [lag_trouble(status), base, gap].into_iter().flatten() {
+        if severity == Severity::Degraded {
+            health.verdict = health.verdict.max(Verdict::Degraded);
+        }
+        let after_worse = health.problems.iter().take_while(|other| other.severity >= severity).count();
+        let problem =
+            Problem { severity, code, title, fix: fix.to_owned(), count: 1, examples: vec![status.url.clone()] };
+        health.problems.insert(after_worse, problem);
+    }
+}
+
+/// Returns the lag and the reach in words.
+pub fn summary(status: &JournalStatus) -> String {
+    let reach = status.oldest_ms.map(|time_ms| format!(", reaches back to {}", rfc3339(time_ms))).unwrap_or_default();
+    match status.lag_ms {
+        _ if is_stopped(status) => "stopped".to_owned(),
+        Some(lag_ms) => format!("{:.1} s behind{reach}", lag_ms as f64 / 1e3),
+        None => "no exact point is known yet".to_owned(),
+    }
+}
+
+pub(super) fn json(status: &JournalStatus) -> Json {
+    json!({
+        "url": status.url,
+        "stopped": is_stopped(status),
+        "lag_ms": status.lag_ms,
+        "point": status.point_ms.map(rfc3339),
+        "oldest_point": status.oldest_ms.map(rfc3339),
+    })
+}
+
+fn is_stopped(status: &JournalStatus) -> bool {
+    status.is_stopped || status.writing_ms.is_none()
+}
+
+fn lag_trouble(status: &JournalStatus) -> Option<(Severity, &'static str, String, &'static str)> {
+    let why = status.trouble.as_ref().map(|trouble| format!(": {trouble}")).unwrap_or_default();
+    let Some(writing_ms) = status.writing_ms else {
+        let fix = "the metadata leader writes it: give every node the same [backup] table";
+        return Some((Severity::Degraded, "BACKUP_STOPPED", "no node writes the continuous backup".to_owned(), fix));
+    };
+    if status.is_stopped {
+        let fix = "restore it with `chronik-server backup restore` if it has lost data. Then continue it with \
+                   `chronik-server backup take-over`, or set another `backup.url`";
+        return Some((Severity::Degraded, "BACKUP_STOPPED", format!("this cluster is not backed up{why}"), fix));
+    }
+    let tolerated_ms = status.interval_ms.saturating_mul(2).saturating_add(TOLERATED_LAG_MS);
+    let severity = if writing_ms > tolerated_ms { Severity::Degraded } else { Severity::Note };
+    let title = match status.lag_ms {
+        Some(lag_ms) if lag_ms <= tolerated_ms => return None,
+        Some(lag_ms) => format!("the backup is {} s behind{why}", lag_ms / 1000),
+        None => format!("the backup has no exact point yet{why}"),
+    };
+    Some((severity, "BACKUP_BEHIND", title, PAGE))
+}
