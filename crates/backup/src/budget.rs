@@ -3,6 +3,8 @@
 use chronik_tier::backup::{CHUNK_BYTES, Repository};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use crate::options::TransferOptions;
+
 /// A copy holds the chunk that it reads, the one that it writes, and the requests to or from the cluster.
 const CHUNKS_PER_COPY: usize = 3;
 /// By default, the memory suffices for so many partitions with full chunks.
@@ -18,12 +20,13 @@ pub(super) struct Budget {
 pub(super) type Memory<'a> = Option<SemaphorePermit<'a>>;
 
 impl Budget {
-    /// `parallel` is the caller's own limit.
-    pub(super) fn new(repository: &Repository, parallel: Option<u8>) -> Budget {
-        let parallel = parallel.map(usize::from);
+    pub(super) fn new(repository: &Repository, options: &TransferOptions) -> Budget {
+        let parallel = options.parallel.map(usize::from);
+        let fitting =
+            (options.memory_bytes.unwrap_or(usize::MAX) / (CHUNKS_PER_COPY * CHUNK_BYTES)).clamp(1, LARGE_COPIES);
         Budget {
             parallel: parallel.unwrap_or(repository.store.concurrency()),
-            free_kib: Semaphore::new(parallel.unwrap_or(LARGE_COPIES) * CHUNKS_PER_COPY * CHUNK_BYTES / KIB),
+            free_kib: Semaphore::new(parallel.unwrap_or(fitting) * CHUNKS_PER_COPY * CHUNK_BYTES / KIB),
         }
     }
 

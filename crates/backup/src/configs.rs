@@ -3,9 +3,11 @@
 use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_client::messages::{IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
 use chronik_client::{ApiKey, Cluster, To, Topics, Versions, message};
-use chronik_state::link::{INHERITED_CONFIGS, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG, modernize_configs};
+use chronik_state::link::{
+    INHERITED_CONFIGS, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG, id_or_derived, modernize_configs,
+};
 use chronik_state::metadata::configs::TOPIC_CONFIGS;
-use chronik_tier::backup::{Configs, Settings};
+use chronik_tier::backup::{Configs, Settings, Topic};
 
 use crate::error::Error;
 use crate::progress::Observer;
@@ -30,6 +32,26 @@ pub(super) struct Described {
     pub(super) effective: Configs,
     /// Those of them that a backup saves: [`RETENTION`], and all for another broker, whose defaults and files differ from ours.
     pub(super) saved: Configs,
+}
+
+impl Described {
+    /// Returns a topic with these configs as a backup saves it, without its partitions.
+    pub(super) fn into_topic(self, topic: &chronik_client::Topic, cluster_id: &str) -> Topic {
+        Topic {
+            name: topic.name.clone(),
+            id: id_or_derived(topic.id.to_bytes(), cluster_id, &topic.name).to_string(),
+            // A partition that is being moved has additional replicas.
+            replication_factor: topic
+                .partitions
+                .iter()
+                .map(|partition| partition.replicas.len() as i16)
+                .min()
+                .unwrap_or(1),
+            configs: self.own,
+            retention: self.saved,
+            partitions: Vec::new(),
+        }
+    }
 }
 
 /// Describes resources in the order of `names`. A broker has to be described alone.

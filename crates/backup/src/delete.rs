@@ -1,9 +1,10 @@
 //! Deletes backups: their manifests, and then the chunks that no other manifest names.
 
 use chronik_state::backup::expired_backups;
-use chronik_tier::backup::{Inventory, Purpose, Repository};
+use chronik_tier::backup::{Inventory, Purpose, Repository, Summary};
 
 use crate::catalogue::{Catalogue, no_backup};
+use crate::chain::Chain;
 use crate::error::Error;
 use crate::lease::with_lease;
 use crate::progress::Observer;
@@ -17,12 +18,26 @@ pub async fn run(repository: &Repository, ids: &[String], observer: &dyn Observe
 /// Returns the IDs, if the store has all of these backups.
 pub async fn named(repository: &Repository, wanted: &[String]) -> Result<Vec<String>, Error> {
     let ids = repository.ids().await?;
+    for id in wanted {
+        if let Ok(Summary { journal_number: Some(number), .. }) = repository.summary(id).await
+            && let (1.., last) = Chain::new(repository).last_readable().await?
+            && last.entry.head.needs_base(number)
+        {
+            let fix = "lower `backup.keep`, or switch the continuous backup off and delete backups/journal in the store first";
+            return Err(Error::Journal { what: format!("the journal needs backup {id} as a base"), fix });
+        }
+    }
     wanted.iter().find(|id| !ids.contains(id)).map_or(Ok(wanted.to_vec()), |id| Err(no_backup(repository, id)))
 }
 
 /// Returns the IDs of the backups from before `before_ms`, without the `keep` newest of each cluster and choice of topics.
 pub async fn expired(repository: &Repository, keep: usize, before_ms: i64) -> Result<Vec<String>, Error> {
-    let summaries = Catalogue::load(repository).await?.complete()?;
+    let mut summaries = Catalogue::load(repository).await?.complete()?;
+    // A journal expires its own bases.
+    let is_base = |summary: &Summary| summary.journal_number.is_some();
+    if summaries.iter().any(is_base) && Chain::new(repository).journal.last_number().await? > 0 {
+        summaries.retain(|summary| !is_base(summary));
+    }
     let backups: Vec<_> = summaries.iter().map(|summary| (summary.series(), summary.point_ms)).collect();
     Ok(expired_backups(&backups, keep, before_ms).into_iter().map(|index| summaries[index].id.clone()).collect())
 }

@@ -54,6 +54,12 @@ pub enum Error {
         "the cluster has a schema registry already, in which the ids of the restored records may name other schemas"
     )]
     RegistryExists,
+    /// `last_good_ms` is the time of the last point before the damage.
+    #[error("the journal is broken: {cause}; {}", last_good(*last_good_ms))]
+    BrokenJournal { cause: BackupError, last_good_ms: Option<i64> },
+    /// The journal is not in a state for the task.
+    #[error("{what}")]
+    Journal { what: String, fix: &'static str },
 }
 
 impl From<ClusterError> for Error {
@@ -76,4 +82,9 @@ impl MayPass for Error {
             _ => false,
         }
     }
+}
+
+fn last_good(time_ms: Option<i64>) -> String {
+    let named = |time_ms| format!("the last good point is {}", chronik_units::time::rfc3339(time_ms));
+    time_ms.map_or_else(|| "it has no good point before that".to_owned(), named)
 }

@@ -5,28 +5,33 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `budget`, `options`, `progress`
-//! - `error`
+//! - `options`, `progress`
+//! - `budget`, `error`
 //! - `lease`, `requests`
-//! - `access`, `catalogue`, `configs`
+//! - `access`, `catalogue`, `chain`, `configs`, `point`
 //! - `schemas`
 //! - `create`, `delete`, `restore`, `verify`
+//! - `follow`, `takeover`
 
 mod access;
 mod budget;
 pub mod catalogue;
+pub mod chain;
 mod configs;
 pub mod create;
 pub mod delete;
 mod error;
+pub mod follow;
 mod lease;
 mod options;
+mod point;
 mod progress;
 mod requests;
 pub mod restore;
 mod schemas;
+pub mod takeover;
 pub mod verify;
 
 pub use error::Error;
-pub use options::{CreateOptions, Part, RestoreOptions, TransferOptions};
+pub use options::{CreateOptions, FollowOptions, Part, RestoreOptions, TransferOptions};
 pub use progress::{Observer, Reading};

@@ -21,6 +21,8 @@ pub struct TransferOptions {
     pub dry_run: bool,
     /// The partitions that are copied at a time; by default as many as fit into 100 MiB.
     pub parallel: Option<u8>,
+    /// Replaces those 100 MiB if it is less. One partition is always copied.
+    pub memory_bytes: Option<usize>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -29,15 +31,25 @@ pub struct CreateOptions {
     pub full: bool,
     /// Reads each chunk before it is reused. By default only in a directory, which has no checksums and no fees.
     pub verify_reused: Option<bool>,
+    /// The time of a hold. By default it grows with each attempt at an exact point.
+    pub hold_ms: Option<i64>,
+    /// Makes the backup a base that follows this entry of the journal.
+    pub journal_number: Option<u64>,
     pub transfer: TransferOptions,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct RestoreOptions {
-    /// The ID of the backup; by default the newest that has the topics, or the first after `until_ms`.
+    /// The ID of the backup; by default the journal, or else the newest that has the topics, or the first after `until_ms`.
     pub backup: Option<String>,
-    /// Ends each partition before its first later record.
+    /// Chooses the last point of the journal up to this time. Without a journal, each partition ends before its first later record.
     pub until_ms: Option<i64>,
+    /// That time as the operator wrote it. The same text continues an interrupted restore, also if it is relative.
+    pub until_text: Option<String>,
+    /// Accepts a point that is not exact.
+    pub newest: bool,
+    /// The entry that a node restores at its start.
+    pub automatic_number: Option<u64>,
     /// Stands before the names of topics, and of groups unless `group_prefix` is set.
     pub prefix: Option<String>,
     pub group_prefix: Option<String>,
@@ -50,6 +62,25 @@ pub struct RestoreOptions {
     /// The parts to restore although topics are named or renamed.
     pub include: Vec<Part>,
     pub transfer: TransferOptions,
+}
+
+/// The choices of a continuous backup.
+#[derive(Clone, Debug)]
+pub struct FollowOptions {
+    pub interval_ms: i64,
+    pub base_interval_ms: i64,
+    pub keep_ms: i64,
+    pub hold_ms: i64,
+    /// Half of it is for the parts of the journal, and half for a base.
+    pub memory_bytes: usize,
+    /// Settings, users, ACLs and quotas can be left out.
+    pub skip: Vec<Part>,
+    /// The term of the metadata leader that writes; 0 without elections.
+    pub term: i32,
+    /// The nodes whose replicas are read instead of the leader's, the nearest first.
+    pub near: Vec<i32>,
+    /// The caller has completed any restore that a seal announces.
+    pub has_restored: bool,
 }
 
 impl Part {

@@ -30,11 +30,12 @@ pub(super) async fn find(cluster: &Cluster) -> Result<Option<chronik_client::Top
 pub(super) async fn plan(
     cluster: &Cluster,
     summary: &Summary,
+    label: &str,
     mut saved: Topic,
     is_named: bool,
     observer: &dyn Observer,
 ) -> Result<Option<Topic>, Error> {
-    saved.configs.insert(RESTORE_CONFIG.to_owned(), format!("{SCHEMAS_TOPIC} --backup {}", summary.id));
+    saved.configs.insert(RESTORE_CONFIG.to_owned(), format!("{SCHEMAS_TOPIC} {label}"));
     let metadata = cluster.metadata(Topics::All).await?;
     if !metadata.topics.contains_key(SCHEMAS_TOPIC) {
         return Ok(Some(saved));

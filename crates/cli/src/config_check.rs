@@ -42,7 +42,11 @@ pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
 
 /// Tries the object store and the source of each link, and returns the first failure.
 fn try_services(loaded: &LoadedConfig, sources: Vec<Settings>) -> Exit {
-    let of_store = store::check_online(loaded.node.tier.store.as_ref());
+    let (tier, backup) = (loaded.node.tier.store.as_ref(), loaded.node.backup.as_ref().map(|backup| &backup.store));
+    let of_store = match store::check_online(tier.or(backup)) {
+        Exit::Done if tier.zip(backup).is_some_and(|(tier, backup)| tier != backup) => store::check_online(backup),
+        exit => exit,
+    };
     let of_links = loaded.node.links.iter().zip(sources).map(|(link, source)| try_source(&link.name, source));
     of_links.fold(of_store, |first, next| if first == Exit::Done { next } else { first })
 }
@@ -57,7 +61,7 @@ fn obstacle(directory: &Path) -> Option<Problem> {
 fn untried(loaded: &LoadedConfig, online: bool) -> Option<String> {
     let node = &loaded.node;
     let parts = [
-        (!online && node.tier.store.is_some(), "the object store (use --online)"),
+        (!online && (node.tier.store.is_some() || node.backup.is_some()), "the object store (use --online)"),
         (!online && !node.links.is_empty(), "the sources of the links (use --online)"),
         (node.cluster.as_ref().is_some_and(|cluster| cluster.discovery.is_some()), "the discovery of other nodes"),
     ];

@@ -13,6 +13,7 @@ use super::source::{Naming, Source};
 use crate::budget::{Budget, Memory};
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
+use crate::schemas::is_registry;
 
 const FETCH_BYTES: i32 = 2 << 20;
 /// A smaller last chunk is written again with the new records, so that frequent backups do not pile up tiny objects.
@@ -23,6 +24,8 @@ pub(super) struct Destination<'a> {
     pub(super) inventory: Inventory,
     /// Otherwise the right size is enough to reuse a chunk.
     pub(super) reads_reused: bool,
+    /// Compacted topics end at the point. The caller checks afterwards that compaction has not passed it.
+    pub(super) ends_at_point: bool,
     pub(super) budget: Budget,
     /// The fetches that estimate the size of a partition.
     pub(super) samples: i64,
@@ -145,7 +148,8 @@ impl<'a> PartitionCopy<'a> {
         {
             return Err(self.source.truncated());
         }
-        self.partition.end_offset = end_of_backup(self.partition.end_offset, fetched.high_watermark, is_compacted);
+        let reads_on = is_compacted && (!self.destination.ends_at_point || is_registry(self.source.topic));
+        self.partition.end_offset = end_of_backup(self.partition.end_offset, fetched.high_watermark, reads_on);
         self.allowed_bytes = self.allowed_bytes.saturating_sub(fetched.records.len() as u64);
         self.fetched = fetched.records;
         Ok(())

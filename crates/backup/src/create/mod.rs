@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_client::{ApiKey, Cluster};
 use chronik_operations::old_kafka::{FETCH_BY_ID, serves};
 use chronik_state::link::derived_id;
-use chronik_tier::backup::{BackupError, CHUNK_BYTES, Inventory, Manifest, Purpose, Repository, Topic};
+use chronik_tier::backup::{BackupError, CHUNK_BYTES, Inventory, Manifest, Partition, Purpose, Repository, Topic};
 use chronik_units::text::harmless;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
@@ -22,8 +22,15 @@ use super::options::CreateOptions;
 use super::progress::{Observer, Progress};
 use super::schemas::is_registry;
 use crate::error::Error;
+use crate::point::{Point, parse_id};
 use copy::{Destination, PartitionCopy};
 use source::{Naming, Source};
+
+pub(crate) use point::is_read_only_follower;
+pub(crate) use source::AS_STORED;
+
+/// After compaction has overtaken so many points, a backup reads compacted topics to their present ends.
+const EXACT_ATTEMPTS: usize = 3;
 
 /// The result of [`run`].
 pub enum Outcome {
@@ -40,30 +47,49 @@ pub async fn run(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Outcome, Error> {
-    let work = Box::pin(create(options, cluster, repository, observer));
+    let work = Box::pin(async {
+        let mut attempts = 0;
+        loop {
+            if let Some(outcome) = create(options, cluster, repository, attempts < EXACT_ATTEMPTS, observer).await? {
+                return Ok(outcome);
+            }
+            attempts += 1;
+        }
+    });
     if options.transfer.dry_run { work.await } else { with_lease(repository, Purpose::Create, work, observer).await }
 }
 
+/// Returns none if compaction has overtaken the point.
 async fn create(
     options: &CreateOptions,
     cluster: &Cluster,
     repository: &Repository,
+    may_repeat: bool,
     observer: &dyn Observer,
-) -> Result<Outcome, Error> {
+) -> Result<Option<Outcome>, Error> {
     let before_point = Box::pin(identity::sample_topics(cluster, &options.transfer.topics)).await?;
-    let mut manifest = point::take(&options.transfer, cluster).await?;
+    let (mut manifest, exact) = point::take(options, cluster).await?;
+    let exact = exact.filter(|_| may_repeat);
     let (earlier, inventory) = match options.full {
         true => (BTreeMap::new(), Inventory::new()),
         false => (earlier_topics(repository, &manifest, observer).await?, repository.inventory().await?),
     };
-    let budget = Budget::new(repository, options.transfer.parallel);
+    let budget = Budget::new(repository, &options.transfer);
     let (topics, parallel) = (manifest.contents.topics.clone(), budget.parallel);
     // Each sample of a tiered partition costs a request to the store, and only a dry run has to be exact.
     let samples = if options.transfer.dry_run { 4 } else { 1 };
     let verifies = options.verify_reused.unwrap_or_else(|| repository.store.url().starts_with("file:"));
     let reads_reused = verifies && !options.transfer.dry_run;
-    let destination =
-        Destination { repository, inventory, reads_reused, budget, samples, progress: Progress::default(), observer };
+    let destination = Destination {
+        repository,
+        inventory,
+        reads_reused,
+        ends_at_point: exact.is_some(),
+        budget,
+        samples,
+        progress: Progress::default(),
+        observer,
+    };
     let with_id = if serves(cluster, ApiKey::Fetch, FETCH_BY_ID).await? { Naming::Id } else { Naming::Name };
     let cluster_id = manifest.summary.cluster_id.clone();
     let sources = topics.iter().flat_map(|topic| {
@@ -84,27 +110,43 @@ async fn create(
         let lists = (destination.inventory.len() as u64 + puts).div_ceil(1000);
         let reads = || copies.iter().flatten().flat_map(|copy| &copy.partition.chunks).filter(|_| verifies);
         let (gets, download_bytes) = (reads().count() as u64, reads().map(|chunk| chunk.size_bytes).sum());
-        return Ok(Outcome::Planned { manifest, puts, upload_bytes, lists, gets, download_bytes });
+        return Ok(Some(Outcome::Planned { manifest, puts, upload_bytes, lists, gets, download_bytes }));
     }
 
-    // A compacted topic is read to its present end. So the schemas come last, and have the id of every record in the backup.
-    let (schemas, others): (Vec<_>, Vec<_>) =
-        copies.into_iter().flatten().partition(|copy| is_registry(copy.source.topic));
-    let work = async {
-        let mut copied = Vec::new();
-        for copies in [others, schemas] {
-            let runs = stream::iter(copies).map(|copy| copy.source.unless_deleted(Box::pin(copy.run())));
-            copied.extend(runs.buffer_unordered(parallel).try_collect::<Vec<_>>().await?);
-        }
-        Ok::<_, Error>(copied)
-    };
-    let copied = destination.progress.during(observer, Box::pin(work)).await?;
-    let checks = stream::iter(copied.into_iter().flatten()).map(|copy| Box::pin(PartitionCopy::confirm(copy)));
+    let work = copy_all(copies.into_iter().flatten().collect(), cluster, exact.as_ref(), parallel);
+    let Some(copied) = destination.progress.during(observer, Box::pin(work)).await? else { return Ok(None) };
+    let checks = stream::iter(copied).map(|copy| Box::pin(PartitionCopy::confirm(copy)));
     let confirmed: Vec<Option<PartitionCopy>> = checks.buffer_unordered(parallel).try_collect().await?;
     complete(&mut manifest, confirmed.into_iter().flatten().collect(), observer);
     repository.commit(&manifest).await?;
     let unchecked_bytes = if verifies { 0 } else { reused_bytes(&manifest, &destination.inventory) };
-    Ok(Outcome::Created { manifest, unchecked_bytes })
+    Ok(Some(Outcome::Created { manifest, unchecked_bytes }))
+}
+
+/// Copies compacted topics first, before compaction passes the point; returns none if it has. The schemas come last and are read
+/// to their present end, so that they have the id of every record in the backup.
+async fn copy_all<'a>(
+    mut copies: Vec<PartitionCopy<'a>>,
+    cluster: &Cluster,
+    exact: Option<&Point>,
+    parallel: usize,
+) -> Result<Option<Vec<PartitionCopy<'a>>>, Error> {
+    let schemas = copies.extract_if(.., |copy| is_registry(copy.source.topic)).collect();
+    let compacted = copies.extract_if(.., |copy| copy.source.topic.is_compacted()).collect();
+    let run = async |copies: Vec<PartitionCopy<'a>>| {
+        let runs = stream::iter(copies).map(|copy| copy.source.unless_deleted(Box::pin(copy.run())));
+        Ok::<_, Error>(runs.buffer_unordered(parallel).try_collect::<Vec<_>>().await?.into_iter().flatten())
+    };
+    let mut copied: Vec<_> = run(compacted).await?.collect();
+    let logs: Vec<_> = copied.iter().map(|copy| (parse_id(&copy.source.topic.id), copy.source.index)).collect();
+    if let Some(point) = exact
+        && point.is_overtaken(cluster, &logs).await
+    {
+        return Ok(None);
+    }
+    copied.extend(run(copies).await?);
+    copied.extend(run(schemas).await?);
+    Ok(Some(copied))
 }
 
 /// Returns the size of the chunks that were in the store already.
@@ -147,10 +189,16 @@ fn complete(Manifest { summary, contents }: &mut Manifest, copies: Vec<Partition
         copies.into_iter().map(|copy| ((copy.source.topic.id.clone(), copy.source.index), copy.partition)).collect();
     contents.topics.retain_mut(|topic| {
         let partitions = (0..topic.partitions.len() as i32).map(|index| copied.remove(&(topic.id.clone(), index)));
-        let Some(partitions) = partitions.collect() else {
+        let Some(partitions) = partitions.collect::<Option<Vec<_>>>() else {
             observer.remark(&format!("note: topic `{}` was deleted during the backup, and is left out", topic.name));
             return false;
         };
+        let bounds = |partition: &Partition| (partition.start_offset, partition.end_offset);
+        if !is_registry(topic) && partitions.iter().map(bounds).ne(topic.partitions.iter().map(bounds)) {
+            summary
+                .inexact
+                .get_or_insert_with(|| format!("compaction or retention has overtaken the copy of `{}`", topic.name));
+        }
         topic.partitions = partitions;
         true
     });

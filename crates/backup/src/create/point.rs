@@ -2,18 +2,20 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::{DescribeQuorumRequest, ListTransactionsRequest};
-use chronik_client::{ApiKey, Cluster, OffsetQuery, To, Topics, Versions, leader_silence, message};
+use chronik_client::{ApiKey, Cluster, OffsetQuery, Retry, To, Topics, Versions, leader_silence, message};
 use chronik_operations::acls::read_acls;
 use chronik_operations::groups::{self, Wanted};
 use chronik_operations::old_kafka::{hides_group_configs, predates};
+use chronik_operations::patterns::Patterns;
 use chronik_operations::quotas::read_quotas;
 use chronik_operations::topics::named::select;
 use chronik_operations::{ask_coordinators, check, if_served, offsets};
 use chronik_state::backup::RESTORE_CONFIG;
-use chronik_state::link::id_or_derived;
+use chronik_state::backup::hold::{HOLD_MS, HOLD_MS_MAX};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
 use chronik_tier::backup::{Contents, Manifest, Partition, Summary, Topic};
@@ -21,11 +23,20 @@ use chronik_units::time::now_ms;
 use chronik_units::time::rfc3339;
 
 use crate::error::Error;
-use crate::options::{Part, TransferOptions};
+use crate::options::{CreateOptions, Part, TransferOptions};
+use crate::point::{self, Point, parse_id};
 use crate::requests::{not_yet, patiently};
 use crate::{access, configs, schemas};
 
-pub(super) async fn take(options: &TransferOptions, cluster: &Cluster) -> Result<Manifest, Error> {
+/// The time in which a backup tries again for an exact point.
+const EXACT_PATIENCE: Duration = Duration::from_secs(5);
+
+/// An exact point, or the reason why the backup has none.
+type Exact = Result<Point, String>;
+
+/// Also returns the point of the manifest if it is exact.
+pub(super) async fn take(create: &CreateOptions, cluster: &Cluster) -> Result<(Manifest, Option<Point>), Error> {
+    let options = &create.transfer;
     if is_read_only_follower(cluster).await? {
         return Err(Error::ReadOnlyFollower);
     }
@@ -34,7 +45,7 @@ pub(super) async fn take(options: &TransferOptions, cluster: &Cluster) -> Result
     }
     let point_ms = now_ms();
     // A topic that is deleted meanwhile makes this start again.
-    let (contents, lacks) = patiently(cluster, async || contents(options, cluster).await).await?;
+    let (contents, lacks, exact) = patiently(cluster, async || contents(create, cluster).await).await?;
     let sorted = |names: BTreeSet<String>| Vec::from_iter(names);
     let summary = Summary {
         version: Summary::VERSION,
@@ -44,12 +55,12 @@ pub(super) async fn take(options: &TransferOptions, cluster: &Cluster) -> Result
         selection: sorted(options.topics.iter().cloned().collect()),
         skipped: sorted(options.skip.iter().map(|part| part.name().to_owned()).collect()),
         lacks,
-        inexact: Some("the backup has not held the transactions".to_owned()),
-        journal_number: None,
+        inexact: exact.as_ref().err().cloned(),
+        journal_number: create.journal_number,
         topics: 0,
         size_bytes: 0,
     };
-    Ok(Manifest { summary, contents })
+    Ok((Manifest { summary, contents }, exact.ok()))
 }
 
 /// Returns a line for each wanted part that an older Kafka may have, and has no API to list.
@@ -72,7 +83,7 @@ async fn unlisted_parts(options: &TransferOptions, cluster: &Cluster) -> Result<
 }
 
 /// Such a node advertises itself as the only broker and the leader of all partitions, however far it is behind.
-async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Error> {
+pub(crate) async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Error> {
     if cluster.metadata(Topics::None).await?.brokers.len() > 1 {
         return Ok(false);
     }
@@ -86,10 +97,8 @@ async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Error> {
 
 /// Reads the offsets of groups before the ends of the logs, so that the backup has the output of every consumed record.
 /// Also returns [`Summary::lacks`].
-async fn contents(options: &TransferOptions, cluster: &Cluster) -> Result<(Contents, Vec<String>), Error> {
-    let mut chosen = select(cluster, &options.topics).await?.topics;
-    chosen.retain(|topic| !(topic.is_internal && topic.name == SCHEMAS_TOPIC));
-    let mut contents = Contents::default();
+async fn contents(create: &CreateOptions, cluster: &Cluster) -> Result<(Contents, Vec<String>, Exact), Error> {
+    let (options, mut contents, mut registry) = (&create.transfer, Contents::default(), None);
     wait_for_commits(cluster).await?;
     for part in Part::ALL.iter().filter(|part| !options.skip.contains(part)) {
         let result = match part {
@@ -100,12 +109,19 @@ async fn contents(options: &TransferOptions, cluster: &Cluster) -> Result<(Conte
             Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
             Part::Acls => read_acls(cluster).await.map(|acls| contents.acls = acls).map_err(Error::from),
             Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
-            Part::Schemas => schemas::find(cluster).await.map(|topic| chosen.extend(topic)),
+            Part::Schemas => schemas::find(cluster).await.map(|topic| registry = topic),
         };
         result.map_err(|error| Error::InPart(*part, Box::new(error)))?;
     }
     wait_for_commits(cluster).await?;
+    let exact = Box::pin(exact_point(create, cluster)).await?;
+    let mut chosen = select(cluster, &options.topics).await?.topics;
+    chosen.retain(|topic| !(topic.is_internal && topic.name == SCHEMAS_TOPIC));
+    chosen.extend(registry);
     contents.topics = topics(cluster, &chosen).await?;
+    if let Ok(point) = &exact {
+        move_to(point, &mut contents, options);
+    }
     let names: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
     contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| names.contains(&offset.topic)));
     contents.groups.retain(|group| !group.offsets.is_empty());
@@ -114,7 +130,47 @@ async fn contents(options: &TransferOptions, cluster: &Cluster) -> Result<(Conte
         unfinished.map(|topic| format!("topic `{}`, whose restore is not complete", topic.name)).collect();
     lacks.extend(super::hidden::find(options, cluster).await?);
     lacks.extend(unlisted_parts(options, cluster).await?);
-    Ok((contents, lacks))
+    Ok((contents, lacks, exact))
+}
+
+async fn exact_point(options: &CreateOptions, cluster: &Cluster) -> Result<Exact, Error> {
+    if options.transfer.dry_run {
+        return Ok(Err("a dry run holds no transactions".to_owned()));
+    }
+    let (mut retry, mut hold_ms) = (Retry::within(EXACT_PATIENCE), HOLD_MS);
+    let patterns = Patterns::new(&options.transfer.topics);
+    let wanted = |topic: &chronik_client::Topic| {
+        !topic.is_internal && !patterns.choose([topic.name.clone()].into_iter(), |_| false).names.is_empty()
+    };
+    loop {
+        let point = match point::take(cluster, options.hold_ms.unwrap_or(hold_ms), &wanted).await? {
+            Ok(point) => point,
+            Err(reason) => return Ok(Err(reason.to_owned())),
+        };
+        match &point.inexact {
+            None => return Ok(Ok(point)),
+            Some(reason) if retry.is_over() => return Ok(Err(reason.clone())),
+            // The command may run far from the cluster.
+            Some(_) if !point.is_hold_unbroken => hold_ms = (4 * hold_ms).min(HOLD_MS_MAX),
+            Some(_) => {}
+        }
+        retry.pause().await;
+    }
+}
+
+/// Replaces the bounds of the logs and the offsets of groups. A partition that is younger than the point is empty.
+fn move_to(point: &Point, contents: &mut Contents, options: &TransferOptions) {
+    for topic in &mut contents.topics {
+        for (index, partition) in (0..).zip(&mut topic.partitions) {
+            let end = point.ends.get(&(parse_id(&topic.id), index));
+            (partition.start_offset, partition.end_offset) =
+                end.map_or((0, 0), |end| (end.start_offset, end.end_offset));
+        }
+    }
+    if !options.skip.contains(&Part::Groups) {
+        contents.groups.retain(|group| group.is_share_group);
+        contents.groups.extend(point.groups.iter().cloned());
+    }
 }
 
 async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<Vec<Topic>, Error> {
@@ -135,20 +191,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
             let key = (name.clone(), partition.index);
             Partition { start_offset: starts[&key].min(ends[&key]), end_offset: ends[&key], chunks: Vec::new() }
         });
-        topics.push(Topic {
-            partitions: partitions.collect(),
-            name,
-            id: id_or_derived(topic.id.to_bytes(), &cluster_id, &topic.name).to_string(),
-            // A partition that is being moved has additional replicas.
-            replication_factor: topic
-                .partitions
-                .iter()
-                .map(|partition| partition.replicas.len() as i16)
-                .min()
-                .unwrap_or(1),
-            configs: configs.own,
-            retention: configs.saved,
-        });
+        topics.push(Topic { partitions: partitions.collect(), ..configs.into_topic(topic, &cluster_id) });
     }
     Ok(topics)
 }

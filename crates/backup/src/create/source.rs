@@ -17,7 +17,7 @@ use crate::error::Error;
 use crate::requests::{check, not_yet, patiently};
 
 /// With this replica id a fetch returns the batches as they are stored, so that each keeps its checksum (ADR 0043).
-const AS_STORED: i32 = -2;
+pub(crate) const AS_STORED: i32 = -2;
 const SAMPLE_BYTES: i32 = 64 << 10;
 
 #[derive(Clone, Copy)]

@@ -2,15 +2,18 @@
 //!
 //! The cluster holds all progress: [`RESTORE_CONFIG`] names the restore of a topic, and the ends of its logs tell how far it is.
 
+mod choice;
 mod plan;
 mod records;
 mod retired;
+mod tail;
 mod topics;
 
 use chronik_client::Cluster;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_tier::backup::{Contents, Manifest, Repository};
 use chronik_units::text::harmless;
+use chronik_units::time::rfc3339;
 
 use super::budget::Budget;
 use super::lease::until_interrupted;
@@ -20,26 +23,41 @@ use super::{access, configs};
 use crate::error::Error;
 use crate::progress::Observer;
 
-/// Returns the manifest, reduced to the restored contents under their new names. A dry run only validates them.
+pub use choice::AUTOMATIC;
+
+/// The result of [`run`].
+pub struct Restored {
+    /// Reduced to the restored contents under their new names.
+    pub manifest: Manifest,
+    /// The sizes of the journal's parts that follow its chunks.
+    pub part_bytes: Vec<u64>,
+}
+
+/// Restores a backup or a point of the journal. It writes nothing to the store, and a dry run nothing to the cluster.
 pub async fn run(
     options: &RestoreOptions,
     cluster: &Cluster,
     repository: &Repository,
     observer: &dyn Observer,
-) -> Result<Manifest, Error> {
-    let Manifest { summary, contents } = plan::make(options, cluster, repository, observer).await?;
+) -> Result<Restored, Error> {
+    let (Manifest { summary, contents }, tail) = plan::make(options, cluster, repository, observer).await?;
+    let part_bytes = tail.parts.iter().map(|part| part.name.size_bytes).collect();
     let missing = topics::missing(cluster, &contents.topics).await?;
     topics::create(cluster, &missing, true).await?;
     if options.transfer.dry_run {
-        return Ok(Manifest { summary, contents });
+        return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes });
     }
-    observer.remark(&harmless(&format!("restoring backup {} of cluster {}", summary.id, summary.cluster_id)));
+    let journal = tail
+        .adoption_number
+        .map(|_| format!(", and the journal up to {}", rfc3339(summary.point_ms)))
+        .unwrap_or_default();
+    observer.remark(&harmless(&format!("restoring backup {} of cluster {}{journal}", summary.id, summary.cluster_id)));
     let work = async {
         restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users], observer).await?;
         topics::create(cluster, &missing, false).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
-        let budget = Budget::new(repository, options.transfer.parallel);
-        records::restore(cluster, repository, &contents.topics, &created, &budget, observer).await?;
+        let budget = Budget::new(repository, &options.transfer);
+        records::restore(cluster, repository, &contents.topics, &tail, &created, &budget, observer).await?;
         // Quotas come late, because they would throttle the restore.
         restore_parts(cluster, &contents, &[Part::Groups, Part::Quotas], observer).await?;
         let changes: Vec<_> =
@@ -51,7 +69,7 @@ pub async fn run(
             "note: the restore is not complete. Its topics stay closed to clients until the command is repeated",
         );
     })?;
-    Ok(Manifest { summary, contents })
+    Ok(Restored { manifest: Manifest { summary, contents }, part_bytes })
 }
 
 async fn restore_parts(

@@ -12,7 +12,9 @@ use chronik_units::time::now_ms;
 use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use super::choice::{self, Choice};
 use super::retired;
+use super::tail::Tail;
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
@@ -25,8 +27,37 @@ pub(super) async fn make(
     cluster: &Cluster,
     repository: &Repository,
     observer: &dyn Observer,
+) -> Result<(Manifest, Tail), Error> {
+    // A point and a base are restored whole, without a look at the times of their records.
+    let whole = RestoreOptions { until_ms: None, ..options.clone() };
+    let (options, manifest, mut tail, label) =
+        match Box::pin(choice::make(options, cluster, repository, observer)).await? {
+            Choice::Backups => (options, choose(options, repository, observer).await?, Tail::default(), None),
+            Choice::Base(id) => {
+                let base = choose(&RestoreOptions { backup: Some(id), ..whole.clone() }, repository, observer).await?;
+                (&whole, base, Tail::default(), None)
+            }
+            Choice::Point(point) => {
+                let manifest = select(&options.transfer.topics, point.manifest)
+                    .ok_or_else(|| no_backup(repository, "with these topics"))?;
+                (&whole, manifest, point.tail, Some(point.label))
+            }
+        };
+    let label = label.unwrap_or_else(|| format!("--backup {}", manifest.summary.id));
+    let manifest = reduce(manifest, &label, options, cluster, repository, observer).await?;
+    tail.keep_topics(&manifest.contents.topics);
+    Ok((manifest, tail))
+}
+
+/// `label` names the source in [`RESTORE_CONFIG`].
+async fn reduce(
+    Manifest { mut summary, mut contents }: Manifest,
+    label: &str,
+    options: &RestoreOptions,
+    cluster: &Cluster,
+    repository: &Repository,
+    observer: &dyn Observer,
 ) -> Result<Manifest, Error> {
-    let Manifest { mut summary, mut contents } = choose(options, repository, observer).await?;
     let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
     let wider = wanted.iter().filter(|name| is_pattern(name) && !saved.covers(name));
     summary.lacks.extend(wider.map(|pattern| format!("any topic `{pattern}` outside of the backup's scope")));
@@ -35,7 +66,8 @@ pub(super) async fn make(
     summary.lacks.extend(skipped.map(|part| format!("the {part}, which the backup has skipped")));
     let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
     if let Some(until_ms) = options.until_ms {
-        let budget = &Budget::new(repository, options.transfer.parallel);
+        summary.inexact = Some("each partition ends by the times of its own records".to_owned());
+        let budget = &Budget::new(repository, &options.transfer);
         let cuts = contents.topics.iter_mut().flat_map(|Topic { id, partitions, .. }| {
             let id = &*id;
             (0..).zip(partitions).map(move |(index, partition)| cut(repository, budget, id, index, partition, until_ms))
@@ -47,7 +79,7 @@ pub(super) async fn make(
     for topic in &mut contents.topics {
         topic.configs.extend(options.set.iter().cloned());
         topic.retention.iter_mut().for_each(|(name, value)| *value = topic.configs.get(name).unwrap_or(value).clone());
-        topic.configs.insert(RESTORE_CONFIG.to_owned(), format!("{} --backup {}{until}", topic.name, summary.id));
+        topic.configs.insert(RESTORE_CONFIG.to_owned(), format!("{} {label}{until}", topic.name));
     }
     let metadata = cluster.metadata(Topics::All).await?;
     let nodes = metadata.brokers.len() as i16;
@@ -55,7 +87,7 @@ pub(super) async fn make(
     rename(options, &mut contents)?;
     let is_named = options.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
     if let Some(saved) = registry.filter(|_| is_named || options.restores(Part::Schemas)) {
-        contents.topics.extend(schemas::plan(cluster, &summary, saved, is_named, observer).await?);
+        contents.topics.extend(schemas::plan(cluster, &summary, label, saved, is_named, observer).await?);
     } else if metadata.cluster_id.as_deref() != Some(&*summary.cluster_id)
         && metadata.topics.get(SCHEMAS_TOPIC).is_some_and(|topic| topic.is_internal)
     {
@@ -84,17 +116,10 @@ pub(super) async fn make(
 /// Returns the best backup that has all wanted topics, without its other topics.
 async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dyn Observer) -> Result<Manifest, Error> {
     let wanted = &options.transfer.topics;
-    let select = |mut manifest: Manifest| {
-        let chosen =
-            Patterns::new(wanted).choose(manifest.contents.topics.iter().map(|topic| topic.name.clone()), |_| false);
-        let names = BTreeSet::from_iter(chosen.names);
-        manifest.contents.topics.retain(|topic| names.contains(&topic.name) || schemas::is_registry(topic));
-        chosen.without_match.is_empty().then_some(manifest)
-    };
     let with_topics = if wanted.is_empty() { String::new() } else { format!("with `{}`", wanted.join("` and `")) };
     if let Some(id) = &options.backup {
         let manifest = catalogue::manifest(repository, Some(id)).await?;
-        return select(manifest).ok_or_else(|| no_backup(repository, &format!("{id} {with_topics}")));
+        return select(wanted, manifest).ok_or_else(|| no_backup(repository, &format!("{id} {with_topics}")));
     }
     let mut summaries = Catalogue::load(repository).await?.complete()?;
     if summaries.windows(2).any(|pair| pair[0].cluster_id != pair[1].cluster_id) {
@@ -109,7 +134,7 @@ async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dy
         (is_partial, summary.point_ms < until_ms, summary.point_ms.abs_diff(until_ms))
     });
     for summary in &summaries {
-        if let Some(manifest) = select(repository.manifest(&summary.id).await?) {
+        if let Some(manifest) = select(wanted, repository.manifest(&summary.id).await?) {
             let before =
                 summaries.iter().find(|other| other.point_ms < until_ms && other.selection == summary.selection);
             if let Some(before) = before.filter(|_| summary.point_ms >= until_ms)
@@ -121,6 +146,15 @@ async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dy
         }
     }
     Err(no_backup(repository, &with_topics))
+}
+
+/// Leaves out the other topics. Returns none if a wanted one is missing.
+fn select(wanted: &[String], mut manifest: Manifest) -> Option<Manifest> {
+    let chosen =
+        Patterns::new(wanted).choose(manifest.contents.topics.iter().map(|topic| topic.name.clone()), |_| false);
+    let names = BTreeSet::from_iter(chosen.names);
+    manifest.contents.topics.retain(|topic| names.contains(&topic.name) || schemas::is_registry(topic));
+    chosen.without_match.is_empty().then_some(manifest)
 }
 
 /// Names the wanted topics that were deleted between the backups `before` and `after` the time of `--until`.

@@ -1,5 +1,7 @@
 //! Writes the records of a backup to the leaders, from where each log ends.
 
+mod parts;
+
 use bytes::Bytes;
 use chronik_client::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use chronik_client::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -9,8 +11,11 @@ use chronik_operations::offsets;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use super::tail::Tail;
 use crate::budget::Budget;
+use crate::chain::Chain;
 use crate::error::Error;
+use crate::point::{LogKey, parse_id};
 use crate::progress::{Observer, Progress};
 use crate::requests::{check, not_yet, patiently};
 
@@ -28,6 +33,8 @@ struct Target<'a> {
     saved: &'a Partition,
     /// The end of the log before this run.
     first_offset: i64,
+    /// The leader at that time.
+    first_leader: Option<i32>,
 }
 
 /// Returns when all records are committed. `created` has the order of `topics`.
@@ -35,6 +42,7 @@ pub(super) async fn restore(
     cluster: &Cluster,
     repository: &Repository,
     topics: &[Topic],
+    tail: &Tail,
     created: &[chronik_client::Topic],
     budget: &Budget,
     observer: &dyn Observer,
@@ -44,13 +52,22 @@ pub(super) async fn restore(
     for (topic, created) in topics.iter().zip(created) {
         for (index, saved) in (0..).zip(&topic.partitions) {
             let first_offset = ends[&(topic.name.clone(), index)];
-            targets.push(Target { cluster, topic, topic_id: created.id, index, saved, first_offset });
+            let first_leader = created.partition(index).and_then(|partition| partition.leader);
+            targets.push(Target { cluster, topic, topic_id: created.id, index, saved, first_offset, first_leader });
         }
     }
     let progress = Progress::default();
     progress.revise(0, targets.iter().flat_map(Target::chunks).map(|chunk| chunk.size_bytes).sum());
-    let fills = stream::iter(&targets).map(|target| target.fill(repository, budget, &progress));
-    progress.during(observer, Box::pin(fills.buffer_unordered(budget.parallel).try_collect::<()>())).await?;
+    progress.revise(0, tail.parts.iter().map(|part| part.name.size_bytes).sum());
+    let work = async {
+        let fills = stream::iter(&targets).map(|target| target.fill(repository, tail, budget, &progress));
+        let (chain, filled) = (Chain::new(repository), fills.buffer_unordered(budget.parallel).try_collect().await);
+        match (filled, tail.adoption_number) {
+            (Err(Error::Repository(cause)), Some(number)) => Err(chain.broken(number, cause).await),
+            (filled, _) => parts::write(&chain, tail, filled?, budget, &progress).await,
+        }
+    };
+    progress.during(observer, Box::pin(work)).await?;
     patiently(cluster, async || {
         let ends = offsets(cluster, created, OffsetQuery::LATEST).await?;
         match targets.iter().find(|target| ends[&(target.topic.name.clone(), target.index)] != target.saved.end_offset)
@@ -71,6 +88,10 @@ impl Target<'_> {
         format!("{}-{}", self.topic.name, self.index)
     }
 
+    fn key(&self) -> LogKey {
+        (parse_id(&self.topic.id), self.index)
+    }
+
     fn leader(&self) -> To<'_> {
         To::Leader { topic: &self.topic.name, partition: self.index }
     }
@@ -80,9 +101,16 @@ impl Target<'_> {
     }
 
     /// Downloads each chunk while the one before it is written.
-    async fn fill(&self, repository: &Repository, budget: &Budget, progress: &Progress) -> Result<(), Error> {
+    async fn fill(
+        &self,
+        repository: &Repository,
+        tail: &Tail,
+        budget: &Budget,
+        progress: &Progress,
+    ) -> Result<(&Self, Replay), Error> {
         let _memory = budget.for_copy(self.chunks().map(|chunk| chunk.size_bytes).sum()).await;
         let mut replay = Replay::new(self.saved, self.saved.end_offset, self.first_offset);
+        tail.logs.get(&self.key()).into_iter().for_each(|log| replay.add_markers(&log.markers));
         let mut requests = Vec::new();
         for chunk in self.chunks() {
             let key = chunk.key(&self.topic.id, self.index);
@@ -91,8 +119,7 @@ impl Target<'_> {
             requests = replay.requests(&bytes).map_err(|error| BackupError::damaged(&key, error))?;
             progress.advance(chunk.size_bytes);
         }
-        requests.extend(replay.finish());
-        self.produce(requests).await
+        self.produce(requests).await.map(|()| (self, replay))
     }
 
     async fn produce(&self, requests: Vec<Bytes>) -> Result<(), Error> {

@@ -21,9 +21,9 @@ pub(crate) enum BackupCommand {
     Create(CreateArguments),
     /// List the backups in a store, or the topics in one backup
     List(ListArguments),
-    /// Read all objects of a backup, and name those that are missing or damaged
+    /// Read all objects of a backup or of the journal, and name those that are missing or damaged
     Verify(VerifyArguments),
-    /// Restore a backup with its original offsets. After an interruption, the same command continues
+    /// Restore a backup, or a point of the journal, with its original offsets. After an interruption, the same command continues
     #[command(after_help = "Examples:
   chronik-server backup restore -c chronik.toml
   chronik-server backup restore orders --prefix restored. --until 2026-12-20T10:00:00Z")]
@@ -32,12 +32,16 @@ pub(crate) enum BackupCommand {
     #[command(after_help = "Examples:
   chronik-server backup delete --before -30d --keep 7 --yes")]
     Delete(DeleteArguments),
+    /// Write the journal of a continuous backup until interrupted, as `backup.continuous` does in a node. Also reads Apache Kafka
+    Follow(FollowArguments),
+    /// Let this cluster continue the journal in a store. The cluster that has written it so far stops doing so
+    TakeOver(TakeOverArguments),
 }
 
 /// The options of all subcommands.
 #[derive(Debug, Args)]
 pub(crate) struct CommonArguments {
-    /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX, or a directory on this machine [default: `tier.url` of the configuration]
+    /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX, or a directory on this machine [default: `backup.url` or `tier.url` of the configuration]
     #[arg(short, long, value_name = "URL", value_parser = location)]
     pub(super) store: Option<Location>,
     #[command(flatten)]
@@ -64,7 +68,7 @@ pub(crate) struct TransferArguments {
     #[arg(value_name = "TOPIC")]
     pub(super) topics: Vec<String>,
     /// Parts to leave out
-    #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part())]
+    #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part_of(&Part::ALL))]
     pub(super) skip: Vec<Part>,
     /// Estimate the requests and bytes, and change nothing
     #[arg(long)]
@@ -101,7 +105,7 @@ pub(crate) struct ListArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArguments {
-    /// ID of the backup [default: the newest]
+    /// ID of the backup [default: the journal with all backups, or else the newest backup]
     pub(super) backup: Option<String>,
     /// Count the requests and bytes, and read no records
     #[arg(long)]
@@ -112,12 +116,16 @@ pub(crate) struct VerifyArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArguments {
-    /// ID of the backup [default: the newest that has the topics; with --until the first after that time]
+    /// ID of the backup [default: the journal, or else the newest that has the topics; with --until the first after that time]
     #[arg(long, value_name = "ID")]
     pub(super) backup: Option<String>,
-    /// End each partition before its first record that is later than this: 2026-12-20T10:00:00Z, milliseconds, or -2h
-    #[arg(long, value_name = "TIME", value_parser = time::parse_argument, allow_hyphen_values = true)]
-    pub(super) until: Option<i64>,
+    /// Restore the last point of the journal up to this time: 2026-12-20T10:00:00Z, milliseconds, or -2h. Without a journal, end
+    /// each partition before its first later record
+    #[arg(long, value_name = "TIME", value_parser = written_time, allow_hyphen_values = true)]
+    pub(super) until: Option<(i64, String)>,
+    /// Take the last point of the journal even if it may have parts of transactions
+    #[arg(long, conflicts_with = "backup")]
+    pub(super) newest: bool,
     /// Put this before the names of restored topics and groups
     #[arg(long, value_name = "TEXT")]
     pub(super) prefix: Option<String>,
@@ -134,7 +142,7 @@ pub(crate) struct RestoreArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub(super) replication_factor: Option<i16>,
     /// Parts to restore although topics are named or renamed [default: groups]
-    #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part())]
+    #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part_of(&Part::ALL))]
     pub(super) include: Vec<Part>,
     #[command(flatten)]
     pub(super) transfer: TransferArguments,
@@ -162,12 +170,49 @@ pub(crate) struct DeleteArguments {
     pub(super) offline: OfflineArguments,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct FollowArguments {
+    /// Time between two points
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = duration_ms)]
+    pub(super) interval: i64,
+    /// Time between two bases
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration_ms)]
+    pub(super) base_interval: i64,
+    /// Time for which bases are kept. The points between them are kept for at most a day
+    #[arg(long, value_name = "TIME", default_value = "7d", value_parser = duration_ms)]
+    pub(super) keep: i64,
+    /// Longest time for which a point delays the commit markers of transactions, up to 5s
+    #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = duration_ms)]
+    pub(super) hold: i64,
+    /// Parts to leave out
+    #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part_of(&[Part::Settings, Part::Users, Part::Acls, Part::Quotas]))]
+    pub(super) skip: Vec<Part>,
+    #[command(flatten)]
+    pub(super) common: CommonArguments,
+    #[command(flatten)]
+    pub(super) connection: ConnectionArguments,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TakeOverArguments {
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(super) yes: bool,
+    #[command(flatten)]
+    pub(super) common: CommonArguments,
+    #[command(flatten)]
+    pub(super) connection: ConnectionArguments,
+}
+
 impl BackupCommand {
     /// Takes the configuration file that was given before the command.
     pub(crate) fn complete(&mut self, before: &mut NodeArguments) {
         match self {
             Self::Create(CreateArguments { transfer, .. }) | Self::Restore(RestoreArguments { transfer, .. }) => {
                 transfer.connection.complete(before);
+            }
+            Self::Follow(FollowArguments { connection, .. }) | Self::TakeOver(TakeOverArguments { connection, .. }) => {
+                connection.complete(before)
             }
             Self::List(ListArguments { offline, .. })
             | Self::Verify(VerifyArguments { offline, .. })
@@ -185,6 +230,7 @@ impl TransferArguments {
             skip: self.skip.clone(),
             dry_run: self.dry_run,
             parallel: self.parallel,
+            memory_bytes: None,
         }
     }
 }
@@ -192,7 +238,10 @@ impl TransferArguments {
 impl RestoreArguments {
     pub(super) fn options(&self) -> RestoreOptions {
         RestoreOptions {
-            until_ms: self.until,
+            until_ms: self.until.as_ref().map(|(time_ms, _)| *time_ms),
+            until_text: self.until.as_ref().map(|(_, text)| text.clone()),
+            newest: self.newest,
+            automatic_number: None,
             replication_factor: self.replication_factor,
             backup: self.backup.clone(),
             prefix: self.prefix.clone(),
@@ -205,9 +254,19 @@ impl RestoreArguments {
     }
 }
 
-fn part() -> impl TypedValueParser<Value = Part> {
+fn part_of(parts: &'static [Part]) -> impl TypedValueParser<Value = Part> {
     let named = |name: String| Part::ALL.into_iter().find(|part| part.name() == name).ok_or("not a part of a backup");
-    PossibleValuesParser::new(Part::ALL.map(Part::name)).try_map(named)
+    PossibleValuesParser::new(parts.iter().map(|part| part.name())).try_map(named)
+}
+
+fn written_time(text: &str) -> Result<(i64, String), String> {
+    Ok((time::parse_argument(text)?, text.to_owned()))
+}
+
+fn duration_ms(text: &str) -> Result<i64, &'static str> {
+    const CENTURY_MS: i64 = 36_500 * 86_400_000;
+    let parsed = chronik_units::quantity::duration_ms(text).filter(|ms| (10..=CENTURY_MS).contains(ms));
+    parsed.ok_or("a time of at least 10ms is wanted, such as 1s, 1h or 7d")
 }
 
 fn location(text: &str) -> Result<Location, String> {

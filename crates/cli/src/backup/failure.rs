@@ -3,6 +3,7 @@
 use chronik_backup::Error;
 use chronik_config::{Code, Problem};
 use chronik_tier::backup::{BackupError, LEASE_DURATION};
+use chronik_units::time::rfc3339;
 
 use crate::connection::Failure;
 use crate::exit::Exit;
@@ -34,6 +35,16 @@ impl From<Error> for Failure {
             Error::NoBackup { .. } => {
                 unreadable_backup(Exit::NotFound, &what, "list the backups: chronik-server backup list")
             }
+            Error::BrokenJournal { last_good_ms, .. } => {
+                let choice =
+                    last_good_ms.map_or("--backup ID".to_owned(), |time_ms| format!("--until {}", rfc3339(time_ms)));
+                let fix = format!(
+                    "delete the topics of an unfinished restore, and restore with {choice}\n\
+                     if the cluster still runs, this begins a new base: chronik-server backup take-over"
+                );
+                unreadable_backup(Exit::Failed, &what, &fix)
+            }
+            Error::Journal { fix, .. } => failed(Exit::Refused, fix),
             Error::Interrupted => failed(Exit::Interrupted, "repeat the command"),
             Error::SeveralClusters => {
                 failed(Exit::Usage, "choose one with --backup ID; chronik-server backup list shows them")

@@ -21,7 +21,9 @@ pub(super) async fn run(arguments: &ListArguments, repository: &Repository) -> R
     }
     let Catalogue { summaries, unreadable } = Catalogue::load(repository).await?;
     let rows = summaries.iter().map(|summary| {
-        let scope = scope(summary) + if summary.lacks.is_empty() { "" } else { ", incomplete" };
+        let scope = scope(summary)
+            + if summary.journal_number.is_some() { ", base" } else { "" }
+            + if summary.lacks.is_empty() { "" } else { ", incomplete" };
         let (point, size) = (rfc3339(summary.point_ms), print::bytes(summary.size_bytes));
         let cells =
             vec![summary.id.clone(), point, summary.cluster_id.clone(), summary.topics.to_string(), size, scope];
@@ -32,6 +34,12 @@ pub(super) async fn run(arguments: &ListArguments, repository: &Repository) -> R
     print_rows(&columns, rows.collect(), output);
     let exit = if unreadable.is_empty() { Exit::Done } else { Exit::Incomplete };
     unreadable.into_iter().for_each(|error| _ = Failure::from(error).print());
+    if summaries.iter().any(|summary| summary.journal_number.is_some())
+        && let Err(error) = super::journal::remark_on_points(repository).await
+    {
+        Failure::from(error).print();
+        return Ok(Exit::Incomplete);
+    }
     Ok(exit)
 }
 

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod failure;
+mod journal;
 mod list;
 mod report;
 mod tasks;
@@ -15,7 +16,7 @@ use chronik_tier::backup::Repository;
 use chronik_tier::{Location, Store};
 
 use crate::arguments::{NodeArguments, OldFlags};
-use crate::connection::Failure;
+use crate::connection::{ConnectionArguments, Failure};
 use crate::exit::Exit;
 use crate::print;
 use crate::store::block_on;
@@ -32,9 +33,10 @@ pub(crate) fn run(command: &BackupCommand, old: &OldFlags) -> Exit {
     let offline = |arguments: &OfflineArguments| {
         open(&arguments.common, &arguments.config, arguments.timeout.unwrap_or(PATIENCE), old)
     };
-    let online = |TransferArguments { common, connection, .. }: &TransferArguments| {
+    let connected = |common: &CommonArguments, connection: &ConnectionArguments| {
         open(common, &connection.config, connection.brokers.timeout.unwrap_or(PATIENCE), old)
     };
+    let online = |arguments: &TransferArguments| connected(&arguments.common, &arguments.connection);
     let result = match command {
         BackupCommand::Create(arguments) => online(&arguments.transfer).map(|repository| {
             let TransferArguments { common, connection, dry_run, .. } = &arguments.transfer;
@@ -54,6 +56,17 @@ pub(crate) fn run(command: &BackupCommand, old: &OldFlags) -> Exit {
                 .transfer
                 .connection
                 .transfer(old, async |session| tasks::restore(arguments, &session.cluster, &repository).await)
+        }),
+        BackupCommand::Follow(arguments) => connected(&arguments.common, &arguments.connection).map(|repository| {
+            create_directory(arguments.common.store.as_ref());
+            arguments
+                .connection
+                .transfer(old, async |session| journal::follow(arguments, &session.cluster, &repository).await)
+        }),
+        BackupCommand::TakeOver(arguments) => connected(&arguments.common, &arguments.connection).map(|repository| {
+            arguments
+                .connection
+                .transfer(old, async |session| journal::take_over(arguments, &session.cluster, &repository).await)
         }),
         BackupCommand::List(arguments) => {
             offline(&arguments.offline).map(|repository| block_on(Box::pin(list::run(arguments, &repository))))

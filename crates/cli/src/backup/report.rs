@@ -38,6 +38,12 @@ impl Report {
         report.with("scope", scope(summary)).with("lacks", summary.lacks.clone())
     }
 
+    /// Says whether transactions are whole, or else why not.
+    pub(super) fn with_exactness(self, inexact: Option<String>) -> Report {
+        let report = self.with("exact", inexact.is_none());
+        inexact.into_iter().fold(report, |report, reason| report.with("reason", reason))
+    }
+
     /// Names the size of the reused chunks that were not read.
     pub(super) fn with_unchecked(self, bytes: u64) -> Report {
         Report { has_unchecked: bytes > 0, ..self }.with("unchecked_bytes", bytes)
@@ -102,6 +108,11 @@ pub(super) fn scope(summary: &Summary) -> String {
 fn line(name: &str, value: &Json) -> String {
     let text = match value {
         Json::String(text) => escaped(text),
+        Json::Bool(true) if name == "exact" => {
+            "yes: transactions are whole, and agree with the offsets of groups".to_owned()
+        }
+        Json::Bool(false) if name == "exact" => "no: transactions may be restored in part".to_owned(),
+        Json::Null => "none".to_owned(),
         Json::Array(items) if items.is_empty() => "none".to_owned(),
         Json::Array(items) => {
             items.iter().filter_map(Json::as_str).map(escaped).collect::<Vec<_>>().join("\n          ")

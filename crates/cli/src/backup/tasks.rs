@@ -1,6 +1,7 @@
 //! `backup create`, `restore`, `verify` and `delete`: from the arguments to a task, and from its result to a report.
 
 use chronik_backup::create::Outcome;
+use chronik_backup::restore::Restored;
 use chronik_backup::verify::Damage;
 use chronik_backup::{CreateOptions, catalogue, create, delete, restore, verify};
 use chronik_client::Cluster;
@@ -26,6 +27,7 @@ pub(super) async fn create(
         full: arguments.full,
         verify_reused: arguments.verify_reused,
         transfer: arguments.transfer.options(),
+        ..CreateOptions::default()
     };
     let report = match create::run(&options, cluster, repository, &Terminal).await? {
         Outcome::Planned { manifest, puts, upload_bytes, lists, gets, download_bytes } => {
@@ -40,6 +42,7 @@ pub(super) async fn create(
         Outcome::Created { manifest: Manifest { summary, contents }, unchecked_bytes } => Report::new("created")
             .with("backup", &*summary.id)
             .with("point", rfc3339(summary.point_ms))
+            .with_exactness(summary.inexact.clone())
             .with_scope(&summary)
             .with_contents(&contents)
             .with("size_bytes", summary.size_bytes)
@@ -53,20 +56,34 @@ pub(super) async fn restore(
     cluster: &Cluster,
     repository: &Repository,
 ) -> Result<Exit, Failure> {
-    let Manifest { summary, contents } = restore::run(&arguments.options(), cluster, repository, &Terminal).await?;
+    let options = arguments.options();
+    let Restored { manifest: Manifest { summary, contents }, part_bytes } =
+        restore::run(&options, cluster, repository, &Terminal).await?;
     let report = if arguments.transfer.dry_run {
         let chunks = contents.topics.iter().flat_map(|topic| topic.chunks());
-        let (requests, bytes) = chunks.fold((0, 0), |sum, (_, chunk)| (sum.0 + 1, sum.1 + chunk.size_bytes));
+        let (requests, bytes) = chunks
+            .map(|(_, chunk)| chunk.size_bytes)
+            .chain(part_bytes)
+            .fold((0, 0), |sum, bytes| (sum.0 + 1, sum.1 + bytes));
         Report::new("would be restored").planning(Operation::Get, requests, bytes)
     } else {
         Report::new("restored")
     };
-    let point = rfc3339(summary.point_ms.min(arguments.until.unwrap_or(i64::MAX)));
-    let report = report.with("backup", &*summary.id).with("point", point).with_scope(&summary);
+    let point = rfc3339(summary.point_ms.min(options.until_ms.unwrap_or(i64::MAX)));
+    let report = report
+        .with("backup", &*summary.id)
+        .with("point", point)
+        .with_exactness(summary.inexact.clone())
+        .with_scope(&summary);
     Ok(report.with_contents(&contents).conclude(arguments.transfer.common.output.output))
 }
 
 pub(super) async fn verify(arguments: &VerifyArguments, repository: &Repository) -> Result<Exit, Failure> {
+    if arguments.backup.is_none()
+        && let Some(verdict) = verify::journal::run(repository, arguments.dry_run, &Terminal).await?
+    {
+        return Ok(super::journal::report_verdict(arguments, verdict));
+    }
     let manifest = catalogue::manifest(repository, arguments.backup.as_deref()).await?;
     let (Manifest { summary, contents }, output) = (&manifest, arguments.offline.common.output.output);
     let report = |result| Report::new(result).with("backup", &*summary.id).with_scope(summary).with_contents(contents);

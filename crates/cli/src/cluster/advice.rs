@@ -1,16 +1,13 @@
 //! Adds the user's connection options to the commands in a piece of advice, so that they reach the same cluster when pasted.
 
-use std::path::Path;
-
 use clap::Command;
 
 use crate::connection::ConnectionArguments;
+use crate::connection::shell::options_of;
 
 const PROGRAM: &str = "chronik-server ";
 /// Ends a command within a sentence.
 const PUNCTUATION: [char; 4] = ['.', ',', ';', '`'];
-/// Stands for a value that must not be printed.
-const HIDDEN: &str = "SECRET";
 
 /// The connection options of the running command, as the shell reads them.
 pub(super) struct Advice {
@@ -21,20 +18,7 @@ pub(super) struct Advice {
 
 impl Advice {
     pub(super) fn of(connection: &ConnectionArguments, program: fn() -> Command) -> Advice {
-        let brokers = &connection.brokers;
-        let path = |path: &Path| path.to_string_lossy().into_owned();
-        let addresses = Some(brokers.bootstrap_server.join(",")).filter(|addresses| !addresses.is_empty());
-        let given = [
-            ("-b", addresses),
-            ("--config", connection.config.as_deref().map(path)),
-            ("--client-config", brokers.client_config.as_deref().map(path)),
-        ];
-        let properties = brokers.property.iter().map(|property| ("-X", Some(without_secret(property))));
-        let options = given
-            .into_iter()
-            .chain(properties)
-            .filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
-        Advice { options: options.collect(), program }
+        Advice { options: options_of(connection), program }
     }
 
     /// Returns `text` with the options behind each command that connects to a cluster.
@@ -80,21 +64,6 @@ fn parse<'a>(program: &'a Command, text: &str) -> (&'a Command, usize) {
 
 fn option<'a>(command: &'a Command, long: &str) -> Option<&'a clap::Arg> {
     command.get_arguments().find(|argument| argument.get_long() == Some(long))
-}
-
-/// The output of the status ends up in tickets and logs.
-fn without_secret(property: &str) -> String {
-    let (name, value) = property.split_once('=').unwrap_or((property, ""));
-    let lower = name.to_lowercase();
-    let is_secret = ["password", "secret", "jaas", "key.pem", "keystore.key", "oauthbearer.config"]
-        .iter()
-        .any(|part| lower.contains(part));
-    format!("{name}={}", if is_secret || value.contains("PRIVATE KEY") { HIDDEN } else { value })
-}
-
-fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,=@+".contains(c);
-    if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

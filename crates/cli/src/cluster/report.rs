@@ -18,6 +18,9 @@ const PARTITIONS_SHOWN: usize = 10;
 pub(super) fn table(found: &Found, health: &Health, advice: &Advice, output: StatusOutput) -> String {
     let wide = output == StatusOutput::Wide;
     let mut text = headline(found, health);
+    text.extend(
+        found.backup().map(|status| format!("backup  {}\n", chronik_operations::status::backup::summary(status))),
+    );
     text.push('\n');
     text.push_str(&nodes(found, health, wide));
     text.push_str(&sites::section(health));

@@ -13,6 +13,7 @@ pub(crate) mod node_login;
 mod properties;
 pub(crate) mod security;
 pub(crate) mod settings;
+pub(crate) mod shell;
 mod spelling;
 pub(crate) mod targets;
 pub(crate) mod tls;

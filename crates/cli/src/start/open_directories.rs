@@ -23,7 +23,10 @@ pub(super) fn check(config: &Config) {
         });
         let _ = checked.recv_timeout(Duration::from_secs(1));
     }
-    if let Some(Location::Directory(store)) = config.tier.store.as_ref().map(|store| store.location.clone()) {
+    let backup =
+        config.backup.as_ref().map(|backup| &backup.store).filter(|store| config.tier.store.as_ref() != Some(store));
+    for store in config.tier.store.iter().chain(backup) {
+        let Location::Directory(store) = store.location.clone() else { continue };
         // A network file system that hangs must not hold up the start.
         let _ = thread::Builder::new().name("permissions".to_owned()).spawn(move || check_one(&store));
     }

@@ -29,14 +29,18 @@ pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Resul
     } else if !selected.topics.is_empty() {
         let names: Vec<&str> = selected.topics.iter().map(|topic| topic.name.as_str()).collect();
         confirm(cluster, &format!("delete {}", listed("topic", &names)), arguments.yes).await?;
-        outcomes.extend(delete(cluster, &selected.topics).await?);
+        outcomes.extend(delete(arguments, cluster, &selected.topics).await?);
     }
     Ok(outcome::finish("TOPIC", outcomes, arguments.output.output))
 }
 
-async fn delete(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<Outcome>, Failure> {
+async fn delete(arguments: &DeleteArguments, cluster: &Cluster, topics: &[Topic]) -> Result<Vec<Outcome>, Failure> {
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let backup = super::undo::wait_for_point(cluster).await;
     let mut answers = super::changes::delete(cluster, &names).await?;
+    let deleted: Vec<_> =
+        names.iter().copied().filter(|name| answers.get(*name).is_some_and(|(code, _)| *code == 0)).collect();
+    backup.iter().for_each(|status| super::undo::print_command(status, &deleted, &arguments.connection));
     let outcome = |name: &str| {
         let result = match answers.remove(name).unwrap_or((-1, None)) {
             (0, _) => Ok("deleted"),

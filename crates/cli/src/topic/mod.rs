@@ -8,6 +8,7 @@ mod indexing;
 mod list;
 mod set;
 mod tier_cost;
+mod undo;
 mod words;
 
 use chronik_operations::topics::{changes, configs, ready};

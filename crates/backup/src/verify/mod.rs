@@ -1,5 +1,7 @@
 //! Verifies a backup: reads every chunk, and compares it with the checksum in the manifest.
 
+pub mod journal;
+
 use std::ops::Range;
 
 use chronik_tier::backup::{BackupError, Manifest, Repository};
@@ -20,9 +22,14 @@ pub struct Damage {
 
 /// Returns the damaged chunks in the order of the manifest. Fails if the store does not answer.
 pub async fn run(repository: &Repository, manifest: &Manifest, observer: &dyn Observer) -> Result<Vec<Damage>, Error> {
+    let progress = Progress::default();
+    progress.during(observer, Box::pin(read_chunks(repository, manifest, &progress))).await
+}
+
+async fn read_chunks(repository: &Repository, manifest: &Manifest, progress: &Progress) -> Result<Vec<Damage>, Error> {
     let chunks = manifest.contents.topics.iter().flat_map(|topic| topic.chunks().map(move |chunk| (topic, chunk)));
-    let (progress, budget) = (&Progress::default(), &Budget::new(repository, None));
-    progress.revise(0, manifest.summary.size_bytes);
+    let budget = &Budget::new(repository, &Default::default());
+    progress.revise(0, manifest.contents.topics.iter().map(|topic| topic.size_bytes()).sum());
     let reads = stream::iter(chunks).map(|(topic, (partition, chunk))| async move {
         let (key, offsets) = (chunk.key(&topic.id, partition), chunk.start_offset..chunk.end_offset);
         let _memory = budget.for_chunk(chunk.size_bytes).await;
@@ -34,6 +41,6 @@ pub async fn run(repository: &Repository, manifest: &Manifest, observer: &dyn Ob
             Err(error) => Ok(Some(Damage { key, topic: topic.name.clone(), partition, offsets, error })),
         }
     });
-    let found: Vec<_> = progress.during(observer, Box::pin(reads.buffered(budget.parallel).try_collect())).await?;
+    let found: Vec<_> = reads.buffered(budget.parallel).try_collect().await?;
     Ok(found.into_iter().flatten().collect())
 }

@@ -1,0 +1,178 @@
+//! Makes bases beside the journal, and deletes what has expired.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use chronik_state::backup::journal::{Head, POINTS_KEPT_MS};
+use chronik_tier::backup::{BackupError, Summary};
+use chronik_units::text::harmless;
+use chronik_units::time::now_ms;
+use futures_util::future::LocalBoxFuture;
+use tokio::sync::Notify;
+
+use super::context::Context;
+use crate::catalogue::Catalogue;
+use crate::create::{self, Outcome};
+use crate::error::Error;
+use crate::options::{CreateOptions, TransferOptions};
+use crate::point::{LogKey, parse_id};
+use crate::progress::{Observer, Reading};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// The exchange between the rounds and the task of the bases.
+#[derive(Default)]
+pub(super) struct Bases {
+    pub(super) stage: RefCell<Stage>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+pub(super) enum Stage {
+    #[default]
+    Idle,
+    /// A base is made that follows this stored entry.
+    Creating(Head),
+    /// It waits for an entry that adopts it.
+    Ready(Base),
+    /// This stored entry has adopted it. The bases with these IDs are deleted.
+    Expiring(Head, Vec<String>),
+}
+
+pub(super) struct Base {
+    pub(super) id: String,
+    pub(super) number: u64,
+    pub(super) time_ms: i64,
+    /// The start and the end of each partition.
+    pub(super) bounds: BTreeMap<LogKey, (i64, i64)>,
+    /// The oldest point that has to be kept.
+    pub(super) oldest_point: Option<Head>,
+    pub(super) expired_ids: Vec<String>,
+    /// The time of the oldest base that stays.
+    pub(super) oldest_ms: i64,
+}
+
+/// Passes on the remarks of a base, and neither its progress nor an interruption.
+struct Remarks<'a>(&'a dyn Observer);
+
+impl Bases {
+    pub(super) fn enter(&self, stage: Stage) {
+        self.stage.replace(stage);
+        self.changed.notify_one();
+    }
+
+    pub(super) async fn run(&self, context: &Context<'_>) -> Infallible {
+        let mut pause = RETRY_PAUSE;
+        loop {
+            self.changed.notified().await;
+            let (head, expired_ids) = match &*self.stage.borrow() {
+                Stage::Creating(head) => (head.clone(), None),
+                Stage::Expiring(head, ids) => (head.clone(), Some(ids.clone())),
+                Stage::Idle | Stage::Ready(_) => continue,
+            };
+            let result = match expired_ids {
+                None => create(context, head)
+                    .await
+                    .map(Stage::Ready)
+                    .map_err(|error| format!("a base of the backup has failed: {error}")),
+                Some(ids) => expire(context, &head, &ids)
+                    .await
+                    .map(|()| Stage::Idle)
+                    .map_err(|error| format!("expired objects of the backup are not deleted: {error}")),
+            };
+            let failure = result.as_ref().err().map(|failure| harmless(failure));
+            context.monitor.state.send_modify(|state| state.base_failure.clone_from(&failure));
+            if let Some(failure) = &failure {
+                context.observer.remark(&format!("warning: {failure}"));
+                tokio::time::sleep(pause).await;
+            }
+            pause = if failure.is_some() { (2 * pause).min(RETRY_PAUSE_MAX) } else { RETRY_PAUSE };
+            if let Ok(Stage::Ready(_)) = result {
+                context.monitor.hurried.notify_one();
+            }
+            self.stage.replace(result.unwrap_or_default());
+        }
+    }
+}
+
+async fn create(context: &Context<'_>, mut head: Head) -> Result<Base, Error> {
+    let Context { options, cluster, repository, .. } = *context;
+    let transfer = TransferOptions {
+        skip: options.skip.clone(),
+        memory_bytes: Some(options.memory_bytes / 2),
+        ..TransferOptions::default()
+    };
+    let wanted = CreateOptions {
+        full: false,
+        verify_reused: Some(false),
+        hold_ms: Some(options.hold_ms),
+        journal_number: Some(head.number),
+        transfer,
+    };
+    let (Outcome::Created { manifest, .. } | Outcome::Planned { manifest, .. }) =
+        create::run(&wanted, cluster, repository, &Remarks(context.observer)).await?;
+    let bounds = manifest.contents.topics.iter().flat_map(|topic| {
+        (0..)
+            .zip(&topic.partitions)
+            .map(|(index, partition)| ((parse_id(&topic.id), index), (partition.start_offset, partition.end_offset)))
+    });
+    let bounds = bounds.collect();
+    let oldest_point = match oldest_point(context, &head).await {
+        // Expiry goes on when the damage has left the kept time.
+        Err(Error::BrokenJournal { .. }) => None,
+        found => found?,
+    };
+    oldest_point.iter().for_each(|oldest| head.expire(oldest));
+    let mut bases = Catalogue::load(repository).await?.summaries;
+    bases.retain(|summary| summary.journal_number.is_some());
+    // The last base before the kept time is the state at its beginning.
+    let old = bases.iter().filter(|base| base.point_ms < now_ms() - options.keep_ms).count().saturating_sub(1);
+    let is_needless = |base: &mut Summary| base.journal_number.is_some_and(|number| !head.needs_base(number));
+    let expired_ids = bases.extract_if(..old, is_needless).map(|base| base.id).collect();
+    let Summary { id, point_ms, .. } = manifest.summary;
+    let oldest_ms = bases.first().map_or(point_ms, |base| base.point_ms);
+    Ok(Base { id, number: head.number, time_ms: point_ms, bounds, oldest_point, expired_ids, oldest_ms })
+}
+
+/// Returns the point that a restore to the beginning of the kept time would take.
+async fn oldest_point(context: &Context<'_>, head: &Head) -> Result<Option<Head>, Error> {
+    let time_ms = now_ms() - context.options.keep_ms.min(POINTS_KEPT_MS);
+    let found = context.chain.find(head.first_point_number..=head.number, time_ms).await?;
+    match found.and_then(|found| found.choose(false)) {
+        Some(number) => Ok(Some(context.chain.read(number).await?.entry.head)),
+        None => Ok(None),
+    }
+}
+
+async fn expire(context: &Context<'_>, head: &Head, ids: &[String]) -> Result<(), Error> {
+    if head.expired_number > 0 {
+        context.chain.journal.delete_expired(head).await?;
+    }
+    if ids.is_empty() {
+        return Ok(());
+    }
+    match crate::delete::run(context.repository, ids, &Remarks(context.observer)).await {
+        // A backup is being made. The next expiry deletes these bases too.
+        Err(Error::Repository(BackupError::Busy(_))) => Ok(()),
+        deleted => deleted.map(drop),
+    }
+}
+
+impl Observer for Remarks<'_> {
+    fn remark(&self, text: &str) {
+        self.0.remark(text);
+    }
+
+    fn progress_interval(&self) -> Duration {
+        RETRY_PAUSE_MAX
+    }
+
+    fn progress(&self, _: Reading, _: bool) {}
+
+    fn interrupted(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
+}

@@ -1,0 +1,114 @@
+//! The handles that the tasks of a continuous backup share, and the state that they report.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use chronik_client::Cluster;
+use chronik_tier::backup::Repository;
+use chronik_units::text::harmless;
+use tokio::sync::{Notify, watch};
+
+use crate::chain::Chain;
+use crate::error::Error;
+use crate::options::FollowOptions;
+use crate::progress::Observer;
+
+const FLUSH_PAUSE: Duration = Duration::from_millis(20);
+
+/// Lets other threads watch a writer.
+#[derive(Default)]
+pub struct Monitor {
+    pub(super) state: watch::Sender<State>,
+    /// Ends the pause before the next point.
+    pub(super) hurried: Notify,
+    pub(super) buffered_bytes: AtomicUsize,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct State {
+    /// See [`chronik_state::backup::writer::Writer::covered_ms`].
+    pub covered_ms: Option<i64>,
+    /// A time that chooses the last exact point.
+    pub point_ms: Option<i64>,
+    /// The time of the oldest base.
+    pub oldest_ms: Option<i64>,
+    /// The reason why the last round has stored no point.
+    pub failure: Option<String>,
+    /// That failure lasts until an operator acts.
+    pub is_stopped: bool,
+    /// The reason why its point is not exact, or cannot be restored yet.
+    pub shortfall: Option<String>,
+    pub base_failure: Option<String>,
+    /// The time and the description of the last gap.
+    pub gap: Option<(i64, String)>,
+    pub gaps_total: u64,
+    pub(super) rounds_total: u64,
+    /// The last point has a base, and a later one would be no more exact.
+    pub(super) is_settled: bool,
+}
+
+pub(super) struct Context<'a> {
+    pub(super) options: &'a FollowOptions,
+    pub(super) cluster: &'a Cluster,
+    /// The same client with a short timeout.
+    pub(super) quick: Cluster,
+    pub(super) cluster_id: String,
+    pub(super) repository: &'a Repository,
+    pub(super) chain: Chain<'a>,
+    pub(super) monitor: &'a Monitor,
+    pub(super) observer: &'a dyn Observer,
+}
+
+impl Monitor {
+    pub fn state(&self) -> State {
+        self.state.borrow().clone()
+    }
+
+    /// Forgets the state of a writer that has ended, except for its count of gaps.
+    pub fn reset(&self) {
+        self.state.send_modify(|state| {
+            *state = State { gaps_total: state.gaps_total, rounds_total: state.rounds_total, ..State::default() }
+        });
+    }
+
+    /// Returns the size of the parts that are being filled or uploaded.
+    pub fn memory_bytes(&self) -> usize {
+        self.buffered_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the reason when the writer has stopped.
+    pub async fn stopped(&self) -> String {
+        let _ = self.state.subscribe().wait_for(|state| state.is_stopped).await;
+        self.state().failure.unwrap_or_default()
+    }
+
+    /// Returns when a point from after this call is stored, or with the reason why none is. The caller limits the time.
+    pub async fn flush(&self) -> Result<(), String> {
+        // The next round to end may have begun already.
+        let wanted = self.state().rounds_total + 2;
+        loop {
+            let state = self.state();
+            match state.failure {
+                Some(failure) if state.is_stopped || state.rounds_total >= wanted => return Err(failure),
+                None if state.is_settled && state.rounds_total >= wanted => return Ok(()),
+                _ => self.hurried.notify_one(),
+            }
+            tokio::time::sleep(FLUSH_PAUSE).await;
+        }
+    }
+}
+
+impl Context<'_> {
+    /// Remarks only on the first of a series of failures.
+    pub(super) fn report_failure(&self, error: &Error, is_stopped: bool) {
+        let (before, failure) = (self.monitor.state(), harmless(&error.to_string()));
+        if before.failure.is_none() || before.is_stopped != is_stopped {
+            let next = if let Error::Journal { fix, .. } = error { fix } else { "The writer tries again" };
+            self.observer.remark(&format!("warning: the continuous backup stores nothing: {failure}. {next}"));
+        }
+        self.monitor.state.send_modify(|state| {
+            (state.failure, state.is_stopped) = (Some(failure), is_stopped);
+            state.rounds_total += 1;
+        });
+    }
+}

@@ -1,0 +1,89 @@
+//! Reads topics, configs, users, ACLs and quotas when the metadata has changed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chronik_operations::acls::read_acls;
+use chronik_operations::quotas::read_quotas;
+use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
+use chronik_tier::backup::Contents;
+use tokio::time::Instant;
+
+use super::context::Context;
+use crate::error::Error;
+use crate::options::Part;
+use crate::point::{Point, id_of};
+use crate::{access, configs};
+
+/// The nodes' files also decide on configs, and another broker does not report changes at all.
+const REFRESH_EVERY: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct Definitions {
+    /// Without groups and partitions. Each topic is in the metadata of the last point.
+    pub(super) contents: Contents,
+    /// That of each compacted topic, by its ID.
+    pub(super) delete_retention_ms: BTreeMap<u128, i64>,
+    /// The time, the metadata indexes and the topics of the last complete reading.
+    read: Option<(Instant, Vec<u64>, Vec<u128>)>,
+}
+
+pub(super) fn is_saved(topic: &chronik_client::Topic) -> bool {
+    !topic.is_internal || topic.name == SCHEMAS_TOPIC
+}
+
+impl Definitions {
+    /// Reads them if they may have changed. If a broker does not tell its configs, the `stored` settings stay.
+    pub(super) async fn refresh(
+        &mut self,
+        context: &Context<'_>,
+        point: &mut Point,
+        stored: &Contents,
+    ) -> Result<(), Error> {
+        let topics: Vec<_> = point.metadata.topics.values().filter(|topic| is_saved(topic)).collect();
+        let ids: Vec<_> = topics.iter().map(|topic| id_of(topic)).collect();
+        let age_max = if point.metadata_indexes.is_empty() { POLL_EVERY } else { REFRESH_EVERY };
+        if self
+            .read
+            .as_ref()
+            .is_some_and(|read| read.0.elapsed() < age_max && read.1 == point.metadata_indexes && read.2 == ids)
+        {
+            return Ok(());
+        }
+        let (cluster, mut new) = (
+            &context.quick,
+            Definitions { read: Some((Instant::now(), point.metadata_indexes.clone(), ids)), ..Definitions::default() },
+        );
+        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let described = configs::describe(cluster, configs::TOPIC, &names).await?;
+        for (topic, described) in
+            topics.into_iter().zip(described).filter(|(_, described)| !described.own.contains_key(RESTORE_CONFIG))
+        {
+            let retention_ms = described.effective.get("delete.retention.ms").and_then(|value| value.parse().ok());
+            let saved = described.into_topic(topic, &context.cluster_id);
+            new.delete_retention_ms.extend(saved.is_compacted().then(|| (id_of(topic), retention_ms.unwrap_or(0))));
+            new.contents.topics.push(saved);
+        }
+        let contents = &mut new.contents;
+        for part in Part::ALL.into_iter().filter(|part| !context.options.skip.contains(part)) {
+            let result = match part {
+                Part::Groups | Part::Schemas => Ok(()),
+                Part::Settings => configs::read_settings(cluster).await.map(|settings| contents.settings = settings),
+                Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
+                Part::Acls => read_acls(cluster).await.map(|acls| contents.acls = acls).map_err(Error::from),
+                Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
+            };
+            match result {
+                Err(error) if part == Part::Settings => {
+                    point.inexact.get_or_insert_with(|| format!("the settings cannot be read: {error}"));
+                    (contents.settings, new.read) = (stored.settings.clone(), None);
+                }
+                result => result.map_err(|error| Error::InPart(part, Box::new(error)))?,
+            }
+        }
+        *self = new;
+        Ok(())
+    }
+}

@@ -1,0 +1,230 @@
+//! The copy of one partition from the end of the journal up to a point.
+
+use chronik_log::batch::{BatchError, BatchView, batches};
+use chronik_log::records::marker_of;
+use chronik_state::backup::Markers;
+use chronik_state::backup::copy::{is_replaced, is_truncated, overtaken};
+use chronik_tier::backup::journal::{Log, LogChange};
+use chronik_units::time::now_ms;
+
+use crate::point::{End, LogKey};
+
+#[derive(Default)]
+pub(super) struct LogCopy<'a> {
+    pub(super) topic: &'a str,
+    pub(super) key: LogKey,
+    /// The partition in the last entry.
+    pub(super) before: Option<Log>,
+    pub(super) log: Log,
+    from_offset: i64,
+    /// None without a leader.
+    pub(super) target: Option<End>,
+    /// The node whose replica is read.
+    pub(super) source: i32,
+    /// The leader is new to this writer, and has to show the last copied batch.
+    needs_check: bool,
+    /// For a compacted topic: the time of the last point that was copied in full, and `delete.retention.ms`.
+    pub(super) compaction: Option<(i64, i64)>,
+    markers: Markers,
+    pub(super) is_overtaken: bool,
+    /// The reason why the copy has ended before the point.
+    pub(super) failure: Option<String>,
+    pub(super) gap: Option<String>,
+    /// The log does not continue the journal's, and the copy has skipped to the point.
+    pub(super) ends_history: bool,
+}
+
+impl<'a> LogCopy<'a> {
+    pub(super) fn new(topic: &'a str, key: LogKey, before: Option<Log>) -> LogCopy<'a> {
+        let log = before.unwrap_or_default();
+        LogCopy { topic, key, before, log, from_offset: log.end_offset, ..LogCopy::default() }
+    }
+
+    pub(super) fn name(&self) -> String {
+        format!("{}-{}", self.topic, self.key.1)
+    }
+
+    /// Sets the end of the copy. `is_late` says that the journal has missed points, which would have had deleted records.
+    pub(super) fn aim(&mut self, target: End, is_new_leader: bool, is_late: bool) {
+        let copied_end = self.log.end_offset;
+        // An unconfirmed leader may have been replaced long ago.
+        if target.end_offset < copied_end && !target.is_confirmed {
+            return;
+        }
+        (self.target, self.source) = (Some(target), target.leader);
+        if is_truncated(copied_end, target.end_offset) {
+            return self.end_history(&format!("was truncated from offset {copied_end} to {}", target.end_offset));
+        }
+        if target.start_offset > copied_end {
+            let lost = || {
+                format!(
+                    "offsets {copied_end} to {} of {} were deleted before they were copied",
+                    target.start_offset - 1,
+                    self.name()
+                )
+            };
+            self.gap = (is_late && self.before.is_some()).then(lost);
+            (self.log.end_offset, self.from_offset, self.log.last_batch) =
+                (target.start_offset, target.start_offset, None);
+        }
+        self.log.start_offset = self.log.start_offset.max(target.start_offset);
+        self.needs_check = is_new_leader && self.log.end_offset > self.log.start_offset;
+    }
+
+    /// Leaves the records up to the point to a base. Only their last batch is read, to recognise the log later.
+    pub(super) fn skip_to_target(&mut self) {
+        let Some(End { start_offset, end_offset, .. }) = self.target else { return };
+        (self.log, self.from_offset) = (Log { start_offset, end_offset, last_batch: None }, end_offset);
+        (self.needs_check, self.markers) = (end_offset > start_offset, Markers::default());
+    }
+
+    /// Returns the leader epoch in which the copy is known to continue the log.
+    pub(super) fn checked_epoch(&self) -> Option<i32> {
+        self.target.filter(|_| !self.needs_check).map(|target| target.leader_epoch)
+    }
+
+    pub(super) fn fetch_offset(&self) -> i64 {
+        self.log.end_offset - i64::from(self.needs_check)
+    }
+
+    /// Returns the number of offsets that are still to be fetched.
+    pub(super) fn backlog(&self) -> i64 {
+        self.target.filter(|_| self.failure.is_none()).map_or(0, |target| target.end_offset - self.fetch_offset())
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.target.is_some_and(|target| self.fetch_offset() == target.end_offset)
+    }
+
+    /// Takes the response to a fetch, and returns its batches that belong into the entry.
+    pub(super) fn take<'r>(&mut self, records: &'r [u8]) -> &'r [u8] {
+        let (end_offset, mut taken) = (self.target.map_or(0, |target| target.end_offset), 0..0);
+        for batch in batches(records) {
+            if self.fetch_offset() >= end_offset {
+                break;
+            }
+            let batch = match batch.and_then(BatchView::verify) {
+                Ok(batch) => batch,
+                // A response may end inside a batch.
+                Err(BatchError::Truncated { .. }) => break,
+                Err(error) => {
+                    self.failure = Some(error.to_string());
+                    break;
+                }
+            };
+            if batch.last_offset() >= self.fetch_offset() && !self.is_continued_by(&batch) {
+                return &[];
+            }
+            if batch.base_offset() >= end_offset {
+                self.log = Log { end_offset, last_batch: None, ..self.log };
+                break;
+            }
+            taken.end += batch.bytes().len();
+            if batch.last_offset() >= self.log.end_offset {
+                self.log.end_offset = end_offset.min(batch.last_offset().saturating_add(1));
+                self.log.last_batch = Some((batch.leader_epoch(), batch.crc()));
+                marker_of(&batch)
+                    .into_iter()
+                    .for_each(|marker| self.markers.push(marker.producer_id, batch.base_offset(), marker.commit));
+            } else if taken.len() == batch.bytes().len() {
+                taken.start = taken.end;
+            }
+        }
+        &records[taken]
+    }
+
+    pub(super) fn change(&self) -> LogChange {
+        let Log { start_offset, end_offset, last_batch } = self.log;
+        LogChange {
+            index: self.key.1,
+            start_offset,
+            from_offset: self.from_offset,
+            end_offset,
+            last_batch,
+            markers: self.markers.iter().collect(),
+        }
+    }
+
+    /// Looks for a truncation and for compaction, and ends the history if either demands it.
+    fn is_continued_by(&mut self, batch: &BatchView<'_>) -> bool {
+        let next_offset = self.log.end_offset;
+        if std::mem::take(&mut self.needs_check) && batch.base_offset() < next_offset {
+            let found = (batch.leader_epoch(), batch.crc());
+            if is_replaced(
+                *self.log.last_batch.get_or_insert(found),
+                found,
+                batch.is_compacted() || batch.has_delete_horizon(),
+            ) {
+                self.end_history(&format!("was truncated, and has another record at offset {}", next_offset - 1));
+                return false;
+            }
+        }
+        // Apache Kafka leaves gaps between the batches.
+        let is_compacted =
+            batch.last_offset() >= next_offset && (batch.is_compacted() || batch.base_offset() > next_offset);
+        let is_wanted = self.target.is_some_and(|target| next_offset < target.end_offset);
+        let Some((caught_up_ms, retention_ms)) = self.compaction.filter(|_| is_compacted && is_wanted) else {
+            return true;
+        };
+        let overtaken = overtaken((next_offset > self.log.start_offset).then(|| now_ms() - caught_up_ms), retention_ms);
+        self.is_overtaken |= overtaken.is_inexact;
+        if overtaken.needs_base {
+            self.end_history("was compacted while the copy was further behind than its delete.retention.ms");
+        }
+        !overtaken.needs_base
+    }
+
+    fn end_history(&mut self, what: &str) {
+        (self.gap, self.ends_history) = (Some(format!("{} {what}", self.name())), true);
+        self.skip_to_target();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_log::records::{BatchBuilder, filler};
+    use chronik_state::partition::stream::BatchBounds;
+
+    use super::*;
+
+    fn batch(offset: i64, value: &str) -> Vec<u8> {
+        let mut builder = BatchBuilder::new();
+        builder.record(1, None, Some(value.as_bytes()), &[]);
+        [&offset.to_be_bytes(), &builder.build().bytes()[8..]].concat()
+    }
+
+    /// The journal ends with the value `a` at offset 4.
+    fn copy(start_offset: i64, end_offset: i64, is_confirmed: bool) -> LogCopy<'static> {
+        let last_batch = BatchView::parse(&batch(4, "a")).ok().map(|batch| (batch.leader_epoch(), batch.crc()));
+        let mut copy = LogCopy::new("t", (1, 0), Some(Log { start_offset: 0, end_offset: 5, last_batch }));
+        copy.aim(End { leader: 1, leader_epoch: 1, start_offset, end_offset, is_confirmed }, true, true);
+        copy
+    }
+
+    #[test]
+    fn only_the_batches_between_the_journal_and_the_point_are_taken() {
+        let mut copy = copy(0, 6, true);
+        assert_eq!((copy.fetch_offset(), copy.checked_epoch()), (4, None));
+        assert_eq!(copy.take(&[batch(4, "a"), batch(5, "b"), batch(6, "c")].concat()), batch(5, "b"));
+        assert!(copy.is_complete() && copy.gap.is_none() && copy.checked_epoch() == Some(1));
+    }
+
+    #[test]
+    fn a_shorter_or_different_log_ends_the_history_and_a_later_start_does_not() {
+        let mut different = copy(0, 9, true);
+        assert!(different.take(&[batch(4, "x"), batch(5, "b")].concat()).is_empty());
+        let found = [different, copy(0, 4, true), copy(0, 4, false), copy(7, 9, true)]
+            .map(|copy| (copy.ends_history, copy.gap.is_some(), copy.change().from_offset));
+        assert_eq!(found, [(true, true, 9), (true, true, 4), (false, false, 5), (false, true, 7)]);
+    }
+
+    #[test]
+    fn compaction_makes_the_point_inexact_and_needs_a_base_after_the_tombstones() {
+        let removed = filler(BatchBounds { base_offset: 5, last_offset: 20, epoch: 0 });
+        for (retention_ms, needs_base) in [(i64::MAX, false), (100, true)] {
+            let mut copy = LogCopy { compaction: Some((0, retention_ms)), ..copy(0, 9, true) };
+            copy.take(&[&batch(4, "a"), removed.bytes()].concat());
+            assert_eq!((copy.is_overtaken, copy.ends_history, copy.log.end_offset), (true, needs_base, 9));
+        }
+    }
+}

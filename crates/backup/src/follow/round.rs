@@ -1,0 +1,358 @@
+//! One round of the writer: takes a point, copies the records up to it, and stores an entry if anything has changed.
+
+mod changes;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chronik_operations::groups::read_shares;
+use chronik_state::backup::copy::{base_is_doubtful, base_serves};
+use chronik_state::backup::hold::HoldBackoff;
+use chronik_state::backup::writer::{Refusal, Writer};
+use chronik_state::metadata::topic_name::SHARE_GROUP_STATE;
+use chronik_tier::backup::journal::{Entry, Journal, Snapshot, StoredEntry};
+use chronik_tier::backup::{BackupError, Group};
+use chronik_units::text::harmless;
+use chronik_units::time::{now_ms, rfc3339};
+use tokio::time::Instant;
+
+use super::bases::{Bases, Stage};
+use super::context::Context;
+use super::definitions::{Definitions, is_saved};
+use super::fetch;
+use super::log_copy::LogCopy;
+use super::parts::Parts;
+use crate::error::Error;
+use crate::point::{self, LogKey, Point, id_of};
+
+/// A new writer reads at most so many entries.
+const FULL_EVERY: u64 = 256;
+/// The writer looks for a seal and for deleted objects after so many intervals.
+const CHECK_EVERY: u64 = 10;
+/// Clients may delete records between two points, as Kafka Streams does. After so many intervals a point is missing, and so are they.
+const LATE_INTERVALS: i64 = 3;
+const GAPS_MAX: usize = 20;
+const TAKE_OVER: &str = "See docs/operate/continuous-backup.md for `backup restore` and `backup take-over`";
+
+pub(super) struct Rounds<'a> {
+    context: &'a Context<'a>,
+    writer: &'a mut Writer,
+    bases: &'a Bases,
+    last: StoredEntry,
+    snapshot: Snapshot,
+    /// The reason why the stored entries cannot be continued.
+    damage: Option<String>,
+    definitions: Definitions,
+    backoff: HoldBackoff,
+    may_have_shares: bool,
+    /// The leader epoch in which each log was found to continue the journal.
+    checked_epochs: BTreeMap<LogKey, i32>,
+    /// The journal's end of each log when it first met a new leader during the present base.
+    checked_ends: BTreeMap<LogKey, i64>,
+    /// The journal has changed without this writer during the present base.
+    is_base_unwatched: bool,
+    wants_base: bool,
+    /// None until the store has shown that it keeps the condition of a write.
+    store_checked: Option<Instant>,
+}
+
+impl<'a> Rounds<'a> {
+    pub(super) fn new(context: &'a Context<'a>, writer: &'a mut Writer, bases: &'a Bases) -> Rounds<'a> {
+        let (last, snapshot, definitions, backoff, checked_epochs, checked_ends) = Default::default();
+        Rounds {
+            context,
+            writer,
+            bases,
+            last,
+            snapshot,
+            damage: None,
+            definitions,
+            backoff,
+            may_have_shares: true,
+            checked_epochs,
+            checked_ends,
+            is_base_unwatched: false,
+            wants_base: false,
+            store_checked: None,
+        }
+    }
+
+    /// Returns whether the entry was full before the point was reached.
+    pub(super) async fn next(&mut self) -> Result<bool, Error> {
+        let result = self.run().await;
+        if let Err(error) = &result {
+            self.writer.on_failure();
+            // A single node keeps its leader epochs when it restarts.
+            if !matches!(error, Error::Repository(_)) {
+                self.checked_epochs.clear();
+            }
+        }
+        result
+    }
+
+    async fn run(&mut self) -> Result<bool, Error> {
+        self.check_store().await?;
+        if self.writer.must_read() {
+            self.read_journal().await?;
+        }
+        let (began_ms, has_base) = (now_ms(), matches!(*self.bases.stage.borrow(), Stage::Ready(_)));
+        let (point, shares) = self.take_point().await?;
+        let mut entry = self.last.successor(self.writer.next(&self.last.entry.head, now_ms()));
+        if let Some(damage) = &self.damage {
+            entry.head.begin_history();
+            entry.gaps.push(damage.clone());
+        }
+        let mut copies = self.plan(&point, &entry);
+        let mut parts = Parts::new(self.context, self.writer, entry.head.number);
+        fetch::run(&self.context.quick, &mut copies, &mut parts).await?;
+        let has_backlog = parts.is_full();
+        let (names, last_part) = parts.finish().await?;
+        entry.parts = names;
+
+        let is_caught_up = copies.iter().all(LogCopy::is_complete);
+        entry.caught_up_ms = if is_caught_up { began_ms } else { entry.caught_up_ms };
+        entry.inexact = point.inexact.clone().or_else(|| copies.iter().find_map(shortfall));
+        entry.gaps.extend(copies.iter().filter_map(|copy| copy.gap.clone()).take(GAPS_MAX));
+        if copies.iter().any(|copy| copy.ends_history) {
+            entry.head.begin_history();
+        }
+        let expired_ids = if has_base && is_caught_up { self.adopt_base(&mut entry, &mut copies) } else { None };
+        let groups = changes::groups(&self.snapshot, &point, shares);
+        let inexact = entry.inexact.clone();
+        self.store(entry, &copies, groups, last_part).await?;
+        self.writer.on_stored(&self.last.entry.head, inexact.is_none(), began_ms);
+        self.checked_epochs = copies.iter().filter_map(|copy| Some((copy.key, copy.checked_epoch()?))).collect();
+        self.advance_base(expired_ids);
+        self.report(inexact, is_caught_up && point.metadata_indexes.is_empty());
+        Ok(has_backlog)
+    }
+
+    /// Notices a seal while the cluster is idle, and the deletion of the last entry or of the base.
+    async fn check_store(&mut self) -> Result<(), Error> {
+        let pause = Duration::from_millis(CHECK_EVERY * self.context.options.interval_ms as u64);
+        if self.writer.must_read() || self.store_checked.is_some_and(|checked| checked.elapsed() < pause) {
+            return Ok(());
+        }
+        let (journal, head) = (&self.context.chain.journal, &self.last.entry.head);
+        let base = async {
+            match &head.base_id {
+                Some(id) => self.context.repository.check_exists(id).await,
+                None => Ok(()),
+            }
+        };
+        let (has_last, has_next, base) = tokio::join!(journal.has(head.number), journal.has(head.number + 1), base);
+        match base {
+            Err(error @ BackupError::Missing(_)) => self.damage = Some(error.to_string()),
+            base => base?,
+        }
+        if !has_last? || has_next? {
+            self.writer.on_failure();
+        }
+        self.store_checked = Some(Instant::now());
+        Ok(())
+    }
+
+    async fn read_journal(&mut self) -> Result<(), Error> {
+        let Context { chain, repository, options, .. } = self.context;
+        let last = chain.last().await?;
+        let head = &last.entry.head;
+        let refuse =
+            |what: &str| Err(Error::Journal { what: format!("{} has {what}", repository.store.url()), fix: TAKE_OVER });
+        match self.writer.on_read(head) {
+            Err(Refusal::OtherCluster) => {
+                let newest = head
+                    .newest_number
+                    .map_or("no point".to_owned(), |_| format!("points up to {}", rfc3339(head.newest_ms)));
+                return refuse(&format!("the journal of another cluster, {}, with {newest}", head.cluster_id));
+            }
+            Err(Refusal::OtherWriter) => {
+                return refuse("a journal that a later metadata leader or a copy of this cluster writes");
+            }
+            Ok(()) if head.awaits_restore && !options.has_restored => {
+                return refuse("a journal whose restore by `backup.restore_if_empty` is unfinished");
+            }
+            Ok(()) => {}
+        }
+        if self.store_checked.is_none() {
+            chain.journal.check_store().await?;
+            self.store_checked = Some(Instant::now());
+        }
+        if last.checksum == self.last.checksum {
+            return Ok(());
+        }
+        if head.number < self.last.entry.head.number {
+            self.damage = Some(format!("the entries after number {} were deleted from the store", head.number));
+        }
+        if head.writer_id != self.writer.next(head, 0).writer_id {
+            self.is_base_unwatched = true;
+            self.checked_epochs.clear();
+        }
+        self.snapshot = match chain.walk(last.entry.full_number.max(1), &last, &mut |_| ()).await {
+            Err(Error::BrokenJournal { cause, .. }) => {
+                self.damage = Some(cause.to_string());
+                Snapshot::default()
+            }
+            read => read?,
+        };
+        self.last = last;
+        Ok(())
+    }
+
+    /// Also returns the share groups if they could be read. They come first, so that they skip no record after a restore.
+    async fn take_point(&mut self) -> Result<(Point, Option<Vec<Group>>), Error> {
+        let cluster = &self.context.quick;
+        let shares = if self.may_have_shares { read_shares(cluster).await.ok() } else { None };
+        let mut point =
+            match point::take(cluster, self.backoff.next_ms(self.context.options.hold_ms), &is_saved).await? {
+                Ok(point) => point,
+                Err(reason) => point::take_without_hold(cluster, reason).await?,
+            };
+        if point.metadata.cluster_id.as_ref() != Some(&self.context.cluster_id) {
+            return Err(Error::Journal { what: "another cluster answers at the address".to_owned(), fix: TAKE_OVER });
+        }
+        self.backoff.on_point(point.is_hold_unbroken);
+        self.may_have_shares = point.metadata.topics.contains_key(SHARE_GROUP_STATE);
+        self.definitions.refresh(self.context, &mut point, &self.snapshot.definitions).await?;
+        Ok((point, shares))
+    }
+
+    /// Returns a copy for each partition, ordered by topic and index.
+    fn plan<'p>(&mut self, point: &'p Point, entry: &Entry) -> Vec<LogCopy<'p>> {
+        let (options, mut copies) = (self.context.options, Vec::new());
+        let is_late = entry.head.time_ms - entry.caught_up_ms > LATE_INTERVALS * options.interval_ms;
+        for saved in &self.definitions.contents.topics {
+            let (topic, logs) = (&point.metadata.topics[&saved.name], self.snapshot.logs.get(&saved.id));
+            let delete_retention_ms = self.definitions.delete_retention_ms.get(&id_of(topic)).copied();
+            for (position, partition) in topic.partitions.iter().enumerate() {
+                let key = (id_of(topic), partition.index);
+                let mut copy = LogCopy::new(&topic.name, key, logs.and_then(|logs| logs.get(position)).copied());
+                copy.compaction = delete_retention_ms.map(|retention_ms| (entry.caught_up_ms, retention_ms));
+                if let Some(end) = point.ends.get(&key) {
+                    let is_new_leader = self.checked_epochs.get(&key) != Some(&end.leader_epoch);
+                    if is_new_leader {
+                        self.checked_ends.entry(key).or_insert(copy.log.end_offset);
+                    }
+                    copy.aim(*end, is_new_leader, is_late);
+                    let is_settled = !is_new_leader && partition.leader_epoch == end.leader_epoch;
+                    copy.source = options
+                        .near
+                        .iter()
+                        .copied()
+                        .find(|node| is_settled && partition.isr.contains(node))
+                        .unwrap_or(end.leader);
+                }
+                if entry.head.history_number == entry.head.number {
+                    copy.skip_to_target();
+                }
+                copies.push(copy);
+            }
+        }
+        copies
+    }
+
+    /// Lets the entry adopt the finished base, or drops a base that does not fit. Returns the bases that expire with it.
+    fn adopt_base(&self, entry: &mut Entry, copies: &mut [LogCopy<'_>]) -> Option<Vec<String>> {
+        let mut stage = self.bases.stage.borrow_mut();
+        let Stage::Ready(base) = &*stage else { return None };
+        let is_doubtful =
+            |(key, end): (&LogKey, &i64)| base.bounds.get(key).is_some_and(|bounds| base_is_doubtful(bounds.1, *end));
+        let is_served = |copy: &LogCopy<'_>| {
+            base.bounds.get(&copy.key).is_none_or(|bounds| base_serves(bounds.1, copy.log.end_offset))
+        };
+        if !entry.head.accepts_base(base.number)
+            || self.is_base_unwatched
+            || self.checked_ends.iter().any(is_doubtful)
+            || !copies.iter().all(is_served)
+        {
+            *stage = Stage::Idle;
+            return None;
+        }
+        // A new leader may still have records that the old one had deleted before the base read them.
+        for copy in copies {
+            copy.log.start_offset = copy.log.start_offset.max(base.bounds.get(&copy.key).map_or(0, |bounds| bounds.0));
+        }
+        entry.head.adopt(&base.id, base.number);
+        base.oldest_point.iter().for_each(|oldest| entry.head.expire(oldest));
+        (entry.oldest_base_ms, entry.newest_base_ms) = (Some(base.oldest_ms), Some(base.time_ms));
+        Some(base.expired_ids.clone())
+    }
+
+    /// Stores the entry, unless the last one says the same.
+    async fn store(
+        &mut self,
+        mut entry: Entry,
+        copies: &[LogCopy<'_>],
+        groups: BTreeMap<String, Group>,
+        last_part: Vec<u8>,
+    ) -> Result<(), Error> {
+        let (number, time_ms, is_exact) = (entry.head.number, entry.head.time_ms, entry.inexact.is_none());
+        let (options, definitions) = (self.context.options, &self.definitions.contents);
+        entry.head.mark(is_exact, time_ms);
+        let has_changes = changes::exist(&self.snapshot, definitions, &groups, copies);
+        let must_be_full = [entry.head.history_number, entry.head.adoption_number].contains(&number);
+        if !has_changes && !must_be_full && (self.last.entry.head.is_exact() || !entry.head.is_exact()) {
+            self.last.entry.caught_up_ms = entry.caught_up_ms;
+            if is_exact {
+                self.last.entry.head.mark(true, time_ms);
+            }
+            return Ok(());
+        }
+        if must_be_full || number - entry.full_number >= FULL_EVERY {
+            entry.full_number = number;
+        }
+        entry.interval_ms = options.interval_ms;
+        changes::enter(&mut entry, &self.snapshot, definitions, groups, copies);
+        let stored = self.context.chain.journal.append(entry, last_part).await?;
+        self.snapshot.apply(&stored.entry).map_err(|why| BackupError::damaged(&Journal::key(number), why))?;
+        let is_base_old = stored
+            .entry
+            .newest_base_ms
+            .is_none_or(|base_ms| time_ms.abs_diff(base_ms) >= options.base_interval_ms as u64);
+        self.wants_base &= stored.entry.head.adoption_number != number;
+        self.wants_base |= (has_changes && is_base_old) || !stored.entry.gaps.is_empty();
+        for gap in stored.entry.gaps.iter().map(|gap| harmless(gap)) {
+            self.context.observer.remark(&format!("warning: the backup has a gap, and begins a base: {gap}"));
+            self.context
+                .monitor
+                .state
+                .send_modify(|state| (state.gap, state.gaps_total) = (Some((time_ms, gap)), state.gaps_total + 1));
+        }
+        (self.last, self.damage) = (stored, None);
+        Ok(())
+    }
+
+    fn advance_base(&mut self, expired_ids: Option<Vec<String>>) {
+        let (head, is_idle) = (&self.last.entry.head, matches!(*self.bases.stage.borrow(), Stage::Idle));
+        if let Some(ids) = expired_ids {
+            self.bases.enter(Stage::Expiring(head.clone(), ids));
+        } else if is_idle && (self.wants_base || head.base_id.is_none()) {
+            (self.checked_ends, self.is_base_unwatched) = (BTreeMap::new(), false);
+            self.bases.enter(Stage::Creating(head.clone()));
+        }
+    }
+
+    /// `is_best`: the cluster takes no exact points, and this one is complete.
+    fn report(&self, inexact: Option<String>, is_best: bool) {
+        let Entry { head, oldest_base_ms, .. } = &self.last.entry;
+        if self.context.monitor.state().failure.is_some() {
+            self.context.observer.remark("the continuous backup goes on");
+        }
+        self.context.monitor.state.send_modify(|state| {
+            (state.covered_ms, state.oldest_ms) = (self.writer.covered_ms(), *oldest_base_ms);
+            state.point_ms = head.exact_number.map(|_| head.exact_ms);
+            state.is_settled = head.base_id.is_some() && (inexact.is_none() || is_best);
+            state.shortfall = inexact.or_else(|| head.base_id.is_none().then(|| "its base is not complete".to_owned()));
+            (state.failure, state.is_stopped) = (None, false);
+            state.rounds_total += 1;
+        });
+    }
+}
+
+/// Returns the reason why a copy makes its point inexact.
+fn shortfall(copy: &LogCopy<'_>) -> Option<String> {
+    match &copy.failure {
+        Some(failure) => Some(format!("{} cannot be read: {failure}", copy.name())),
+        None if !copy.is_complete() => Some(format!("the copy of {} is catching up", copy.name())),
+        None => copy.is_overtaken.then(|| format!("compaction has overtaken the copy of {}", copy.name())),
+    }
+}

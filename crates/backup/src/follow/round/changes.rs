@@ -1,0 +1,61 @@
+//! Compares a point with the last entry, and writes the difference into the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_tier::backup::journal::{Entry, Snapshot};
+use chronik_tier::backup::{Contents, Group};
+
+use crate::follow::log_copy::LogCopy;
+use crate::point::Point;
+
+/// Returns the groups of a point. Those that could not be read keep their stored offsets.
+pub(super) fn groups(stored: &Snapshot, point: &Point, shares: Option<Vec<Group>>) -> BTreeMap<String, Group> {
+    let has_shares = shares.is_some();
+    let kept =
+        stored.groups.values().filter(|group| !if group.is_share_group { has_shares } else { point.has_all_groups });
+    let all = kept.chain(&point.groups).cloned().chain(shares.into_iter().flatten());
+    all.filter(|group| !group.offsets.is_empty()).map(|group| (group.name.clone(), group)).collect()
+}
+
+pub(super) fn exist(
+    stored: &Snapshot,
+    definitions: &Contents,
+    groups: &BTreeMap<String, Group>,
+    copies: &[LogCopy<'_>],
+) -> bool {
+    copies.iter().any(has_changed) || stored.groups != *groups || stored.definitions != *definitions
+}
+
+pub(super) fn enter(
+    entry: &mut Entry,
+    stored: &Snapshot,
+    definitions: &Contents,
+    groups: BTreeMap<String, Group>,
+    copies: &[LogCopy<'_>],
+) {
+    let is_full = entry.is_full();
+    if is_full {
+        entry.deleted = stored.deleted.clone();
+        entry.deleted.retain(|_, number| *number >= entry.head.first_point_number);
+    }
+    if is_full || stored.definitions != *definitions {
+        let ids: BTreeSet<_> = definitions.topics.iter().map(|topic| &topic.id).collect();
+        let deleted = stored.definitions.topics.iter().filter(|topic| !ids.contains(&topic.id));
+        entry.deleted.extend(deleted.map(|topic| (topic.name.clone(), entry.head.number - 1)));
+        entry.definitions = Some(definitions.clone());
+    }
+    let gone = stored.groups.values().filter(|group| !groups.contains_key(&group.name));
+    entry.groups = gone.map(|group| Group { offsets: Vec::new(), ..group.clone() }).collect();
+    entry.groups.extend(groups.into_values().filter(|group| is_full || stored.groups.get(&group.name) != Some(group)));
+    for of_topic in copies.chunk_by(|one, next| one.key.0 == next.key.0) {
+        let changes: Vec<_> =
+            of_topic.iter().filter(|copy| is_full || has_changed(copy)).map(LogCopy::change).collect();
+        if !changes.is_empty() {
+            entry.logs.insert(format!("{:032x}", of_topic[0].key.0), changes);
+        }
+    }
+}
+
+fn has_changed(copy: &LogCopy<'_>) -> bool {
+    copy.before != Some(copy.log)
+}

@@ -1,0 +1,224 @@
+//! Takes a point: sends the steps of [`chronik_state::backup::point`] to all nodes, and judges their answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
+
+use chronik_client::backup::{Action, BackupQuery, BackupReply};
+use chronik_client::{Cluster, Metadata, OffsetQuery, To, Topic, Topics};
+use chronik_operations::backup_query::{self, Answer};
+use chronik_operations::groups::{self, Wanted};
+use chronik_state::backup::point::{Step, is_confirmed, step_of, steps};
+use chronik_tier::backup::{Group, GroupOffset};
+use futures_util::future::join_all;
+
+use crate::error::Error;
+
+/// A point goes on without a node that is silent for so long, beyond the time of the hold.
+const STEP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The ID of a topic, and the index of a partition.
+pub(crate) type LogKey = (u128, i32);
+
+#[derive(Default)]
+pub(crate) struct Point {
+    /// From after the ends were read.
+    pub(crate) metadata: Metadata,
+    /// Lacks the partitions whose leader has not answered.
+    pub(crate) ends: BTreeMap<LogKey, End>,
+    /// Without share groups.
+    pub(crate) groups: Vec<Group>,
+    pub(crate) has_all_groups: bool,
+    pub(crate) is_hold_unbroken: bool,
+    /// The reason why it is not exact.
+    pub(crate) inexact: Option<String>,
+    /// One for each node. They stay the same while the metadata does.
+    pub(crate) metadata_indexes: Vec<u64>,
+}
+
+/// A partition as its leader has reported it.
+#[derive(Clone, Copy)]
+pub(crate) struct End {
+    pub(crate) leader: i32,
+    pub(crate) leader_epoch: i32,
+    pub(crate) start_offset: i64,
+    pub(crate) end_offset: i64,
+    pub(crate) is_confirmed: bool,
+}
+
+type Replies = Vec<(i32, BackupReply)>;
+
+/// Returns the ID of a topic in the cluster as a number.
+pub(crate) fn id_of(topic: &Topic) -> u128 {
+    u128::from_be_bytes(topic.id.to_bytes())
+}
+
+/// The same for the ID in a backup.
+pub(crate) fn parse_id(id: &str) -> u128 {
+    u128::from_str_radix(id, 16).unwrap_or_default()
+}
+
+/// Returns a point, or the reason why the cluster takes none. Only the topics that are `wanted` can make it inexact.
+pub(crate) async fn take(
+    cluster: &Cluster,
+    hold_ms: i64,
+    wanted: &dyn Fn(&Topic) -> bool,
+) -> Result<Result<Point, &'static str>, Error> {
+    let mut nodes: Vec<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().collect();
+    let (token, mut replies, mut refusal) = (RandomState::new().hash_one(0), BTreeMap::new(), None);
+    for step in steps() {
+        let action = match step {
+            Step::Confirm => Action::Confirm,
+            _ if refusal.is_some() => continue,
+            Step::Hold => Action::Hold,
+            Step::Offsets => Action::Offsets,
+            Step::Ends => Action::Ends,
+        };
+        let answers = ask_all(cluster, &nodes, BackupQuery { action: action.into(), token, hold_ms }).await;
+        refusal = refusal.or(answers.iter().find_map(|(_, answer)| answer.as_ref().err().copied()));
+        let given: Replies = answers.into_iter().filter_map(|(node, answer)| Some((node, answer.ok()?))).collect();
+        nodes = given.iter().map(|(node, _)| *node).collect();
+        replies.insert(step, given);
+    }
+    match refusal {
+        Some(reason) => Ok(Err(reason)),
+        None => Ok(Ok(judge(cluster.metadata(Topics::All).await?, replies, wanted))),
+    }
+}
+
+/// Reads an inexact point with Kafka's own requests.
+pub(crate) async fn take_without_hold(cluster: &Cluster, reason: &str) -> Result<Point, Error> {
+    let read = groups::read(cluster, Wanted::ALL).await;
+    let read = if read.as_ref().is_err_and(|error| error.kind() == chronik_operations::ErrorKind::Denied) {
+        Some(read?)
+    } else {
+        read.ok()
+    };
+    let metadata = cluster.metadata(Topics::All).await?;
+    let led = || {
+        metadata.topics.values().flat_map(|topic| {
+            topic.partitions.iter().filter_map(move |partition| Some((topic, partition, partition.leader?)))
+        })
+    };
+    let list = |query| {
+        cluster.offsets(led().map(|(topic, partition, _)| ((topic.name.clone(), partition.index), query)).collect())
+    };
+    let listed = [list(OffsetQuery::EARLIEST).await, list(OffsetQuery::LATEST).await];
+    let ends = led().filter_map(|(topic, partition, leader)| {
+        let [start, end] =
+            listed.each_ref().map(|listed| listed.get(&(topic.name.clone(), partition.index))?.as_ref().ok()?.offset);
+        let end = End {
+            leader,
+            leader_epoch: partition.leader_epoch,
+            start_offset: start.min(end)?,
+            end_offset: end?,
+            is_confirmed: true,
+        };
+        Some(((id_of(topic), partition.index), end))
+    });
+    let (ends, has_all_groups) = (ends.collect(), read.is_some());
+    let groups = read.into_iter().flatten().filter(|group| !group.is_share_group).collect();
+    Ok(Point { metadata, ends, groups, has_all_groups, inexact: Some(reason.to_owned()), ..Point::default() })
+}
+
+impl Point {
+    /// Returns whether compaction may have removed a record of these logs in favour of one after the point.
+    pub(crate) async fn is_overtaken(&self, cluster: &Cluster, logs: &[LogKey]) -> bool {
+        let ends = || logs.iter().filter_map(|log| self.ends.get_key_value(log));
+        let leaders = Vec::from_iter(ends().map(|(_, end)| end.leader).collect::<BTreeSet<_>>());
+        let answers =
+            ask_all(cluster, &leaders, BackupQuery { action: Action::Compaction.into(), ..BackupQuery::default() })
+                .await;
+        let compacted = ends_of(&answers.into_iter().filter_map(|(node, answer)| Some((node, answer.ok()?))).collect());
+        // Each replica compacts by itself, so only the same leader can tell.
+        ends().any(|(log, end)| {
+            compacted.get(log).is_none_or(|now| now.leader_epoch != end.leader_epoch || now.end_offset > end.end_offset)
+        })
+    }
+}
+
+/// Leaves out the nodes that do not answer.
+async fn ask_all(cluster: &Cluster, nodes: &[i32], query: BackupQuery) -> Vec<(i32, Answer)> {
+    let cluster = &cluster.with_total_timeout(STEP_TIMEOUT + Duration::from_millis(query.hold_ms as u64));
+    let asked = nodes
+        .iter()
+        .map(|node| async move { Some((*node, backup_query::ask(cluster, To::Broker(*node), query).await.ok()?)) });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+fn judge(metadata: Metadata, mut replies: BTreeMap<Step, Replies>, wanted: &dyn Fn(&Topic) -> bool) -> Point {
+    let read: BTreeMap<_, _> = replies.iter().map(|(step, replies)| (*step, ends_of(replies))).collect();
+    let (confirmations, confirmed) = (&replies[&Step::Confirm], &read[&Step::Confirm]);
+    let is_hold_unbroken = confirmations.iter().all(|(_, reply)| reply.is_unbroken);
+    let metadata_indexes = confirmations.iter().map(|(_, reply)| reply.metadata_index).collect();
+    let (mut ends, mut inexact, mut has_all_groups) = (BTreeMap::new(), None, true);
+    for (topic, step) in metadata.topics.values().map(|topic| (topic, step_of(&topic.name))) {
+        // A hold that was not granted names no coordinator.
+        let matters = if step == Step::Ends { wanted(topic) } else { step != Step::Hold || is_hold_unbroken };
+        for log in topic.partitions.iter().map(|partition| (id_of(topic), partition.index)) {
+            let confirmed_epoch = confirmed.get(&log).map(|end| end.leader_epoch);
+            let end = read[&step]
+                .get(&log)
+                .map(|end| End { is_confirmed: is_confirmed(end.leader_epoch, confirmed_epoch), ..*end });
+            if matters && !end.is_some_and(|end| end.is_confirmed) {
+                inexact.get_or_insert_with(|| format!("{}-{} has no confirmed leader", topic.name, log.1));
+                has_all_groups &= step != Step::Offsets;
+            }
+            ends.extend(end.map(|end| (log, end)));
+        }
+    }
+    if !is_hold_unbroken {
+        inexact.get_or_insert_with(|| "a commit was writing its markers during the hold".to_owned());
+    }
+    if confirmations.is_empty() || read[&Step::Ends].keys().any(|log| !ends.contains_key(log)) {
+        inexact.get_or_insert_with(|| "the nodes have led other topics than the metadata lists".to_owned());
+    }
+    let groups = groups_of(replies.remove(&Step::Offsets).unwrap_or_default());
+    // A replaced coordinator has answered beside its successor.
+    let groups = groups.unwrap_or_else(|| {
+        has_all_groups = false;
+        inexact.get_or_insert_with(|| "a group has changed its coordinator".to_owned());
+        Vec::new()
+    });
+    Point { metadata, ends, groups, has_all_groups, is_hold_unbroken, inexact, metadata_indexes }
+}
+
+/// Of two leaders of a partition, the later one counts.
+fn ends_of(replies: &Replies) -> BTreeMap<LogKey, End> {
+    let mut ends = BTreeMap::<LogKey, End>::new();
+    for (leader, topic) in replies.iter().flat_map(|(node, reply)| reply.topics.iter().map(|topic| (*node, topic))) {
+        let id = u128::from_be_bytes(topic.id[..].try_into().unwrap_or_default());
+        for found in &topic.partitions {
+            let (leader_epoch, end_offset) = (found.leader_epoch, found.end_offset);
+            let end = End {
+                leader,
+                leader_epoch,
+                start_offset: found.start_offset.min(end_offset),
+                end_offset,
+                is_confirmed: false,
+            };
+            let known = ends.entry((id, found.index)).or_insert(end);
+            *known = if known.leader_epoch < leader_epoch { end } else { *known };
+        }
+    }
+    ends
+}
+
+/// Returns none if two nodes have answered for one partition of the groups' topic.
+fn groups_of(replies: Replies) -> Option<Vec<Group>> {
+    let answered: usize = replies.iter().flat_map(|(_, reply)| &reply.topics).map(|topic| topic.partitions.len()).sum();
+    if answered > ends_of(&replies).len() {
+        return None;
+    }
+    let mut groups = BTreeMap::<String, Vec<GroupOffset>>::new();
+    for committed in replies.into_iter().flat_map(|(_, reply)| reply.offsets) {
+        let topic = committed.topic;
+        groups.entry(committed.group).or_default().extend(committed.partitions.into_iter().map(|found| GroupOffset {
+            topic: topic.clone(),
+            partition: found.index,
+            offset: found.offset,
+            metadata: found.metadata,
+        }));
+    }
+    Some(groups.into_iter().map(|(name, offsets)| Group { name, is_share_group: false, offsets }).collect())
+}

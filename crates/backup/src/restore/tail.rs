@@ -1,0 +1,102 @@
+//! Joins a point of the journal with its base. The *tail* is the part of the journal between them.
+
+use std::collections::BTreeMap;
+
+use chronik_state::backup::Markers;
+use chronik_tier::backup::journal::{Journal, PartPlace, StoredEntry};
+use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
+
+use crate::chain::Chain;
+use crate::error::Error;
+use crate::point::{LogKey, parse_id};
+
+/// Empty in the restore of a backup.
+#[derive(Default)]
+pub(super) struct Tail {
+    /// The first entry that needs the base.
+    pub(super) adoption_number: Option<u64>,
+    pub(super) logs: BTreeMap<LogKey, TailLog>,
+    pub(super) parts: Vec<PartPlace>,
+    /// The last entry that has each deleted topic, by its name.
+    pub(super) deleted: BTreeMap<String, u64>,
+    /// The entries with records of each topic, by its ID.
+    entries: BTreeMap<String, Vec<u64>>,
+}
+
+#[derive(Default)]
+pub(super) struct TailLog {
+    /// The end of the base.
+    pub(super) first_offset: i64,
+    pub(super) markers: Markers,
+    /// The offsets that the base and the entries cover without a hole.
+    covered: std::ops::Range<i64>,
+}
+
+/// Reads all entries that a point needs, without their records. The manifest has the point's state and the base's chunks.
+pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64) -> Result<(Manifest, Tail), Error> {
+    let point = chain.read(number).await?;
+    let head = &point.entry.head;
+    let base = match repository.manifest(head.base_id.as_deref().unwrap_or_default()).await {
+        Ok(base) => base,
+        Err(cause) => return Err(chain.broken(head.adoption_number, cause).await),
+    };
+    let (mut tail, mut chunks) =
+        (Tail { adoption_number: Some(head.adoption_number), ..Tail::default() }, BTreeMap::new());
+    for topic in base.contents.topics {
+        for (index, partition) in (0..).zip(topic.partitions) {
+            let (log, covered) = ((parse_id(&topic.id), index), partition.start_offset..partition.end_offset);
+            tail.logs.insert(log, TailLog { first_offset: covered.end, markers: Markers::default(), covered });
+            chunks.insert(log, partition.chunks);
+        }
+    }
+    let mut snapshot = chain.walk(head.base_number + 1, &point, &mut |stored| tail.add(stored)).await?;
+    tail.deleted = std::mem::take(&mut snapshot.deleted);
+    let mut contents = snapshot.into_contents();
+    for topic in &mut contents.topics {
+        for (index, partition) in (0..).zip(&mut topic.partitions) {
+            let log = (parse_id(&topic.id), index);
+            let covered = tail.logs.get(&log).map_or(0..0, |log| log.covered.clone());
+            if partition.start_offset < covered.start || covered.end < partition.end_offset {
+                let why = format!("its base and entries lack records of {}-{index}", topic.name);
+                return Err(chain.broken(head.adoption_number, BackupError::damaged(&Journal::key(number), why)).await);
+            }
+            partition.chunks = chunks.remove(&log).unwrap_or_default();
+            partition.chunks.retain(|chunk| chunk.end_offset > partition.start_offset);
+        }
+    }
+    // A topic that the base lacks has come through the journal.
+    let summary =
+        Summary { point_ms: head.time_ms, inexact: point.entry.inexact.clone(), lacks: Vec::new(), ..base.summary };
+    Ok((Manifest { summary, contents }, tail))
+}
+
+impl Tail {
+    /// Drops the parts of the entries that have no record of these topics.
+    pub(super) fn keep_topics(&mut self, topics: &[Topic]) {
+        let needed: std::collections::BTreeSet<_> =
+            topics.iter().filter_map(|topic| self.entries.get(&topic.id)).flatten().collect();
+        self.parts.retain(|part| needed.contains(&part.number));
+    }
+
+    fn add(&mut self, stored: &StoredEntry) {
+        self.parts.extend(stored.part_places());
+        for (id, changes) in &stored.entry.logs {
+            let (topic_id, mut has_records) = (parse_id(id), false);
+            for change in changes {
+                let log = self.logs.entry((topic_id, change.index)).or_default();
+                has_records |= change.end_offset > change.from_offset.max(log.first_offset);
+                if change.from_offset > log.covered.end {
+                    log.covered.start = change.from_offset;
+                }
+                log.covered.end = log.covered.end.max(change.end_offset);
+                change
+                    .markers
+                    .iter()
+                    .for_each(|(producer_id, offset, is_commit)| log.markers.push(*producer_id, *offset, *is_commit));
+            }
+            if has_records {
+                self.entries.entry(id.clone()).or_default().push(stored.entry.head.number);
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Hands a journal to another cluster by a seal, on an operator's command or at the start of an empty cluster.
+
+use std::time::Duration;
+
+use chronik_state::backup::journal::Start;
+use chronik_tier::ErrorKind;
+use chronik_tier::backup::Repository;
+use chronik_tier::backup::journal::StoredEntry;
+use chronik_units::text::harmless;
+use chronik_units::time::{now_ms, rfc3339};
+
+use crate::catalogue::Catalogue;
+use crate::chain::Chain;
+use crate::error::Error;
+use crate::progress::Observer;
+
+/// A start watches the journal for three intervals, and at least for so long.
+const WATCH_MS_MIN: i64 = 3_000;
+const WATCH_MS_MAX: i64 = 180_000;
+/// The remedy if a start cannot decide or complete its restore.
+pub const BY_HAND: &str = "start without `backup.restore_if_empty`, and run `chronik-server backup restore` with --until or --newest. \
+                           Then run `chronik-server backup take-over`. See docs/operate/continuous-backup.md";
+
+/// Returns the cluster that owns the journal.
+pub async fn owner(repository: &Repository) -> Result<String, Error> {
+    match Chain::new(repository).last_readable().await? {
+        (0, _) => Err(Error::Journal {
+            what: format!("{} has no journal", repository.store.url()),
+            fix: "a cluster with `backup.continuous` begins one by itself",
+        }),
+        (_, last) => Ok(last.entry.head.cluster_id),
+    }
+}
+
+/// Seals the journal for a cluster, also if it grows or its end is damaged. Returns the number of the seal.
+pub async fn force(repository: &Repository, cluster_id: &str) -> Result<u64, Error> {
+    let chain = Chain::new(repository);
+    chain.journal.check_store().await?;
+    let (number, mut last) = chain.last_readable().await?;
+    last.entry.head.number = number;
+    while !seal(&chain, &last, cluster_id, false).await? {
+        last = chain.read(last.entry.head.number + 1).await?;
+    }
+    Ok(last.entry.head.number + 1)
+}
+
+/// Returns whether a cluster without topics has nothing to restore. It writes nothing.
+pub async fn may_serve(repository: &Repository, cluster_id: &str) -> Result<bool, Error> {
+    Ok(decide(&Chain::new(repository), repository, cluster_id).await?.0 == Start::Serve)
+}
+
+/// Takes the journal over for a cluster without topics, and returns the entry that it has to restore.
+pub async fn claim(repository: &Repository, cluster_id: &str, observer: &dyn Observer) -> Result<Option<u64>, Error> {
+    let chain = Chain::new(repository);
+    let (start, last) = decide(&chain, repository, cluster_id).await?;
+    let head = &last.entry.head;
+    let found = harmless(&format!("{} has the journal of cluster {}", repository.store.url(), head.cluster_id));
+    let refuse = |why: &str, fix| Err(Error::Journal { what: format!("{found}, {why}"), fix });
+    match start {
+        Start::Serve => Ok(None),
+        Start::Restore { number } => Ok(Some(number)),
+        Start::WaitForStore => unreachable!("the store has answered"),
+        Start::NoPoint => refuse("which was lost before its first base was complete", BY_HAND),
+        Start::NeedsChoice => {
+            let exact = head.exact_number.map_or("missing".to_owned(), |_| rfc3339(head.exact_ms));
+            refuse(
+                &format!("whose last exact point is {exact}, and whose newest is {}", rfc3339(head.newest_ms)),
+                BY_HAND,
+            )
+        }
+        Start::TakeOver => {
+            observer.remark(&format!("{found}; taking it over unless it still grows"));
+            chain.journal.check_store().await?;
+            let watch_ms = last.entry.interval_ms.saturating_mul(3).clamp(WATCH_MS_MIN, WATCH_MS_MAX);
+            tokio::time::sleep(Duration::from_millis(watch_ms as u64)).await;
+            // The seal of an earlier attempt, or of an earlier metadata leader, may have arrived late.
+            if seal(&chain, &last, cluster_id, true).await?
+                || chain.read(head.number + 1).await?.entry.head.cluster_id == cluster_id
+            {
+                return Ok(head.choose(false));
+            }
+            refuse("which still writes it", "stop that cluster first, or give this one another `backup.url`")
+        }
+    }
+}
+
+/// Returns the highest replication factor among the topics of a point.
+pub async fn replicas_max(repository: &Repository, number: u64) -> Result<usize, Error> {
+    let chain = Chain::new(repository);
+    let point = chain.read(number).await?;
+    let topics = chain.walk(point.entry.full_number, &point, &mut |_| ()).await?.definitions.topics;
+    Ok(topics.iter().map(|topic| topic.replication_factor as usize).max().unwrap_or(0))
+}
+
+async fn decide(chain: &Chain<'_>, repository: &Repository, cluster_id: &str) -> Result<(Start, StoredEntry), Error> {
+    let read = chain.last().await;
+    let start = Start::of(read.as_ref().ok().map(|last| &last.entry.head), cluster_id);
+    let last = if start == Start::WaitForStore { read? } else { read.unwrap_or_default() };
+    if last.entry.head.number == 0
+        && let Some(other) =
+            Catalogue::load(repository).await?.summaries.pop().filter(|newest| newest.cluster_id != cluster_id)
+    {
+        let what = harmless(&format!(
+            "{} has no journal, but backup {} of cluster {}",
+            repository.store.url(),
+            other.id,
+            other.cluster_id
+        ));
+        let fix = "start without `backup.restore_if_empty`, and run `chronik-server backup restore` with --backup and that ID";
+        return Err(Error::Journal { what, fix });
+    }
+    Ok((start, last))
+}
+
+/// Returns false if the journal has grown.
+async fn seal(chain: &Chain<'_>, last: &StoredEntry, cluster_id: &str, awaits_restore: bool) -> Result<bool, Error> {
+    let mut seal = last.successor(last.entry.head.seal(cluster_id, awaits_restore, now_ms()));
+    seal.full_number = seal.head.number;
+    match chain.journal.append(seal, Vec::new()).await {
+        Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(false),
+        written => Ok(written.map(|_| true)?),
+    }
+}

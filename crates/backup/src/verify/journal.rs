@@ -1,0 +1,167 @@
+//! Verifies a journal: every kept entry with its parts and its link to the one before it, and every backup in the store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_state::backup::journal::Head;
+use chronik_tier::backup::journal::{Journal, StoredEntry};
+use chronik_tier::backup::{BackupError, Repository};
+use futures_util::{StreamExt, stream};
+
+use crate::budget::Budget;
+use crate::chain::{Chain, check_link, is_damage};
+use crate::error::Error;
+use crate::progress::{Observer, Progress};
+
+#[derive(Default)]
+pub struct Verdict {
+    pub entries: u64,
+    pub backups: usize,
+    /// The time of the last point that a restore chooses, and whose base and entries are all intact.
+    pub last_good_ms: Option<i64>,
+    pub damage: Vec<BackupError>,
+    /// The gaps that the writer has recorded, with their times.
+    pub gaps: Vec<(i64, String)>,
+    /// The sizes of the objects that a dry run has not read.
+    pub unread_bytes: Vec<u64>,
+}
+
+struct Verification<'a> {
+    repository: &'a Repository,
+    chain: &'a Chain<'a>,
+    progress: &'a Progress,
+    dry_run: bool,
+    verdict: Verdict,
+    /// Whether each backup is intact, by its ID.
+    backups: BTreeMap<String, bool>,
+    /// The same for chunks, which backups share, by their keys.
+    chunks: BTreeMap<String, bool>,
+}
+
+/// Returns none if the store has no journal.
+pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer) -> Result<Option<Verdict>, Error> {
+    let (chain, progress) = (&Chain::new(repository), &Progress::default());
+    let (last_number, last) = chain.last_readable().await?;
+    if last_number == 0 {
+        return Ok(None);
+    }
+    let (verdict, backups, chunks) = Default::default();
+    let mut verification = Verification { repository, chain, progress, dry_run, verdict, backups, chunks };
+    let work = async {
+        for id in repository.ids().await? {
+            verification.check_backup(&id).await?;
+        }
+        verification.check_entries(&last.entry.head, last_number).await
+    };
+    progress.during(observer, Box::pin(work)).await?;
+    Ok(Some(Verdict { backups: verification.backups.len(), ..verification.verdict }))
+}
+
+impl Verification<'_> {
+    async fn check_backup(&mut self, id: &str) -> Result<(), Error> {
+        let mut damage = Vec::new();
+        let mut is_intact = true;
+        match self.repository.manifest(id).await {
+            Err(error) if is_damage(&error) => damage.push(error),
+            read => {
+                let mut manifest = read?;
+                for topic in &mut manifest.contents.topics {
+                    for (index, partition) in (0..).zip(&mut topic.partitions) {
+                        partition.chunks.retain(|chunk| {
+                            let count = self.chunks.len();
+                            is_intact &= *self.chunks.entry(chunk.key(&topic.id, index)).or_insert(true);
+                            self.chunks.len() > count
+                        });
+                        if self.dry_run {
+                            self.verdict.unread_bytes.extend(partition.chunks.drain(..).map(|chunk| chunk.size_bytes));
+                        }
+                    }
+                }
+                let found = super::read_chunks(self.repository, &manifest, self.progress).await?;
+                if !found.is_empty() && self.has_vanished(id).await {
+                    // Another backup may still name them.
+                    found.iter().for_each(|found| _ = self.chunks.remove(&found.key));
+                    return Ok(());
+                }
+                self.chunks.extend(found.iter().map(|found| (found.key.clone(), false)));
+                damage.extend(found.into_iter().map(|found| found.error));
+            }
+        }
+        if damage.is_empty() || !self.has_vanished(id).await {
+            self.backups.insert(id.to_owned(), is_intact && damage.is_empty());
+            self.verdict.damage.extend(damage);
+        }
+        Ok(())
+    }
+
+    /// A backup may expire during the verification. The entries tell whether it is still needed.
+    async fn has_vanished(&self, id: &str) -> bool {
+        matches!(self.repository.check_exists(id).await, Err(BackupError::Missing(_)))
+    }
+
+    async fn check_entries(&mut self, last: &Head, last_number: u64) -> Result<(), Error> {
+        let (journal, progress, dry_run) = (&self.chain.journal, self.progress, self.dry_run);
+        let budget = &Budget::new(self.repository, &Default::default());
+        let reads = stream::iter(last.expired_number + 1..=last_number).map(|number| async move {
+            let read =
+                if dry_run { journal.read(number).await } else { read_whole(journal, number, budget, progress).await };
+            (number, read)
+        });
+        let mut reads = Box::pin(reads.buffered(budget.parallel));
+        let (mut previous, mut damage, mut unlisted) = (None::<String>, BTreeMap::new(), BTreeSet::new());
+        while let Some((number, read)) = reads.next().await {
+            self.verdict.entries += 1;
+            let before = previous.take();
+            let stored = match read.and_then(|stored| check_link(&stored, before.as_deref()).map(|()| stored)) {
+                Err(error) if is_damage(&error) => {
+                    damage.insert(number, error);
+                    continue;
+                }
+                read => read?,
+            };
+            let head = &stored.entry.head;
+            if let Some(id) = head.base_id.as_ref().filter(|_| number >= last.first_point_number) {
+                let is_whole = damage.range(head.base_number + 1..).next().is_none();
+                match self.backups.get(id) {
+                    None => _ = unlisted.insert((head.base_number, id.clone())),
+                    Some(true) if is_whole && head.choose(false) == Some(number) => {
+                        self.verdict.last_good_ms = Some(head.time_ms)
+                    }
+                    Some(_) => {}
+                }
+            }
+            self.verdict.gaps.extend(stored.entry.gaps.iter().map(|gap| (head.time_ms, gap.clone())));
+            self.verdict
+                .unread_bytes
+                .extend(stored.part_places().filter(|_| dry_run).map(|place| place.name.size_bytes));
+            previous = Some(stored.checksum);
+        }
+        // The writer may have expired more in the meantime.
+        let now = self.chain.last_readable().await?.1.entry.head;
+        self.verdict
+            .damage
+            .extend(damage.into_iter().filter(|(number, _)| !now.is_expired(*number)).map(|(_, error)| error));
+        for (_, id) in unlisted.into_iter().filter(|(number, _)| now.needs_base(*number)) {
+            match self.repository.check_exists(&id).await {
+                Ok(()) => self.check_backup(&id).await?,
+                Err(error) if is_damage(&error) => self.verdict.damage.push(error),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn read_whole(
+    journal: &Journal<'_>,
+    number: u64,
+    budget: &Budget,
+    progress: &Progress,
+) -> Result<StoredEntry, BackupError> {
+    let stored = journal.read(number).await?;
+    for place in stored.part_places() {
+        let _memory = budget.for_chunk(place.name.size_bytes).await;
+        journal.read_part(&place).await?;
+        progress.advance(place.name.size_bytes);
+    }
+    Ok(stored)
+}

@@ -1,0 +1,132 @@
+//! `backup follow` and `take-over`, and the journal in `verify` and `list`.
+
+use chronik_backup::chain::Chain;
+use chronik_backup::follow::{self, Monitor};
+use chronik_backup::verify::journal::Verdict;
+use chronik_backup::{Error, FollowOptions, Observer, takeover};
+use chronik_client::{Cluster, Topics};
+use chronik_operations::backup_query::journal_status;
+use chronik_state::backup::hold::HOLD_MS_MAX;
+use chronik_tier::Operation;
+use chronik_tier::backup::{BackupError, Repository};
+use chronik_units::time::rfc3339;
+
+use super::arguments::{FollowArguments, TakeOverArguments, VerifyArguments};
+use super::report::Report;
+use super::terminal::Terminal;
+use crate::confirm::confirm;
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::print;
+use crate::text::escaped;
+
+const MEMORY_BYTES: usize = 200 << 20;
+/// `verify` names so many damaged objects and gaps.
+const SHOWN_MAX: usize = 100;
+
+/// Follows until a signal, and then stores a last point.
+pub(super) async fn follow(
+    arguments: &FollowArguments,
+    cluster: &Cluster,
+    repository: &Repository,
+) -> Result<Exit, Failure> {
+    let failed = |what, fix| Err(Error::Journal { what, fix }.into());
+    if journal_status(cluster).await.is_some_and(|status| status.url == repository.store.url()) {
+        return failed("the cluster writes this journal itself".to_owned(), "choose another --store");
+    }
+    let options = FollowOptions {
+        interval_ms: arguments.interval,
+        base_interval_ms: arguments.base_interval,
+        keep_ms: arguments.keep,
+        hold_ms: arguments.hold.min(HOLD_MS_MAX),
+        memory_bytes: MEMORY_BYTES,
+        skip: arguments.skip.clone(),
+        term: 0,
+        near: Vec::new(),
+        has_restored: false,
+    };
+    let monitor = Monitor::default();
+    let last_point = async {
+        print::remark(&format!(
+            "writing the journal to {}; Ctrl-C stores a last point and ends",
+            escaped(repository.store.url())
+        ));
+        Terminal.interrupted().await;
+        let flushed = tokio::time::timeout(cluster.settings().total_timeout, monitor.flush()).await;
+        flushed.unwrap_or_else(|_| Err(monitor.state().shortfall.unwrap_or_else(|| "the store is slow".to_owned())))
+    };
+    tokio::select! {
+        Err(error) = Box::pin(follow::run(&options, cluster, repository, &monitor, &Terminal)) => Err(error.into()),
+        reason = monitor.stopped() => failed(reason, "choose another --store, or run: chronik-server backup take-over"),
+        flushed = last_point => match flushed {
+            Ok(()) => Ok(Report::new("stopped").with_exactness(monitor.state().shortfall).conclude(arguments.common.output.output)),
+            Err(reason) => failed(format!("the last point is not stored: {reason}"), "repeat the command"),
+        },
+    }
+}
+
+pub(super) async fn take_over(
+    arguments: &TakeOverArguments,
+    cluster: &Cluster,
+    repository: &Repository,
+) -> Result<Exit, Failure> {
+    let (owner, own) =
+        (takeover::owner(repository).await?, cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default());
+    let change = format!(
+        "continue the journal of cluster {} with the present topics, and let its points expire",
+        escaped(&owner)
+    );
+    confirm(cluster, &change, arguments.yes).await?;
+    let seal = takeover::force(repository, &own).await?;
+    Ok(Report::new("taken over")
+        .with("from", owner)
+        .with("by", own)
+        .with("seal", seal)
+        .conclude(arguments.common.output.output))
+}
+
+pub(super) fn report_verdict(arguments: &VerifyArguments, verdict: Verdict) -> Exit {
+    let Verdict { entries, backups, last_good_ms, damage, gaps, unread_bytes } = verdict;
+    let result = match last_good_ms {
+        _ if !damage.is_empty() => "damaged",
+        _ if arguments.dry_run => "would be verified",
+        Some(_) => "intact",
+        None => "without a point",
+    };
+    let gaps = gaps.iter().rev().take(SHOWN_MAX).map(|(time_ms, gap)| format!("{} {gap}", rfc3339(*time_ms)));
+    Report::new(result)
+        .with("point", last_good_ms.map(rfc3339))
+        .with("entries", entries)
+        .with("backups", backups)
+        .with("gaps", Vec::from_iter(gaps))
+        .with("damaged", Vec::from_iter(damage.iter().filter_map(key_of).take(SHOWN_MAX)))
+        .planning(Operation::Get, unread_bytes.len() as u64, unread_bytes.iter().sum())
+        .print(arguments.offline.common.output.output);
+    match damage.into_iter().next() {
+        Some(cause) => Failure::from(Error::BrokenJournal { cause, last_good_ms }).print(),
+        None if last_good_ms.is_none() => Exit::Incomplete,
+        None => Exit::Done,
+    }
+}
+
+/// Names the times between which the journal has points, if the store has one.
+pub(super) async fn remark_on_points(repository: &Repository) -> Result<(), Error> {
+    let chain = Chain::new(repository);
+    let last = chain.last().await?.entry;
+    if last.head.newest_number.is_some() {
+        let first_ms = match last.head.first_point_number {
+            0 => last.oldest_base_ms.unwrap_or_default(),
+            number => chain.read(number).await?.entry.head.time_ms,
+        };
+        let (owner, first, newest) = (escaped(&last.head.cluster_id), rfc3339(first_ms), rfc3339(last.head.newest_ms));
+        print::remark(&format!("the journal of cluster {owner} has points from {first} to {newest}"));
+    }
+    Ok(())
+}
+
+fn key_of(error: &BackupError) -> Option<&str> {
+    match error {
+        BackupError::Missing(key) | BackupError::Damaged { key, .. } => Some(key),
+        _ => None,
+    }
+}

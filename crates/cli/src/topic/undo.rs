@@ -1,0 +1,48 @@
+//! The command that brings deleted topics back from the continuous backup.
+
+use std::time::{Duration, Instant};
+
+use chronik_client::Cluster;
+use chronik_client::backup::JournalStatus;
+use chronik_operations::backup_query::journal_status;
+use chronik_units::text::harmless;
+use chronik_units::time::rfc3339;
+
+use crate::connection::ConnectionArguments;
+use crate::connection::shell::{options_of, quoted};
+use crate::print;
+
+/// The deletion waits for the backup for so long beyond one interval.
+const PATIENCE: Duration = Duration::from_secs(10);
+const POLL_EVERY: Duration = Duration::from_millis(50);
+
+/// Waits until the backup has all records up to now. Returns none without a backup, or without the right to see it.
+pub(super) async fn wait_for_point(cluster: &Cluster) -> Option<JournalStatus> {
+    let began = Instant::now();
+    loop {
+        let waited = began.elapsed();
+        let status = journal_status(&cluster.with_total_timeout(PATIENCE.min(cluster.time_left()))).await;
+        cluster.restart_deadline();
+        let status = status?;
+        if status.lag_ms.is_some_and(|lag_ms| lag_ms < waited.as_millis() as i64) {
+            return Some(status);
+        }
+        if status.is_stopped || waited > PATIENCE + Duration::from_millis(status.interval_ms.unsigned_abs()) {
+            print::remark("warning: the continuous backup lacks the newest records; see chronik-server cluster status");
+            return Some(status);
+        }
+        tokio::time::sleep(POLL_EVERY).await;
+    }
+}
+
+pub(super) fn print_command(status: &JournalStatus, names: &[&str], connection: &ConnectionArguments) {
+    let Some(point_ms) = status.point_ms.filter(|_| !names.is_empty()) else { return };
+    let options = format!("--until {} --store {}{}", rfc3339(point_ms), quoted(&status.url), options_of(connection));
+    let topics = Vec::from_iter(names.iter().map(|name| quoted(name))).join(" ");
+    let words = if names.iter().any(|name| name.starts_with('-')) {
+        format!("{options} -- {topics}")
+    } else {
+        format!("{topics} {options}")
+    };
+    print::remark(&harmless(&format!("to undo this: chronik-server backup restore {words}")));
+}
