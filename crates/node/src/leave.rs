@@ -14,6 +14,9 @@ const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
 
 /// Drains the partitions that this node leads, and hands them over if it is in a cluster.
 pub(crate) async fn leave(node: &Node) {
+    if let Some(journal) = &node.journal {
+        journal.write_last_point().await;
+    }
     drain(node).await;
     if let Some(cluster) = &node.controller.cluster {
         cluster.leave().await;

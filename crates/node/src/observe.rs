@@ -92,6 +92,8 @@ pub(crate) enum Phase {
     Recovering,
     /// It wants to be registered.
     Joining,
+    /// `backup.restore_if_empty` looks at the store, or restores the cluster.
+    Restoring,
     Serving,
 }
 
@@ -319,6 +321,9 @@ impl Phase {
             Phase::AwaitingLeader => reason("WAITING_FOR_LEADER", AWAITS_LEADER),
             Phase::Recovering => reason("RECOVERING", "replaying the write-ahead log of the last run"),
             Phase::Joining => reason("NOT_REGISTERED", "waiting for the metadata leader to register this node"),
+            Phase::Restoring => {
+                reason("RESTORING", "restoring the empty cluster from its backup, or waiting for the object store")
+            }
             Phase::Serving => reason("STOPPED", "the node has stopped"),
         }
     }

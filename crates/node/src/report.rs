@@ -26,6 +26,7 @@ use chronik_wire::members;
 
 /// The parts that a node's view of its cluster is read from.
 pub(crate) struct ClusterReporter {
+    pub(crate) journal: Option<Arc<chronik_journal::Journal>>,
     pub(crate) config: Arc<Config>,
     pub(crate) stores: Arc<Stores>,
     pub(crate) metrics: Arc<Metrics>,
@@ -308,6 +309,7 @@ pub(crate) fn report(reporter: &ClusterReporter) -> ClusterReport {
     let image = reporter.metadata.image();
     let mut health = health(reporter, &image);
     reporter.links.examine(&mut health);
+    reporter.journal.iter().for_each(|journal| journal.examine(&mut health));
     let lags = lags(reporter);
     let nodes = health.nodes.iter().map(|health| {
         let broker = image.broker(health.id);
@@ -336,9 +338,13 @@ pub(crate) fn report(reporter: &ClusterReporter) -> ClusterReport {
         chronik_version: image.chronik_version(),
         leaderless_ms: leaderless_ms(reporter),
         nodes: nodes.collect(),
-        not_examined: not_examined(&image),
+        not_examined: not_examined(&image).into_iter().chain(backup_elsewhere(reporter)).collect(),
         health,
     }
+}
+
+fn backup_elsewhere(reporter: &ClusterReporter) -> Option<&'static str> {
+    reporter.journal.as_ref()?.status().writing_ms.is_none().then_some("the continuous backup")
 }
 
 fn not_examined(image: &Image) -> Vec<&'static str> {

@@ -76,24 +76,23 @@ fn run_node(
     threads.extend(node.spawn_links(sources, serving).map_err(StartError::System)?);
     node.spawn_background_tasks(&runtime);
     observer.enter(Phase::Joining);
-    runtime.block_on(async {
-        let mut stopping = node.runtime.shutdown.stopping();
-        tokio::select! {
-            () = joined(&node) => {}
-            _ = terminate.recv() => node.runtime.shutdown.stop(),
-            _ = interrupt.recv() => node.runtime.shutdown.stop(),
-            _ = stopping.wait_for(|stopping| *stopping) => {}
-        }
-    });
+    runtime.block_on(unless_stopped(&node, joined(&node), &mut terminate, &mut interrupt));
+    if let Some(address) = ready.listening.first() {
+        node.kafka.socket_server.open_local_connections(*address, &dealt);
+    }
+    threads.extend(node.spawn_journal().map_err(StartError::System)?);
+    if let Some(journal) = &node.journal {
+        observer.enter(Phase::Restoring);
+        runtime.block_on(unless_stopped(&node, journal.until_restored(), &mut terminate, &mut interrupt));
+    }
+    // A waiting client could create a topic, and the next start would not find the cluster empty.
     let accepting: Vec<_> = listeners
         .into_iter()
+        .filter(|_| !node.runtime.shutdown.is_stopping())
         .map(|listener| {
             runtime.spawn_local(boxed(Arc::clone(&node.kafka.socket_server).accept(listener, dealt.clone())))
         })
         .collect();
-    if let Some(address) = ready.listening.first() {
-        node.kafka.socket_server.open_local_connections(*address, &dealt);
-    }
     drop((dealt, starting));
     runtime.spawn_local(boxed(Arc::clone(&node.observed.tables).start_when_needed()));
     observer.enter(Phase::Serving);
@@ -216,6 +215,22 @@ impl Terminate {
                 "SIGHUP"
             }
         }
+    }
+}
+
+/// Waits for a step of the start. A signal stops the node instead.
+async fn unless_stopped(
+    node: &Node,
+    step: impl Future<Output = ()>,
+    terminate: &mut Terminate,
+    interrupt: &mut Signal,
+) {
+    let mut stopping = node.runtime.shutdown.stopping();
+    tokio::select! {
+        () = step => {}
+        _ = terminate.recv() => node.runtime.shutdown.stop(),
+        _ = interrupt.recv() => node.runtime.shutdown.stop(),
+        _ = stopping.wait_for(|stopping| *stopping) => {}
     }
 }
 

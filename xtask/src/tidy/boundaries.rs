@@ -16,6 +16,7 @@ const LAYERS: &[&str] = &[
     "kafka",
     "search",
     "link",
+    "journal",
     "table",
     "node",
     "admin",
@@ -23,7 +24,7 @@ const LAYERS: &[&str] = &[
 ];
 
 /// The layers that make up the server.
-const SERVER: &[&str] = LAYERS.split_at(10).0;
+const SERVER: &[&str] = LAYERS.split_at(LAYERS.len() - 2).0;
 
 /// A crate, what it must not depend on, and the sentence that this keeps true. Every layer depends on `chronik-runtime`,
 /// so an entry with that name forbids them all.

@@ -467,6 +467,23 @@ pub(crate) const SNAPSHOTS: Metric = Metric {
     help: "Metadata snapshots, by source: taken by this node (own), or received from the metadata leader (leader).",
     ..counter("chronik_raft_snapshots_total")
 };
+pub(crate) const BACKUP_WRITER: Metric = Metric {
+    help: "1 on the node that writes the continuous backup, which is the metadata leader.",
+    ..gauge("chronik_backup_writer")
+};
+pub(crate) const BACKUP_LAG_SECONDS: Metric = Metric {
+    unit: SECONDS,
+    help: "On the writer: age of the last exact point that is stored or was found unchanged, or else the time without one.",
+    ..gauge("chronik_backup_lag_seconds")
+};
+pub(crate) const BACKUP_FAILING: Metric = Metric {
+    help: "1 while the journal belongs to another writer or has a damaged end, or its last base or expiry has failed.",
+    ..gauge("chronik_backup_failing")
+};
+pub(crate) const BACKUP_GAPS: Metric = Metric {
+    help: "Times that this node has found records truncated, or deleted before the continuous backup had them.",
+    ..counter("chronik_backup_gaps_total")
+};
 pub(crate) const TIER_LAG_BYTES: Metric = Metric {
     unit: BYTES,
     help: "Size of the sealed segments that wait for their upload, in the partitions that this node leads.",
@@ -1023,6 +1040,10 @@ pub static METRICS: &[&Metric] = &[
     &GROUP_LAG_SECONDS,
     &GROUP_LAG_BYTES,
     &GROUP_LAG_UNKNOWN,
+    &BACKUP_WRITER,
+    &BACKUP_LAG_SECONDS,
+    &BACKUP_FAILING,
+    &BACKUP_GAPS,
     &TIER_LAG_BYTES,
     &TIER_LAG_SECONDS,
     &TIER_FAILING,

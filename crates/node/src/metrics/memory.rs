@@ -18,7 +18,7 @@ pub(super) fn write(text: &mut Text, exporter: &Exporter) {
             Some(exporter.stores.iter().map(|store| store.storage.producer_bytes() as usize).sum()),
         ),
         ("searches", shares.search_bytes, Some(exporter.search.memory_bytes())),
-        ("journal", shares.journal_bytes, None),
+        ("journal", shares.journal_bytes, exporter.reporter.journal.as_ref().map(|journal| journal.memory_bytes())),
         ("tables", shares.table_bytes, None),
     ];
     let parts = parts.iter().filter(|(_, limit, _)| *limit > 0);

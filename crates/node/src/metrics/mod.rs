@@ -1,6 +1,7 @@
 //! The text of `/metrics`: the counters of `chronik-runtime`, and values that are read from the parts of the node at each [`scrape`].
 
 mod acls;
+mod backup;
 mod catalogue;
 mod compaction;
 mod disk;

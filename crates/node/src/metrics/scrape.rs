@@ -62,6 +62,7 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
     if let Some(led) = &led {
         partitions(&mut text, led);
     }
+    super::backup::write(&mut text, exporter.reporter.journal.as_deref());
     super::tier::write(&mut text, &exporter.tier);
     super::search::write(&mut text, &exporter.search);
     super::schemas::write(&mut text, &exporter.schemas);

@@ -7,7 +7,7 @@ use super::catalogue::{STORE_BYTES, STORE_FAILURES, STORE_REQUESTS};
 use super::text::Text;
 
 pub(super) fn write(text: &mut Text, config: &Config) {
-    let operations = if config.tier.store.is_some() { &Operation::ALL[..] } else { &[] };
+    let operations = if config.tier.store.is_some() || config.backup.is_some() { &Operation::ALL[..] } else { &[] };
     let mut write = |metric, count: fn(Usage) -> u64| {
         let mut family = text.family(metric);
         operations.iter().for_each(|operation| family.sample(&[operation.name()], count(operation.usage()) as f64));

@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use chronik_controller::bootstrap::Bootstrapped;
+use chronik_journal::{Journal, JournalHandles};
 use chronik_kafka::dispatch::DispatcherHandles;
 use chronik_kafka::loggers::LogLevels;
 use chronik_kafka::search_policy::SearchPolicy;
@@ -45,6 +46,7 @@ pub(crate) struct Node {
     pub(crate) kafka: KafkaLayer,
     pub(crate) search: Arc<Search>,
     links: Arc<Links>,
+    pub(crate) journal: Option<Arc<Journal>>,
     /// Also keeps the [`Publisher`] alive, which the metadata holds weakly.
     pub(crate) observed: Arc<Observed>,
     dispatcher_handles: Arc<DispatcherHandles>,
@@ -120,6 +122,13 @@ impl Node {
             Arc::clone(&controller.metadata),
             Arc::clone(&replica.partitions),
         ));
+        let journal = Journal::new(JournalHandles {
+            config: Arc::clone(&runtime.config),
+            shutdown: Arc::clone(&runtime.shutdown),
+            metadata: Arc::clone(&controller.metadata),
+            cluster: controller.cluster.clone(),
+            cluster_id: controller.cluster_id.clone(),
+        });
         let publisher = Arc::new(Publisher {
             config: Arc::clone(&runtime.config),
             live: Arc::clone(&runtime.live),
@@ -134,6 +143,7 @@ impl Node {
         controller.metadata.set_publisher(Arc::<Publisher>::downgrade(&publisher));
         kafka.authorizer.follow_stored_acls(&controller.metadata.image());
         let reporter = Arc::new(ClusterReporter {
+            journal: journal.clone(),
             links: Arc::clone(&links),
             schemas: schemas.clone(),
             config: Arc::clone(&runtime.config),
@@ -210,7 +220,11 @@ impl Node {
         };
         let dispatcher_handles =
             Arc::new(apis::create(&runtime, &controller, &replica, &coordinator, &kafka, &schemas, &links));
+        if let Some(journal) = journal.clone() {
+            let _ = dispatcher_handles.families.transactions.journal_status.set(Box::new(move || journal.status()));
+        }
         let node = Node {
+            journal,
             runtime,
             controller,
             replica,

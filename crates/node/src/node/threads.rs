@@ -223,6 +223,14 @@ impl Node {
         chronik_link::spawn(handles, self.reactors.links).map(Some)
     }
 
+    /// Starts the thread of the continuous backup, on a node that has one. It needs local connections.
+    pub(crate) fn spawn_journal(&self) -> io::Result<Option<JoinHandle<()>>> {
+        let Some(journal) = self.journal.clone() else { return Ok(None) };
+        let (server, client) = (Arc::clone(&self.kafka.socket_server), Arc::clone(&self.controller.cluster_client));
+        let local = chronik_link::local_settings("chronik-backup", self.runtime.config.node_id, server, client);
+        chronik_journal::spawn(journal, local).map(Some)
+    }
+
     /// Starts the thread that repairs damaged records.
     pub(crate) fn spawn_repair(&self, store: &Store) -> io::Result<JoinHandle<()>> {
         repair::spawn(RepairHandles {

@@ -1,0 +1,122 @@
+//! The continuous backup as the rest of the node sees it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use chronik_backup::follow::Monitor;
+use chronik_client::backup::JournalStatus;
+use chronik_controller::cluster::Cluster;
+use chronik_controller::metadata::Metadata;
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::Config;
+use chronik_runtime::config::backup::BackupConfig;
+use chronik_runtime::shutdown::Shutdown;
+use chronik_state::health::Health;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+/// Container runtimes kill a process ten seconds after they have asked it to stop.
+const LAST_POINT_TIMEOUT: Duration = Duration::from_secs(7);
+/// In a cluster the next metadata leader goes on, unless all nodes stop.
+const LAST_POINT_TIMEOUT_IN_CLUSTER: Duration = Duration::from_secs(2);
+const LEADERSHIP_POLL: Duration = Duration::from_millis(200);
+const GAP_SHOWN_MS: i64 = 3_600_000;
+
+/// The parts that the continuous backup uses.
+pub struct JournalHandles {
+    pub config: Arc<Config>,
+    pub shutdown: Arc<Shutdown>,
+    pub metadata: Arc<Metadata>,
+    /// `None` on a single node.
+    pub cluster: Option<Arc<Cluster>>,
+    pub cluster_id: String,
+}
+
+pub struct Journal {
+    pub(crate) node: JournalHandles,
+    pub(crate) config: BackupConfig,
+    pub(crate) monitor: Monitor,
+    pub(crate) writes_since: Mutex<Option<Instant>>,
+    /// The node has nothing more to restore.
+    pub(crate) may_serve: watch::Sender<bool>,
+}
+
+impl Journal {
+    /// Returns none without `backup.continuous`, and on a read-only follower.
+    pub fn new(node: JournalHandles) -> Option<Arc<Journal>> {
+        let config = node.config.backup.clone().filter(|_| !node.config.follows())?;
+        let may_serve = watch::Sender::new(!config.restores_if_empty);
+        let writes_since = Mutex::new((node.cluster.is_none() && !config.restores_if_empty).then(Instant::now));
+        Some(Arc::new(Journal { node, config, monitor: Monitor::default(), writes_since, may_serve }))
+    }
+
+    /// Returns when the node may accept clients.
+    pub async fn until_restored(&self) {
+        let _ = self.may_serve.subscribe().wait_for(|may_serve| *may_serve).await;
+    }
+
+    /// Stores one more point, if this node is the writer.
+    pub async fn write_last_point(&self) {
+        if self.writes_since.lock().is_none() {
+            return;
+        }
+        let limit = if self.node.cluster.is_some() { LAST_POINT_TIMEOUT_IN_CLUSTER } else { LAST_POINT_TIMEOUT };
+        let late = |_| Err(self.monitor.state().shortfall.unwrap_or_else(|| "the store is slow".to_owned()));
+        if let Err(reason) = timeout(limit, self.monitor.flush()).await.unwrap_or_else(late) {
+            warn!("the node stops without a last exact point in its backup: {reason}");
+        }
+    }
+
+    pub fn status(&self) -> JournalStatus {
+        let (state, now_ms) = (self.monitor.state(), now_ms());
+        JournalStatus {
+            url: self.config.store.location.to_string(),
+            interval_ms: self.config.interval_ms as i64,
+            writing_ms: self.writes_since.lock().map(|since| since.elapsed().as_millis() as i64),
+            lag_ms: state.covered_ms.map(|covered_ms| (now_ms - covered_ms).max(0)),
+            point_ms: state.point_ms,
+            oldest_ms: state.oldest_ms,
+            trouble: state.failure.or(state.shortfall),
+            is_stopped: state.is_stopped,
+            base_failure: state.base_failure,
+            gap: state.gap.filter(|(time_ms, _)| now_ms - time_ms < GAP_SHOWN_MS).map(|(_, gap)| gap),
+        }
+    }
+
+    /// Adds the problems of the backup, if this node is its writer.
+    pub fn examine(&self, health: &mut Health) {
+        let status = self.status();
+        if status.writing_ms.is_some() {
+            chronik_operations::status::backup::add_troubles(health, &status);
+        }
+    }
+
+    pub fn gaps_total(&self) -> u64 {
+        self.monitor.state().gaps_total
+    }
+
+    /// Returns the size of the journal's buffers, without those of a base.
+    pub fn memory_bytes(&self) -> usize {
+        self.monitor.memory_bytes()
+    }
+
+    /// Returns the term if this node leads the metadata.
+    pub(crate) fn leading_term(&self) -> Option<i32> {
+        match &self.node.cluster {
+            Some(cluster) => cluster.leads().then(|| self.node.metadata.log_progress().term),
+            None => Some(0),
+        }
+    }
+
+    /// Returns when [`Journal::leading_term`] is no longer `term`.
+    pub(crate) async fn until_term_changes(&self, term: Option<i32>) {
+        if self.node.cluster.is_none() {
+            return std::future::pending().await;
+        }
+        while self.leading_term() == term {
+            sleep(LEADERSHIP_POLL).await;
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! `backup.restore_if_empty`: the metadata leader of an empty cluster restores the journal, and all nodes wait for that.
+//!
+//! The seal names the point and the topics hold the progress, so any later leader continues an interrupted restore.
+
+use std::time::{Duration, Instant};
+
+use chronik_backup::restore::{self, AUTOMATIC};
+use chronik_backup::{Error, RestoreOptions, TransferOptions, takeover};
+use chronik_client::Cluster;
+use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::metadata::topic_name::is_internal;
+use chronik_tier::backup::{BackupError, Repository};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::journal::Journal;
+use crate::log_lines::LogLines;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const WARN_EVERY: Duration = Duration::from_secs(30);
+/// The restore waits for so long for the nodes that the replicas of its topics need.
+const NODES_PATIENCE: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Topics {
+    None,
+    Restoring,
+    InUse,
+}
+
+/// Returns when the cluster has topics, or nothing to restore. An error needs an operator.
+pub(crate) async fn restore_if_empty(
+    journal: &Journal,
+    cluster: &Cluster,
+    repository: &Repository,
+) -> Result<(), String> {
+    let mut warned = None::<Instant>;
+    loop {
+        let term = journal.leading_term();
+        let is_done = match (topics(journal), term) {
+            (Topics::InUse, _) => Ok(true),
+            (Topics::Restoring, None) => Ok(false),
+            (Topics::None, None) => takeover::may_serve(repository, &journal.node.cluster_id).await,
+            (_, Some(_)) => tokio::select! {
+                restored = Box::pin(restore(journal, cluster, repository)) => restored.map(|()| true),
+                () = journal.until_term_changes(term) => Ok(false),
+            },
+        };
+        match is_done {
+            Ok(true) => return Ok(()),
+            Ok(false) => {}
+            Err(error) => {
+                if let Some(fix) = remedy(&error) {
+                    return Err(format!("the empty cluster cannot restore its backup\n\n{error}\n\nFix: {fix}"));
+                }
+                if warned.is_none_or(|warned| warned.elapsed() >= WARN_EVERY) {
+                    warn!("the node accepts no clients until the backup is restored, or found to be empty: {error}");
+                    warned = Some(Instant::now());
+                }
+            }
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Returns none for an error that may pass.
+fn remedy(error: &Error) -> Option<&'static str> {
+    match error {
+        Error::Journal { fix, .. } => Some(fix),
+        Error::BrokenJournal { .. } | Error::ConfigRefused(_) | Error::Repository(BackupError::Damaged { .. }) => {
+            Some(takeover::BY_HAND)
+        }
+        Error::Repository(BackupError::Version { .. }) => Some("use a newer version of chronik-server"),
+        _ => None,
+    }
+}
+
+fn topics(journal: &Journal) -> Topics {
+    let image = journal.node.metadata.image();
+    if image.topics().any(|topic| topic.configs.get(RESTORE_CONFIG).is_some_and(|label| label.ends_with(AUTOMATIC))) {
+        return Topics::Restoring;
+    }
+    if image.topics().all(|topic| is_internal(&topic.name)) { Topics::None } else { Topics::InUse }
+}
+
+async fn restore(journal: &Journal, cluster: &Cluster, repository: &Repository) -> Result<(), Error> {
+    let Some(number) = takeover::claim(repository, &journal.node.cluster_id, &LogLines).await? else { return Ok(()) };
+    if journal.node.cluster.is_some() && topics(journal) == Topics::None {
+        wait_for_nodes(journal, takeover::replicas_max(repository, number).await?).await;
+    }
+    // No client uses the node's memory yet.
+    let transfer = TransferOptions {
+        memory_bytes: Some(journal.node.config.memory.total_bytes / 4),
+        ..TransferOptions::default()
+    };
+    let options = RestoreOptions { automatic_number: Some(number), transfer, ..RestoreOptions::default() };
+    let contents = restore::run(&options, cluster, repository, &LogLines).await?.manifest.contents;
+    info!(topics = contents.topics.len(), groups = contents.groups.len(), "the cluster is restored from its backup");
+    Ok(())
+}
+
+/// A topic gets at most as many replicas as nodes are running.
+async fn wait_for_nodes(journal: &Journal, replicas: usize) {
+    let (began, mut has_said) = (Instant::now(), false);
+    while began.elapsed() < NODES_PATIENCE {
+        let image = journal.node.metadata.image();
+        if image.brokers().count() >= replicas && image.brokers().all(|broker| image.is_active(broker.id)) {
+            return;
+        }
+        if !std::mem::replace(&mut has_said, true) {
+            info!(replicas, "the restore waits up to a minute for more nodes");
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
