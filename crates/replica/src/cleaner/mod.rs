@@ -201,6 +201,8 @@ impl LogCleaner {
 pub(crate) struct Rounds {
     thread: Option<JoinHandle<()>>,
     next_at: Option<Instant>,
+    /// The partitions of the last round, until the metadata change. A round then does not visit all others.
+    compacted: Option<Vec<LogId>>,
 }
 
 impl Rounds {
@@ -220,10 +222,12 @@ impl Rounds {
             self.next_at = self.next_at.into_iter().chain(after_backoff).min();
         }
         let commands = std::mem::take(&mut *cleaner.commands.lock());
+        self.compacted.take_if(|_| has_changed || !commands.is_empty());
         if commands.is_empty() && self.next_at.is_none_or(|next_at| now < next_at) {
             return self.next_at;
         }
-        let partitions = compacted_partitions(cleaner, &cleaner.metadata.image());
+        let partitions = compacted_partitions(cleaner, &cleaner.metadata.image(), self.compacted.take());
+        self.compacted = Some(partitions.iter().map(|partition| partition.id).collect());
         self.next_at = None;
         if partitions.is_empty() && commands.is_empty() {
             cleaner.status.lock().partitions.clear();
@@ -265,8 +269,8 @@ impl Drop for Rounds {
     }
 }
 
-fn compacted_partitions(cleaner: &LogCleaner, image: &Image) -> Vec<Arc<Partition>> {
-    let ids = if image.allows_compaction() { cleaner.partitions.ids() } else { Vec::new() };
+fn compacted_partitions(cleaner: &LogCleaner, image: &Image, among: Option<Vec<LogId>>) -> Vec<Arc<Partition>> {
+    let ids = if image.allows_compaction() { among.unwrap_or_else(|| cleaner.partitions.ids()) } else { Vec::new() };
     ids.into_iter()
         .filter_map(|id| cleaner.partitions.partition(id))
         .filter(|partition| partition.settings().compact && cleaner.storage.holds(&partition.log))
