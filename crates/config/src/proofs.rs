@@ -8,6 +8,7 @@ use crate::problem::Code;
 use crate::schema::KEYS;
 
 const OPERATOR: &str = "tests/e2e/cases/cluster_operator.py";
+const TABLES: &str = "tests/e2e/cases/table_upkeep.py";
 const CLUSTER: &str = "crates/cli/tests/cluster.rs";
 const KEYS_TESTS: &str = "crates/cli/tests/keys.rs";
 const START: &str = "crates/cli/tests/start.rs";
@@ -108,6 +109,19 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("backup.keep", ("tests/e2e/cases/journal.py", "old_points_expire")),
     ("backup.hold", ("tests/e2e/cases/journal_money.py", "short")),
     ("backup.restore_if_empty", ("tests/e2e/cases/journal_money.py", "short")),
+    ("tables.url", (TABLES, "retention_and_compaction_wait_for_a_table_whose_store_is_away")),
+    ("tables.memory", (TABLES, "keys_beyond_the_memory_stop_a_table_and_a_huge_batch_does_not")),
+    ("tables.threads", (TABLES, "a_second_thread_writes_while_one_table_waits_for_the_store")),
+    ("tables.upkeep", (TABLES, "old_rows_expire_unless_upkeep_is_off")),
+    ("tables.snapshot_retention", (TABLES, "files_are_merged_and_only_unused_ones_of_the_writer_are_deleted")),
+    ("tables.catalog", (TABLES, "the_settings_of_a_catalog_reach_it")),
+    ("tables.catalog_warehouse", (TABLES, "the_settings_of_a_catalog_reach_it")),
+    ("tables.catalog_namespace", (TABLES, "the_settings_of_a_catalog_reach_it")),
+    ("tables.catalog_token_file", (TABLES, "the_settings_of_a_catalog_reach_it")),
+    ("tables.catalog_client_id", (TABLES, "the_settings_of_a_catalog_reach_it")),
+    ("tables.catalog_client_secret_file", (TABLES, "the_settings_of_a_catalog_reach_it")),
+    ("tables.catalog_oauth_url", (TABLES, "the_settings_of_a_catalog_reach_it")),
+    ("tables.catalog_scope", (TABLES, "the_settings_of_a_catalog_reach_it")),
     ("tier.url", STORE),
     ("tier.endpoint", STORE),
     ("tier.request_timeout", STORE),
