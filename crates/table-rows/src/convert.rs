@@ -76,7 +76,7 @@ pub(crate) fn compound_cell<'a>(
             time(Notation::Utc, seconds * NANOS_PER_SECOND + nanos)
         }
         (Meaning::Date, [0, 0, 0, _]) => return Ok(None),
-        (Meaning::Date, [year @ 1.., month, day, _]) => time_text(Notation::Date, &format!("{year}-{month}-{day}")),
+        (Meaning::Date, [year @ (1..), month, day, _]) => time_text(Notation::Date, &format!("{year}-{month}-{day}")),
         (Meaning::TimeOfDay, [hours, minutes @ 0..60, seconds @ 0..60, nanos @ 0..NANOS_PER_SECOND]) => {
             time(Notation::Time, ((hours * 60 + minutes) * 60 + seconds) * NANOS_PER_SECOND + nanos)
         }
