@@ -14,9 +14,9 @@ use crate::file_modes;
 pub(super) fn check(config: &Config) {
     check_one(&config.data_dir);
     config.wal_dir.iter().for_each(|directory| check_one(directory));
-    for directory in config.data_dirs.iter().filter(|path| **path != config.absolute_data_dir()).cloned() {
+    for directory in config.data_dirs.iter().filter(|path| **path != config.absolute_data_dir()) {
         // The node starts without a disk that hangs.
-        let (sender, checked) = mpsc::channel::<()>();
+        let ((sender, checked), directory) = (mpsc::channel::<()>(), directory.clone());
         let _ = thread::Builder::new().name("permissions".to_owned()).spawn(move || {
             check_one(&directory);
             drop(sender);
