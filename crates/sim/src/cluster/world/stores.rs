@@ -152,8 +152,16 @@ impl World {
             }
         }
         let online = online(stores);
+        let is_lost = |log: &LogId| stores.failed.iter().any(|index| stores.directories.keeps(*index, *log));
+        let lost = Vec::from_iter(held.iter().map(|(log, _)| *log).filter(is_lost));
         if stores.directories.place(image, id, &Vec::from_iter(held.iter().map(|(log, _)| *log)), &online).is_err() {
             return false;
+        }
+        // The node has decided by its own image, which may be behind.
+        for log in lost.into_iter().filter(|log| !is_lost(log)) {
+            if self.agreed.image().partition(log.topic, log.partition).is_some_and(|agreed| agreed.relies_on(id)) {
+                self.history.broken(|| format!("no election relies on an emptied replica: {log:?} on node {id}"));
+            }
         }
         (stores.of, stores.changes) = Default::default();
         for (log, partition) in held {

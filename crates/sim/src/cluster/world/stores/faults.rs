@@ -7,6 +7,7 @@ use std::path::Path;
 
 use chronik_log::disk::{Disk, OpenMode, create_durably};
 use chronik_state::ids::BrokerId;
+use chronik_state::metadata::record::NO_LEADER;
 
 use super::mount::ROOT;
 use super::{Bay, PATHS};
@@ -20,8 +21,10 @@ impl World {
     pub(in crate::cluster::world) fn run_store_faults(&mut self) -> Result<(), String> {
         self.run_until_in_sync()?;
         self.peaceful = false;
-        if self.random.chance(40) {
-            self.destroy_disk()?;
+        match self.random.below(10) {
+            0..4 => self.destroy_disk()?,
+            4 | 5 => self.elect_beside_failed_disks()?,
+            _ => {}
         }
         for _ in 0..FAULTS {
             self.cause_fault();
@@ -91,6 +94,25 @@ impl World {
         let created = create_durably(&disk, root).and_then(|()| disk.open(&root.join(ACCEPT), OpenMode::Write));
         created.and_then(|_| disk.sync_directory(root)).expect("the disk is new");
         self.restart_with(id, |bays| bays[bay] = Bay::of(disk));
+        Ok(())
+    }
+
+    /// A node runs on without any of its disks, and all others crash. Their elections must not wait for its replicas.
+    fn elect_beside_failed_disks(&mut self) -> Result<(), String> {
+        let (id, _) = self.draw_bay();
+        self.note(|| format!("--- all disks of node {id} fail"));
+        self.statistics.store_faults += 1;
+        (0..PATHS.len()).for_each(|bay| self.fail_disk(id, bay));
+        self.run_until(self.now_ms + 3_000)?;
+        self.ids().into_iter().filter(|other| *other != id).for_each(|other| self.restart_with(other, |_| {}));
+        self.run_until(self.now_ms + 3_000)?;
+        let deadline_ms = self.now_ms + 3 * HEALING_MS;
+        while self.agreed.image().partitions().any(|(_, held)| held.leader == NO_LEADER && !held.relies_on(id)) {
+            if self.now_ms >= deadline_ms {
+                return Err(format!("elections do without an offline replica: {}", self.what_has_not_healed()));
+            }
+            self.run_until(self.now_ms + TICK_MS)?;
+        }
         Ok(())
     }
 
