@@ -124,6 +124,8 @@ def missed_offsets_are_reported_and_stop_an_upsert_table(cx):
             equal(http.scrape(node)("chronik_table_missed_offsets", topic=mode), 10)
         else:
             assert "rows of deleted keys" in topic.until(state="stopped")["reason"]
+            topic.command("resume")
+            topic.until(state="running", missed_offsets=10)
         assert tiering.problem(node, "INCOMPLETE_TABLES")
         topic.command("resume")
         topic.until(state="running", missed_offsets=0, behind_offsets=0)

@@ -103,7 +103,7 @@ pub enum Report {
 pub enum Command {
     /// Deletes the table, and writes it again from the oldest record.
     Rebuild,
-    /// Continues a stopped table with the rows that it has, and acknowledges missed offsets.
+    /// Continues a stopped table with the rows that it has, or acknowledges the missed offsets of a running one.
     Resume,
     /// Deletes a table that is switched off.
     Delete,
@@ -220,8 +220,8 @@ impl Image {
             (_, Report::Commit(head)) if table.accepts(&head) => table.head = head,
             (Phase::Running | Phase::Resuming, Report::Run { is_complete }) => {
                 table.trouble = None;
-                if is_complete && table.phase == Phase::Resuming {
-                    (table.phase, table.acknowledged_offsets) = (Phase::Running, table.head.totals.missed_offsets);
+                if is_complete {
+                    table.phase = Phase::Running;
                 }
             }
             (Phase::Running | Phase::Resuming | Phase::Deleting, Report::Wait(reason)) => table.trouble = Some(reason),
