@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_iceberg::{Content, DataFile, ManifestEntry, ManifestFile, read_manifest, read_manifest_list};
+use chronik_iceberg::{Content, DataFile, ManifestEntry, ManifestFile, Snapshot, read_manifest, read_manifest_list};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TopicId;
 use chronik_state::table::{Head, Mode, Progress, Table, Totals};
@@ -79,8 +79,7 @@ impl<'a> OpenTable<'a> {
         let mut table =
             OpenTable { context, catalog, name, record, loaded, progress, mapping, manifests: Vec::new(), keys: None };
         if let Some(snapshot) = table.loaded.metadata.current_snapshot() {
-            table.manifests = read_manifest_list(&table.read(&snapshot.manifest_list).await?)?;
-            snapshot.check_manifests(&table.manifests)?;
+            table.manifests = table.manifests_of(snapshot).await?;
         }
         table.keys = context.take_keys(&table.name, table.loaded.metadata.current_snapshot_id);
         Ok(table)
@@ -109,6 +108,12 @@ impl<'a> OpenTable<'a> {
     pub(crate) async fn read(&self, url: &str) -> Result<Bytes, Trouble> {
         let warehouse = self.catalog.warehouse();
         Ok(warehouse.store().read(&warehouse.key_of(url)?).await?)
+    }
+
+    pub(crate) async fn manifests_of(&self, snapshot: &Snapshot) -> Result<Vec<ManifestFile>, Trouble> {
+        let manifests = read_manifest_list(&self.read(&snapshot.manifest_list).await?)?;
+        snapshot.check_manifests(&manifests)?;
+        Ok(manifests)
     }
 
     pub(crate) async fn live_entries(&self, manifest: &ManifestFile) -> Result<Vec<ManifestEntry>, Trouble> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use chronik_iceberg::{ManifestFile, Snapshot, read_manifest_list};
+use chronik_iceberg::{ManifestFile, Snapshot};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TimestampMs;
 use chronik_state::table::{SnapshotFacts, Sweep, expired_snapshots};
@@ -73,13 +73,14 @@ impl OpenTable<'_> {
 
     /// Returns the terms and ids, which do not depend on how another program spells a URL.
     async fn referenced_files(&self) -> Result<BTreeSet<(u64, u128)>, Trouble> {
-        let lists = || self.loaded.metadata.snapshots.iter().map(|snapshot| snapshot.manifest_list.as_str());
-        let mut referenced: BTreeSet<_> = lists().filter_map(names::parse).collect();
+        let snapshots = &self.loaded.metadata.snapshots;
+        let mut referenced: BTreeSet<_> =
+            snapshots.iter().filter_map(|snapshot| names::parse(&snapshot.manifest_list)).collect();
         let (mut seen, mut manifests) = (BTreeSet::new(), Vec::new());
-        let mut lists = stream::iter(lists()).map(|url| self.read(url)).buffer_unordered(PARALLEL_READS);
-        while let Some(bytes) = lists.try_next().await? {
-            manifests
-                .extend(read_manifest_list(&bytes)?.into_iter().filter(|manifest| seen.insert(manifest.path.clone())));
+        let mut lists =
+            stream::iter(snapshots).map(|snapshot| self.manifests_of(snapshot)).buffer_unordered(PARALLEL_READS);
+        while let Some(listed) = lists.try_next().await? {
+            manifests.extend(listed.into_iter().filter(|manifest| seen.insert(manifest.path.clone())));
         }
         let read = async |manifest: ManifestFile| {
             let paths = self.live_entries(&manifest).await?.into_iter().map(|entry| entry.file.path);
