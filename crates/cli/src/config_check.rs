@@ -29,6 +29,12 @@ pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
         return Exit::Configuration;
     }
     directories().for_each(|directory| print::problems(file_modes::exposed(directory).as_slice()));
+    // Only warnings: the disks may be mounted later, or be closed to this user.
+    for what in chronik_node::unusable_directories(&loaded.node) {
+        print::problems(&[
+            Problem::warning(Code::Disk, what).fix("mount the disk, or correct `data_dirs` (docs/operate/disks.md)")
+        ]);
+    }
     let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note(&loaded)];
     notes.iter().flatten().for_each(|note| print::remark(note));
     let exit = if online { try_services(&loaded, sources) } else { Exit::Done };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_controller::metadata::{note_possible_loss, read_stored};
-use chronik_log::directories::{Directories, Directory};
+use chronik_log::directories::{Directories, Directory, Opening};
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
@@ -118,6 +118,21 @@ pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, Compa
     failures.extend(directory::check_marks(&storage, config, &identity).err().map(|error| error.to_string()));
     failures.extend(storage.close(now_ms()).err().map(|error| error.to_string()));
     Ok(Examined { damaged, failures, wal_losses, tiered_topics })
+}
+
+/// Returns one sentence for each directory that the next start could not use. A new node has none.
+pub fn unusable_directories(config: &Config) -> Vec<String> {
+    let Ok(Some(identity)) = Identity::read_any(&RealDisk, &config.data_dir) else { return Vec::new() };
+    let prepare = |path: &Path| (Arc::new(RealDisk) as Arc<dyn Disk>, StorageOptions::new(path));
+    let opening = Opening { new_id: Some(&Default::default), ..directory::opening(config, &identity, &prepare) };
+    match opening.preview(&RealDisk, &config.absolute_data_dir()) {
+        Ok(offline) => {
+            offline.iter().map(|(path, reason)| format!("{} would be offline: {reason}", path.display())).collect()
+        }
+        Err(error) => {
+            error.to_string().lines().take(1).map(|line| format!("the node would not start: {line}")).collect()
+        }
+    }
 }
 
 /// Returns the disk of the data directory, and its identity.

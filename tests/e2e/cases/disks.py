@@ -1,5 +1,6 @@
 """`data_dirs`: a node with several disks, which fail, hang, fill up, and return in any state."""
 
+import os
 import shutil
 from pathlib import Path
 
@@ -34,7 +35,7 @@ def values(cx, topic, count):
 def produce_error(node, topic, partition):
     with wire.Connection(node.port, 90) as connection:
         body = wire.produce_body(topic, partition, wire.batch([b""]), timeout_ms=90_000)
-        return wire.produce_error(connection.request(wire.PRODUCE, 3, body))
+        return wire.produce_error(connection.request(wire.PRODUCE, 3, body))[0]
 
 
 def wait_for_offline(node, topic, expected):
@@ -229,7 +230,7 @@ def a_full_disk_rejects_only_its_own_records(cx):
     filler = Path(f"/proc/{node.pid}/root{second}/filler")
     filler.write_bytes(bytes(36 << 20))
     wait_for_status(cx, f"the directory {second} of node 1 has only")
-    assert produce_error(node, topic, placed["second"][0]) in (NOT_LEADER, STORAGE_ERROR)
+    eventually(lambda: produce_error(node, topic, placed["second"][0]) in (NOT_LEADER, STORAGE_ERROR), "records are rejected")
     write(cx, topic, placed["data"], b"b")
     equal(layout(node, cx.topic(partitions=2)), {"data": [0, 1], "second": []})
     filler.unlink()
@@ -254,7 +255,7 @@ def a_released_directory_gets_more_disks_through_log_dirs(cx):
 
     second = node.directory / "second"
     second.mkdir()
-    node.settings["log.dirs"] = f"{second},{node.data_dir}"
+    os.environ.update(KAFKA_LOG_DIRS=f"{second},{node.data_dir}", CHRONIK_KAFKA_VARIABLES="true")
     node.start()
     after = cx.topic(partitions=2)
     write(cx, after, range(2), b"b")
@@ -264,7 +265,7 @@ def a_released_directory_gets_more_disks_through_log_dirs(cx):
     node.stop()
 
     # Neither a forgotten setting nor the old program makes an empty partition of a missing one.
-    del node.settings["log.dirs"]
+    del os.environ["KAFKA_LOG_DIRS"], os.environ["CHRONIK_KAFKA_VARIABLES"]
     wait_for_offline(node.start(), after, lost)
     node.stop()
     node.binary = released.program(released.V0_11)
@@ -285,11 +286,10 @@ def commands_on_a_stopped_node_cover_all_disks(cx):
     check = ["config", "check", "--config", node.directory / "chronik.toml"]
     each = [check, ["repair"], ["compact"]]
     for command in each:
-        commands.run(cx, *command, "--data-dir", node.data_dir, bootstrap=False)
+        assert str(second) not in commands.run(cx, *command, "--data-dir", node.data_dir, bootstrap=False).error
     away = second.rename(cx.directory / "away")
     for command in each:
         ended = commands.run(cx, *command, "--data-dir", node.data_dir, bootstrap=False, code=None)
-        print(command, ended)
         assert str(second) in ended.out + ended.error and (ended.code or command is check), ended
     recover(cx, [node], ACCEPT, code=commands.REFUSED, says="--without-lost-disks")
     recover(cx, [node], ACCEPT, "--store-dir", away)

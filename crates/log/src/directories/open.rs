@@ -126,6 +126,33 @@ impl Directories {
 }
 
 impl Opening<'_> {
+    /// Returns the directories that a start would do without, each with the reason. It only reads the ledger at `root`
+    /// and the labels, so the node may run.
+    ///
+    /// # Errors
+    /// The start would be refused.
+    pub fn preview(&self, disk: &dyn Disk, root: &Path) -> Result<Vec<(PathBuf, String)>, DirectoryError> {
+        let ledger =
+            read_ledger(disk, root).map_err(|source| DirectoryError::Ledger { path: root.to_owned(), source })?;
+        let mut ledger = ledger.unwrap_or_default();
+        let prepared =
+            self.paths.iter().filter(|path| *path != root).map(|path| (path.clone(), Ok((self.prepare)(path))));
+        let mut offline = Vec::new();
+        for (path, found) in self.judge(&ledger, each(prepared.collect(), self.timeout, examine))?.0 {
+            match found {
+                Ok((_, label)) => _ = ledger.stores.remove(&label.id),
+                Err(reason) => offline.push((path, reason)),
+            }
+        }
+        for (id, store) in ledger.stores {
+            let path = PathBuf::from(store.path);
+            if ledger.replicas.values().any(|at| *at == id) && offline.iter().all(|(named, _)| *named != path) {
+                offline.push((path, "its disk has replicas, and is not among data_dirs".to_owned()));
+            }
+        }
+        Ok(offline)
+    }
+
     /// Returns the label for each directory that is to be opened, and whether an operator has accepted an old one.
     fn judge(
         &self,
