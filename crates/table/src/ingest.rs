@@ -11,7 +11,7 @@ use chronik_state::ids::{BrokerId, Offset, TimestampMs};
 use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG};
 use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::metadata::{Image, Partition, Topic};
-use chronik_state::table::{Gap, Mode, Phase, Position, Reading};
+use chronik_state::table::{Gap, Mode, Phase, Position, Reading, Report};
 use chronik_table_rows::{Options, RowWriter};
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::messages::fetch_response::PartitionData;
@@ -76,7 +76,7 @@ impl OpenTable<'_> {
             .ok_or_else(|| Trouble::Wait("the topic was deleted".to_owned()))?;
         let mut converter = self.converter(&image, topic);
         let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, failure: None };
-        reader.begin(&image, &mut converter.progress.positions, ends).await;
+        reader.begin(&image, &mut converter.progress.positions, ends, converter.reading).await;
         if !reader.cursors.is_empty() {
             if let Err(Trouble::Wait(reason)) = context.check_space() {
                 // Retention and sweeps go on, and may free the space.
@@ -87,7 +87,10 @@ impl OpenTable<'_> {
         let began = Instant::now();
         let is_over = || began.elapsed() >= if context.waiting_writers() > 0 { SHARED_TURN } else { TURN_MAX };
         while !reader.cursors.is_empty() && !converter.is_full() && !is_over() {
-            converter = reader.read(converter).await?;
+            converter = match reader.read(converter).await {
+                Err(stop @ Trouble::Stop(_)) => return self.record_shortened_logs(ends).await.and(Err(stop)),
+                read => read?,
+            };
             converter.keys.iter().try_for_each(|keys| context.charge_keys(&self.name, keys))?;
         }
         let has_moved = converter.progress != self.progress;
@@ -105,6 +108,18 @@ impl OpenTable<'_> {
             self.keys = converter.keys;
         }
         Ok(Ingested { has_more: has_moved && !reader.cursors.is_empty(), failure: reader.failure })
+    }
+
+    /// Before a stop: makes retention wait, and `table resume` continue, at the ends of logs that are shorter than the table.
+    async fn record_shortened_logs(&self, ends: &Ends) -> Result<(), Trouble> {
+        let mut head = self.head();
+        for (offset, end) in head.offsets.iter_mut().zip(&ends.offsets) {
+            *offset = end.clone().unwrap_or(Offset::MAX).min(*offset);
+        }
+        if head != self.head() {
+            self.context.tables.report(&self.name, self.record.id, Report::Commit(head)).await?;
+        }
+        Ok(())
     }
 
     fn converter(&self, image: &Image, topic: &Topic) -> Converter {
@@ -165,8 +180,8 @@ impl OpenTable<'_> {
 }
 
 impl<'a> Reader<'a> {
-    /// Gives new partitions their first position, and each partition with new records a cursor.
-    async fn begin(&mut self, image: &Image, positions: &mut Vec<Position>, ends: &Ends) {
+    /// Gives new partitions their first position, and each partition with new records a cursor. A resuming table compares all logs.
+    async fn begin(&mut self, image: &Image, positions: &mut Vec<Position>, ends: &Ends, reading: Reading) {
         positions.resize(positions.len().max(ends.offsets.len()), Position::UNKNOWN);
         for (index, (partition, end)) in self.topic.partitions.values().zip(&ends.offsets).enumerate() {
             let Ok(&end) = end.as_ref().inspect_err(|reason| self.fail(index, reason)) else { continue };
@@ -174,7 +189,7 @@ impl<'a> Reader<'a> {
                 let Some(start) = self.start_offset(index).await else { continue };
                 positions[index] = Position::first(start, end);
             }
-            if positions[index].offset != end {
+            if positions[index].offset != end || reading.is_resuming {
                 let nearest = nearest_replica(image, partition, self.context.tables.handles.config.node_id);
                 let node = if positions[index].offset < end { nearest } else { partition.leader };
                 self.cursors.push(Cursor { index, partition, end, node });

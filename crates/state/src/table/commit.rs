@@ -91,6 +91,14 @@ impl Found {
         if progress.sequence < property.sequence.max(record.head.sequence) && !is_resuming {
             return Err(Stop::RolledBack);
         }
+        if is_resuming && progress.sequence == record.head.sequence {
+            // The record has the ends that shortened logs had at the stop. They may have grown again in the same leader epoch.
+            progress
+                .positions
+                .iter_mut()
+                .zip(&record.head.offsets)
+                .for_each(|(own, end)| own.offset = own.offset.min(*end));
+        }
         if !upheld(Rule::TablesKeepTheirOffsets) {
             progress.positions.iter_mut().zip(&record.head.offsets).for_each(|(own, offset)| own.offset = *offset);
         }
