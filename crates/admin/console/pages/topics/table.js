@@ -111,8 +111,9 @@ function Readers(it) {
       onChange=${choose}
     />
     <${CopyButton} text=${text} label="Copy the lines" />`;
-  return html`<${Card} title="Query" note=${it.location && `The reader needs access to ${it.location}`} actions=${actions}>
+  return html`<${Card} title="Query" actions=${actions}>
     <pre class="code" tabindex="0">${text}</pre>
+    ${it.location && html`<p class="code muted">${`The reader needs access to ${it.location}`}</p>`}
   <//>`;
 }
 
