@@ -14,7 +14,7 @@ export async function showTable(ui) {
   await ui.dialog.getByRole("button", { name: "Create", exact: true }).click();
   await ui.row("Columns", "count", "long");
   await ui.sees("_error IS NOT NULL");
-  await ui.sees(/ATTACH '' AS chronik/);
+  await ui.sees(/TYPE iceberg/);
   assert.equal(await ui.page.locator("#injected").count(), 0, "the name of a column stays text");
   await ui.check("table");
   await ui.press("Spark");
