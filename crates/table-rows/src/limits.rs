@@ -9,7 +9,7 @@ pub(crate) const DEPTH_MAX: usize = 24;
 /// The text of the mapping. Every commit repeats it.
 pub(crate) const MAPPING_BYTES_MAX: usize = 512 << 10;
 
-/// The values and nulls that the value of one record adds to the columns.
+/// The value of one record, both as it is encoded and as values and nulls in the columns.
 pub(crate) const ROW_BYTES_MAX: usize = 8 << 20;
 
 /// The size before compression at which a row group is encoded.

@@ -152,6 +152,6 @@ fn write(group: &mut RowGroup, place: Place<'_>, cell: Cell<'_>) -> Result<(), R
 }
 
 #[cold]
-fn too_large() -> RecordError {
+pub(crate) fn too_large() -> RecordError {
     RecordError::new(format!("the value takes more than {} MiB as a row", ROW_BYTES_MAX >> 20))
 }

@@ -4,12 +4,12 @@ use chronik_schema::RecordError;
 
 use crate::error::FileError;
 use crate::file::{FileWriter, ParquetFile};
-use crate::limits::{CHUNKS_MAX, row_group_bytes};
+use crate::limits::{CHUNKS_MAX, ROW_BYTES_MAX, row_group_bytes};
 use crate::mapping::Mapping;
 use crate::plans::{Lookup, Obstacle, Plans};
 use crate::record::{Record, Schemas};
 use crate::row_group::{Remarks, RowGroup};
-use crate::shred::Shredder;
+use crate::shred::{Shredder, too_large};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -108,6 +108,10 @@ impl RowWriter {
 
     fn write_value(&mut self, record: &Record<'_>, lookup: &mut Lookup<'_>) -> Result<Value, Obstacle> {
         let Some(value) = record.value else { return Ok(Value::Deletion) };
+        // The memory of a decoder grows with its input.
+        if value.len() > ROW_BYTES_MAX {
+            return Err(too_large().into());
+        }
         let (plan, payload) = self.plans.find(record, value, lookup)?;
         if std::mem::take(&mut self.plans.has_new_columns) {
             self.group = RowGroup::new(&self.plans.mapping.fields);
