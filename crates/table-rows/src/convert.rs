@@ -31,7 +31,8 @@ pub(crate) fn column_type(primitive: Primitive) -> Type {
         Primitive::String | Primitive::Uuid | Primitive::Decimal { .. } => Type::String,
         Primitive::Time { notation, .. } | Primitive::TimeText(notation) => match notation {
             Notation::Date => Type::Date,
-            Notation::Time => Type::Time,
+            // Spark refuses a whole table that has Iceberg's type `time`.
+            Notation::Time => Type::String,
             Notation::Local => Type::Timestamp,
             Notation::Utc => Type::Timestamptz,
         },
@@ -42,7 +43,7 @@ pub(crate) fn compound_type(meaning: Meaning) -> Type {
     match meaning {
         Meaning::Instant => Type::Timestamptz,
         Meaning::Date => Type::Date,
-        Meaning::TimeOfDay => Type::Time,
+        Meaning::TimeOfDay => Type::String,
         Meaning::Decimal { declared: Some((precision, scale)), .. } => {
             column_type(Primitive::Decimal { precision, scale })
         }
@@ -73,12 +74,13 @@ pub(crate) fn compound_cell<'a>(
 ) -> Result<Option<Cell<'a>>, RecordError> {
     let cell = match (meaning, parts.integers.map(i128::from)) {
         (Meaning::Instant, [seconds, nanos @ 0..NANOS_PER_SECOND, ..]) => {
-            time(Notation::Utc, seconds * NANOS_PER_SECOND + nanos)
+            Ok(instant(Notation::Utc, seconds * NANOS_PER_SECOND + nanos))
         }
         (Meaning::Date, [0, 0, 0, _]) => return Ok(None),
         (Meaning::Date, [year @ (1..), month, day, _]) => time_text(Notation::Date, &format!("{year}-{month}-{day}")),
-        (Meaning::TimeOfDay, [hours, minutes @ 0..60, seconds @ 0..60, nanos @ 0..NANOS_PER_SECOND]) => {
-            time(Notation::Time, ((hours * 60 + minutes) * 60 + seconds) * NANOS_PER_SECOND + nanos)
+        (Meaning::TimeOfDay, [hours @ 0..=24, minutes @ 0..60, seconds @ 0..60, nanos @ 0..NANOS_PER_SECOND]) => {
+            *text = time_of_day(((hours * 60 + minutes) * 60 + seconds) * NANOS_PER_SECOND + nanos);
+            Ok(Cell::Bytes(text.as_bytes()))
         }
         (Meaning::Decimal { scale_position, declared }, _) => {
             *text = decimal_text(&parts.bytes, parts.integers[scale_position])?;
@@ -97,8 +99,11 @@ pub(crate) fn out_of_range() -> RecordError {
 
 fn logical_cell<'a>(primitive: Primitive, value: Scalar<'a>, text: &'a mut String) -> Result<Cell<'a>, RecordError> {
     *text = match (primitive, value) {
+        (Primitive::Time { notation: Notation::Time, unit_nanos }, Scalar::Integer(count)) => {
+            time_of_day(i128::from(count) * i128::from(unit_nanos))
+        }
         (Primitive::Time { notation, unit_nanos }, Scalar::Integer(count)) => {
-            return time(notation, i128::from(count) * i128::from(unit_nanos));
+            return Ok(instant(notation, i128::from(count) * i128::from(unit_nanos)));
         }
         (Primitive::TimeText(notation), Scalar::Text(value)) => return time_text(notation, value),
         (Primitive::Decimal { precision, scale }, Scalar::Json(digits)) => {
@@ -130,19 +135,22 @@ fn decimal_of_digits(digits: &str, precision: u32, scale: i32) -> Result<Cell<'_
 }
 
 /// Drops the digits below a microsecond.
-fn time(notation: Notation, nanos: i128) -> Result<Cell<'static>, RecordError> {
-    match notation {
-        Notation::Date => Ok(Cell::Integer(nanos.div_euclid(NANOS_PER_DAY))),
-        Notation::Time if !(0..NANOS_PER_DAY).contains(&nanos) => Err(out_of_range()),
-        _ => Ok(Cell::Integer(nanos.div_euclid(1000))),
-    }
+fn instant(notation: Notation, nanos: i128) -> Cell<'static> {
+    Cell::Integer(nanos.div_euclid(if notation == Notation::Date { NANOS_PER_DAY } else { 1000 }))
+}
+
+/// Also writes the times outside a day that databases have, such as `24:00:00`.
+fn time_of_day(nanos: i128) -> String {
+    let (sign, micros) = (if nanos < 0 { "-" } else { "" }, nanos.unsigned_abs() / 1000);
+    let seconds = micros / 1_000_000;
+    format!("{sign}{:02}:{:02}:{:02}.{:06}", seconds / 3600, seconds / 60 % 60, seconds % 60, micros % 1_000_000)
 }
 
 fn time_text(notation: Notation, text: &str) -> Result<Cell<'static>, RecordError> {
     // RFC 3339 also allows lower case, and a space before the time.
     let nanos = notation.parse(text).or_else(|| notation.parse(&text.to_ascii_uppercase().replacen(' ', "T", 1)));
     let expected = match (nanos, notation, text) {
-        (Some(nanos), ..) => return time(notation, nanos),
+        (Some(nanos), ..) => return Ok(instant(notation, nanos)),
         (_, Notation::Date, _) => "a date such as 2026-12-20",
         // PostgreSQL has these two. DuckDB reads the numbers as the same.
         (_, _, "infinity") => return Ok(Cell::Integer(i64::MAX.into())),

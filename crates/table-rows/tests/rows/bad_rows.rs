@@ -24,7 +24,6 @@ fn a_value_that_its_column_cannot_hold_is_bad() {
     for (kind, payload, reason) in [
         ("'string'", &[2, 255][..], "/a: the string is not UTF-8"),
         ("{'type':'bytes','logicalType':'decimal','precision':2}", &[2, 100], "outside the range"),
-        ("{'type':'int','logicalType':'time-millis'}", &[1], "outside the range"),
         (
             "{'type':'long','logicalType':'timestamp-millis'}",
             &[254, 255, 255, 255, 255, 255, 255, 255, 1],
@@ -55,6 +54,8 @@ fn a_record_beyond_a_limit_is_bad() {
     check(Format::Json, &(0..25).fold("{}".to_owned(), |inner, _| object(1, &inner)), b"{}", "deeper than 24 levels");
     let sparse = format!("{{'type':'array','items':{}}}", object(500, "{}"));
     check(Format::Json, &sparse, format!("[{}{{}}]", "{},".repeat(10_000)).as_bytes(), "more than 8 MiB");
+    let padded = Table::of(Format::Json, &["{}"]).send_bytes(" ".repeat(8 << 20) + "1");
+    assert_eq!(padded, Pushed::Row { position: 0, is_bad: true });
     let doubling = (0..40).map(|index| format!("message M{index} {{ M{0} a = 1; M{0} b = 2; }}", index + 1));
     let doubling = format!("syntax = 'proto3'; {} message M40 {{}}", doubling.collect::<Vec<_>>().concat());
     check(Format::Protobuf, &doubling, &[0], "too many fields");
