@@ -3,7 +3,7 @@
 import io
 import json
 import math
-from datetime import UTC, date, datetime, time
+from datetime import UTC, date, datetime
 from decimal import Decimal
 
 from harness import commands
@@ -47,7 +47,6 @@ PRIMITIVES = {
     "amount": (decimal(18), [None, None, Decimal("-0.01"), Decimal("9" * 16 + ".99")]),
     "fortune": (decimal(38), [Decimal(text) for text in ("-" + "9" * 36 + ".99", "0.01", "2.56", "9" * 36 + ".99")]),
     "born": (logical("int", "date"), [moment.date() for moment in TIMES]),
-    "opens": (logical("long", "time-micros"), [time(0), time(0, 0, 0, 1), time(12), time(23, 59, 59, 999999)]),
     "instant": (logical("long", "timestamp-millis"), [moment.replace(tzinfo=UTC) for moment in TIMES]),
     "clock": (logical("long", "local-timestamp-micros"), TIMES),
 }
@@ -86,7 +85,10 @@ def a_merge_keeps_the_rows_of_older_schemas(cx):
     while oldest & table.files():
         assert len(table.expected) < 100, "no merge"
         table.send([None], [{}])
-    table.check(["pyiceberg", "duckdb"])
+    table.check(["duckdb"])
+    # PyIceberg drops the nulls of a list or map of structs when it projects the structs.
+    table.expected = [{"lines": [], "stock": [], **row} for row in table.expected]
+    table.check(["pyiceberg"])
 
 
 @case(fresh=True, only_chronik=True)

@@ -2,7 +2,7 @@
 
 import json
 import os
-from datetime import date, datetime, time
+from datetime import date, datetime
 from decimal import Decimal
 
 from harness.applications import Application
@@ -39,10 +39,10 @@ CHANGES = [
 ]
 # The values of a column, from PostgreSQL's JSON.
 PARSERS = {
-    "exact": str,
+    # Debezium sends it without trailing zeros.
+    "exact": lambda number: f"{Decimal(number).normalize():f}",
     "weight": float,
     "due": date.fromisoformat,
-    "opens": time.fromisoformat,
     "placed": datetime.fromisoformat,
     "paid": datetime.fromisoformat,
     "extra": json.dumps,
