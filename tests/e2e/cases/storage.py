@@ -62,7 +62,7 @@ def a_replay_larger_than_its_memory_keeps_records_and_producers(cx):
         broker.stop()
         broker.start()
     answers[3, 1] = send(3, 1)
-    equal(list(answers.values()), [(0, offset) for offset in range(5)])
+    equal(list(answers.values()), [(0, offset) for offset in range(1, 6)], "behind the record that probed the topic")
     with Connection(cx.port) as connection:
         produce(connection, topic, 250, in_flight=1)
     for _ in range(2):
@@ -70,7 +70,7 @@ def a_replay_larger_than_its_memory_keeps_records_and_producers(cx):
         broker.start()
         equal({batch: send(*batch) for batch in answers}, answers, "the answers to retries")
         with Connection(cx.port) as connection:
-            equal(count(connection, topic, 0), 25_005)
+            equal(count(connection, topic, 0), 25_006)
 
 
 @case(fresh=True, settings={"log.retention.check.interval.ms": "300"})
