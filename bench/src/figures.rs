@@ -1,6 +1,7 @@
 //! All figures that can be measured. `comparison` publishes some of their rows.
 
 mod acls;
+mod backup;
 mod baseline;
 mod cluster;
 mod cluster_moves;
@@ -90,6 +91,7 @@ pub(crate) const ALL: &[Figure] = &[
     java_clients::LIGHT,
     tiering::FIGURE,
     tiering_latency::FIGURE,
+    backup::FIGURE,
     neighbours::NETWORK,
     neighbours::LOCAL,
     network_disk::FIGURE,

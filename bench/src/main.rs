@@ -2,6 +2,7 @@
 
 mod comparison;
 mod disk;
+mod distant_store;
 mod figure;
 mod figures;
 mod http;

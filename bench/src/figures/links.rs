@@ -1,6 +1,6 @@
 //! A link beside MirrorMaker 2: what a copy costs, how fast it is and how far behind, and what the source notices.
 
-mod copier;
+pub(super) mod copier;
 mod runs;
 
 use std::time::{Duration, Instant};

@@ -1,7 +1,5 @@
 //! Tiered storage with a distant store: a consumer of many partitions beside a consumer of one.
 
-mod store;
-
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -10,6 +8,7 @@ use chronik_wire::message;
 use chronik_wire::messages::ListOffsetsRequest;
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 
+use crate::distant_store::DistantStore;
 use crate::figure::{Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
@@ -17,7 +16,6 @@ use crate::process::{Broker, free_port, server};
 use crate::sample::Samples;
 use crate::session::{Resource, Session};
 use crate::topic::{RECORD_BYTES, batches};
-use store::DistantStore;
 
 pub(crate) const FIGURE: Figure = Figure {
     name: "tiering-latency",

@@ -67,7 +67,13 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
 /// Returns commits per second and the broker's CPU-µs per commit.
 fn small(lab: &mut Lab, peer: Peer, producers: usize, time: Duration) -> Result<[f64; 2]> {
     let time = lab.time(time);
-    let run = measure(lab, peer, producers, |producer| {
+    let name = lab.topic_name("transactions");
+    small_at(lab.broker(peer)?, peer, &name, producers, time)
+}
+
+/// The same for any broker, on a new topic with this name.
+pub(super) fn small_at(broker: &Broker, peer: Peer, name: &str, producers: usize, time: Duration) -> Result<[f64; 2]> {
+    let run = measure(broker, peer, name, producers, |producer| {
         let started = Instant::now();
         while started.elapsed() < time {
             producer.transact(1, 1, &[0; RECORD_BYTES], true)?;
@@ -81,7 +87,8 @@ fn small(lab: &mut Lab, peer: Peer, producers: usize, time: Duration) -> Result<
 fn large(lab: &mut Lab, peer: Peer, _: usize) -> Result<[f64; 2]> {
     let transactions = lab.size(100, 2);
     machine::prefault(lab.size(1_536 << 20, 0));
-    let run = measure(lab, peer, 1, |producer| {
+    let name = lab.topic_name("transactions");
+    let run = measure(lab.broker(peer)?, peer, &name, 1, |producer| {
         (0..transactions).try_for_each(|_| producer.transact(LARGE_BATCHES, LARGE_RECORDS, &[0; RECORD_BYTES], true))
     })?;
     let gigabytes = run.records * RECORD_BYTES as f64 / 1e9;
@@ -95,11 +102,15 @@ struct Run {
 }
 
 /// Runs `load` in one thread per producer, on a new topic, and verifies the topic.
-fn measure(lab: &mut Lab, peer: Peer, count: usize, load: impl Fn(&mut Producer) -> Result<()> + Sync) -> Result<Run> {
-    let name = lab.topic_name("transactions");
-    let broker = &*lab.broker(peer)?;
-    let topic = Topic::create(broker, peer, &name, 1)?;
-    let mut producers = (0..count).map(|number| Producer::init(broker, &name, number)).collect::<Result<Vec<_>>>()?;
+fn measure(
+    broker: &Broker,
+    peer: Peer,
+    name: &str,
+    count: usize,
+    load: impl Fn(&mut Producer) -> Result<()> + Sync,
+) -> Result<Run> {
+    let topic = Topic::create(broker, peer, name, 1)?;
+    let mut producers = (0..count).map(|number| Producer::init(broker, name, number)).collect::<Result<Vec<_>>>()?;
     let (cpu_before, started) = (broker.cpu_seconds()?, Instant::now());
     std::thread::scope(|scope| {
         let threads: Vec<_> = producers.iter_mut().map(|producer| scope.spawn(|| load(producer))).collect();

@@ -198,16 +198,27 @@ fn mirror_maker(
     topic: &str,
 ) -> Result<Broker> {
     let directory = lab.node_directory()?;
+    let mut command = mirror_maker_command(lab, &directory, source, destination, topic)?;
+    network.place(WEST, &mut command);
+    // It listens on no port.
+    Broker::start(command, 0, directory)
+}
+
+pub(crate) fn mirror_maker_command(
+    lab: &Lab,
+    directory: &Path,
+    source: &Broker,
+    destination: &Broker,
+    topic: &str,
+) -> Result<Command> {
     let properties = directory.join("mm2.properties");
     let (east, west, tuning) = (source.address(), destination.address(), MIRROR_MAKER_TUNING.join("\n"));
     let own = format!("east.bootstrap.servers={east}\nwest.bootstrap.servers={west}\ntopics={topic}\n");
     fs::write(&properties, format!("{MIRROR_MAKER_SETTINGS}{own}{tuning}\n"))?;
     let jars = lab.programs.kafka_jars.as_deref().context("Apache Kafka's jars were not given")?;
-    let mut command = kafka::client(jars, &directory)?;
+    let mut command = kafka::client(jars, directory)?;
     command.args(MIRROR_MAKER_HEAP).arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(properties);
-    network.place(WEST, &mut command);
-    // It listens on no port.
-    Broker::start(command, 0, directory)
+    Ok(command)
 }
 
 /// The directory of a process is removed with it, so an error has to carry the log.
