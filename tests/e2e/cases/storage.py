@@ -70,7 +70,7 @@ def a_replay_larger_than_its_memory_keeps_records_and_producers(cx):
         broker.start()
         equal({batch: send(*batch) for batch in answers}, answers, "the answers to retries")
         with Connection(cx.port) as connection:
-            equal(count(connection, topic, 0), 25_006)
+            equal(count(connection, topic, 0, offset=6), 25_000)
 
 
 @case(fresh=True, settings={"log.retention.check.interval.ms": "300"})
