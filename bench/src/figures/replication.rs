@@ -17,7 +17,7 @@ use crate::trio::{NODES, Options, Trio};
 
 pub(crate) const BUSIEST_THREAD: Figure = Figure {
     name: "busiest-thread",
-    about: "three nodes with 16 threads, eight producers and a group that follows; --only large, medium, small, large-tls or small-tls",
+    about: "three nodes with 16 threads, eight producers and a group that follows: batches of 100, 16 and 1 KiB, also with TLS",
     run: busiest_thread,
 };
 pub(crate) const SMALL_BATCHES: Figure = Figure {
@@ -57,9 +57,6 @@ fn busiest_thread(lab: &mut Lab) -> Result<Outcome> {
     for (name, load) in
         [("large", LARGE), ("large-tls", LARGE), ("medium", MEDIUM), ("small", SMALL), ("small-tls", SMALL)]
     {
-        if !lab.selects(name) {
-            continue;
-        }
         let tables = |at| {
             let tls = format!(
                 "[security]\ncluster_secret_file = '{certs}/cluster.secret'\n[tls]\nca_file = '{certs}/ca.crt'\n\
