@@ -104,8 +104,8 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
             }
         }
     }
-    if config.cluster.is_some() || config.follows() || config.data_dir.exists() {
-        // It may wait for others, or have a log to replay, and is to say so.
+    if config.cluster.is_some() || config.follows() || config.backup.is_some() || config.data_dir.exists() {
+        // It may wait for others, or have a log to replay or a backup to restore, and is to say so.
         ports.serve(&observer);
     }
     let ended = chronik_node::run(config.clone(), sources, &observer, |ready| {
