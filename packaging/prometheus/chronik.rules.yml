@@ -188,6 +188,28 @@ groups:
           summary: "{{ $labels.instance }}: disk full in {{ $value | humanizeDuration }}"
           description: The estimate is based on the last half hour. The node rejects produce requests once free space falls below disk_reserve. Shorten the retention, or free disk space.
 
+      - alert: ChronikBackupBehind
+        expr: max by (cluster) (chronik_backup_lag_seconds) > 120
+        labels: { severity: critical }
+        annotations:
+          summary: "The last exact point of the continuous backup is {{ $value | humanizeDuration }} old"
+          description: A loss of all disks would lose the records since then. chronik-server cluster status shows the reason.
+
+      - alert: ChronikBackupFails
+        expr: max by (cluster) (chronik_backup_writer - chronik_backup_failing) < 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup has no writer, is stopped, or cannot make its bases
+          description: chronik-server cluster status shows the reason. See docs/operate/continuous-backup.md.
+
+      - alert: ChronikBackupGap
+        expr: max by (cluster) (increase(chronik_backup_gaps_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Records were truncated, or deleted before the continuous backup had them
+          description: A new base begins by itself. chronik-server backup verify lists the gaps.
+
       - alert: ChronikTierFails
         expr: max by (cluster, instance) (chronik_tier_failing_partitions) > 0
         for: 5m

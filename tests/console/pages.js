@@ -132,3 +132,10 @@ export async function readmePicture(ui, file) {
   await ui.check("readme");
   await ui.page.screenshot({ path: file });
 }
+
+/** @param {Console} ui */
+export async function backupLag(ui) {
+  await ui.visit("cluster", "Backup lag");
+  await ui.sees("reaches back");
+  await ui.check("backup-lag");
+}

@@ -21,6 +21,7 @@ import { ClusterMap, nodeState } from "./map.js";
  * @property {string} cluster_id
  * @property {{ state: string, next_step: string | null } | null} upgrade
  * @property {{ leader: number | null, term: number | null }} metadata
+ * @property {{ stopped: boolean, lag_ms: number | null, oldest_point: string | null } | null} backup
  * @property {number} topics
  * @property {number} partitions
  * @property {number} offline_partitions
@@ -78,6 +79,11 @@ export function ClusterPage({ query }) {
                 "Metadata leader",
                 status.metadata.leader === null ? "None" : `Node ${status.metadata.leader}`,
                 status.metadata.term !== null && `term ${status.metadata.term}`,
+              ],
+              status.backup !== null && [
+                "Backup lag",
+                status.backup.stopped ? html`<span class="late">Stopped</span>` : duration(status.backup.lag_ms),
+                status.backup.oldest_point && `reaches back ${duration(Date.now() - Date.parse(status.backup.oldest_point))}`,
               ],
             ]}
           />
