@@ -75,7 +75,7 @@ const CONNECTIONS: &str = "connections::";
 const FAULTS: [&str; 11] = ["applications_", "streams_groups::", "commands_groups::", "share_groups::a_client_", "exactly_once::", "cluster_catch_up::", "cluster_disks::", "cluster_network::", "cluster_million::", "cluster_rounds::", "members_rounds::"];
 const STORE_SERVERS: [&str; 3] = ["E2E_SEAWEEDFS", "E2E_MINIO", "E2E_AZURITE"];
 /// The cases that use S3 or Azure.
-const STORE_CASES: [&str; 10] = ["store_parallel::", "store_faults::", "store_providers::", "the_online_check_", "s3_fails_", "killed_with_s3", "failover_during_an_upload", "backups_share_chunks", "topics_change_during_a_backup", "the_recovery_page_"];
+const STORE_CASES: [&str; 11] = ["journal_money::on_", "store_parallel::", "store_faults::", "store_providers::", "the_online_check_", "s3_fails_", "killed_with_s3", "failover_during_an_upload", "backups_share_chunks", "topics_change_during_a_backup", "the_recovery_page_"];
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     execute(&parse(arguments)?, Environment::new())

@@ -1,0 +1,367 @@
+"""The continuous backup: its page, its owner, its contents, damage, gaps and expiry."""
+
+import os
+import re
+import shlex
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+from harness import commands, http, share, wire
+from harness.backups import Backups, commit, committed, destroy, fill, records
+from harness.broker import free_port
+from harness.browser import Browser
+from harness.commands import CONFIGURATION, FAILED, REFUSED
+from harness.console import drive
+from harness.context import Context, OwnProcess, equal, eventually
+from harness.journal import Journal
+from harness.records import produce_all
+from harness.registry import breadth, case, needs
+from harness.store import S3, Directory, Proxy
+
+from cases.backup import assert_closed, configs, delete_before
+from cases.backup_faults import wait_for_end
+from cases.compaction import COMPACT, compact
+
+PAGE = Path(__file__).resolve().parents[3] / "docs/operate/continuous-backup.md"
+
+
+def produce(cx, topic, *values, **options):
+    commands.run(cx, "produce", topic, stdin="".join(f"{value}\n" for value in values), **options)
+
+
+def values(cx, topic):
+    return [record.value.decode() for record in records(cx, topic)]
+
+
+def restored(cx, journal, topic, *arguments):
+    name = cx.name("copy")
+    journal.backups("restore", topic, "--rename", f"{topic}={name}", *arguments)
+    return values(cx, name)
+
+
+def says(node, text):
+    eventually(lambda: text in node.log_path.read_text(), lambda: f"the log has {text!r}:\n{node.log_tail()}", timeout_s=90)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_page_works_as_written(cx):
+    """Only the bucket, the port of the drill and the time ten minutes ago are replaced."""
+    store, drill_port = S3(cx), free_port()
+    journal = Journal(cx, store)
+    node, page = cx.broker, PAGE.read_text().replace("s3://my-bucket/production", store.url).replace("19092", str(drill_port))
+    del node.tables["backup"], node.tables["tier"]["url"]
+    node.start()
+    produce(cx, cx.topic(name="orders"), "before the key")
+    node.stop()
+    with open(node.directory / "chronik.toml", "a") as file:
+        file.write(re.search(r"```toml\n(.*?)```", page, re.DOTALL)[1])
+    options = {"cwd": node.directory, "env": os.environ | {"PATH": f"{Path(os.environ['E2E_SERVER']).parent}:{os.environ['PATH']}"}}
+
+    def follow(heading, ten_minutes_ago=""):
+        section = page.split(f"\n## {heading}\n")[1].split("\n## ")[0].replace("-10m", ten_minutes_ago)
+        for line in "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)).splitlines():
+            if " start " in line:
+                with open(node.log_path, "ab") as log:
+                    process = cx.own(OwnProcess(subprocess.Popen(["env", *line.split()], stdout=log, stderr=log, **options))).process
+                port, node.process = (drill_port, node.process) if "drill" in line else (node.port, process)
+                eventually(lambda port=port: wire.serves(port), node.log_tail, timeout_s=90)
+                continue
+            if "status" in line:
+                journal.wait()
+            done = subprocess.run(["bash", "-c", line], capture_output=True, text=True, timeout=100, check=False, **options)
+            assert done.returncode == 0, done
+        return done.stdout
+
+    assert re.search(r"\nbackup  \d+\.\d s behind, reaches back to 2", follow("Switch it on"))
+    earlier = journal.wait()
+    produce(cx, "orders", "later")
+    follow("Undo a mistake", earlier)
+    equal((values(cx, "before.orders"), values(cx, "orders")), (["before the key"], ["before the key", "later"]))
+    journal.wait()
+    keys = store.keys()
+    assert "before.orders" in follow("Run a drill")
+    equal(store.keys(), keys, "a drill and an idle cluster write nothing")
+    for heading in "Recover from the loss of all disks", "Recover by hand":
+        produce(cx, "orders", heading)
+        journal.wait()
+        before = records(cx, "orders")
+        destroy(cx, [node])
+        assert follow(heading).startswith("HEALTHY")
+        equal(records(cx, "orders"), before)
+
+
+@case(fresh=True, only_chronik=True)
+def everything_comes_back_and_the_old_cluster_stops(cx):
+    journal = Journal(cx, Directory(cx))
+    old, new = cx.broker, journal.attach(cx.new_broker("new"), restore_if_empty=True)
+    old.tables["acl"] = new.tables["acl"] = {"enabled": True, "super_users": ["User:ANONYMOUS"]}
+    journal.start().wait()
+    topic = cx.topic(configs={"retention.ms": "-1"})
+    produce(cx, topic, "a", "b", "c")
+    delete_before(cx, topic, 1)
+    commit(cx, "billing", topic, 2, "note")
+    queue = share.Group(cx, topic, auto_offset_reset="earliest")
+    queue.reset(2)
+    commands.run(cx, "user", "create", "alice", stdin="a long password\n")
+    commands.run(cx, "acl", "add", "--user", "alice", "--consumer", "--topic", topic, "--group", "billing")
+    commands.run(cx, "quota", "set", "--user", "alice", "producer_byte_rate=1000000")
+    Browser(old.http_port).post("/subjects/s/versions", {"schema": '"string"'})
+
+    def state():
+        listed = [commands.document(cx, kind, "list") for kind in ("user", "acl", "quota")]
+        schemas = http.document(cx.broker, "/subjects/s/versions/1")
+        return records(cx, topic), configs(cx, "topic", topic), committed(cx, "billing", topic), queue.offsets(), schemas, *listed
+
+    before = state()
+    assert all(before), before
+    journal.wait()
+    journal.wait()
+
+    # A missing mount is no empty store.
+    old.pause()
+    away = journal.store.path.rename(cx.directory / "away")
+    new.prepare()
+    new.launch()
+    says(new, "accepts no clients")
+    assert "RESTORING" in str(http.get(new, "/readyz"))
+    away.rename(journal.store.path)
+    cx.use(new).wait_until_ready()
+    vars(cx).pop("_admin")
+    equal(state(), before)
+
+    old.resume()
+    produce(cx, topic, "only in the old cluster", bootstrap=old.bootstrap)
+    equal(journal.problem("BACKUP_STOPPED", "another cluster", old)["severity"], "DEGRADED")
+    equal(http.scrape(old)("chronik_backup_failing"), 1)
+    journal.wait(new)
+    equal(restored(cx, journal, topic), ["b", "c"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_second_cluster_leaves_a_growing_journal_alone(cx):
+    store = S3(cx)
+    journal = Journal(cx, store).start()
+    topic = cx.topic()
+    journal.wait()
+    second = journal.attach(cx.new_broker("second"), restore_if_empty=True)
+    check = store.fail("slow", path="condition-check", delay_s=100)
+    second.prepare()
+    second.launch()
+    eventually(lambda: check.hits, "the second cluster has read the last entry")
+    produce(cx, topic, "a")
+    journal.wait()
+    store.heal()
+    assert second.process.wait(60) != 0
+    says(second, "still writes it")
+    keys = store.keys()
+    journal.attach(second).start()
+    journal.problem("BACKUP_STOPPED", journal.status()["cluster_id"], second)
+    says(second, "the journal of another cluster")
+    equal(store.keys(), keys)
+
+
+@case(fresh=True, only_chronik=True)
+def a_deleted_topic_comes_back_and_damage_names_the_last_good_point(cx):
+    store = Directory(cx)
+    journal, times = Journal(cx, store).start(), []
+    topic = cx.topic()
+    for value in "abc":
+        produce(cx, topic, value)
+        times.append((journal.wait(), journal.keys()[-1]))
+    printed = commands.run(cx, "topic", "delete", topic, "--yes").error
+    commands.run(cx, *shlex.split(re.search("to undo this: chronik-server (.*)", printed)[1]), bootstrap=False)
+    equal(values(cx, topic), list("abc"))
+    [base] = journal.backups("list")[-1:]
+    journal.backups.run("delete", base["id"], "--yes", code=REFUSED)
+
+    key = times[1][1]
+    intact = store.read(key)
+    for damaged in intact[:-1] + b"?", intact[:40], None:
+        store.delete(key) if damaged is None else store.write(key, damaged)
+        errors = [journal.backups.run(*words, code=FAILED).error for words in (["verify"], ["restore", topic, "--until", times[2][0], "--prefix", cx.name()])]
+        [last_good] = {re.search(r"the last good point is (\S+)", error)[1] for error in errors}
+        assert all(key in error for error in errors), errors
+        equal(restored(cx, journal, topic, "--until", last_good), ["a"])
+    store.write(key, intact)
+    equal(journal.backups("verify")["result"], "intact")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def interrupted_restores_continue_at_their_point(cx):
+    store = S3(cx)
+    journal = Journal(cx, store, restore_if_empty=True).start()
+    topic = cx.topic()
+    journal.wait()
+    store.fail("forbidden")
+    fill(cx, topic, 36)
+    store.heal()
+    journal.wait()
+    before, last_part = records(cx, topic), journal.entry(journal.keys()[-1])["parts"][-2]["checksum"]
+
+    def hold_last_part(start):
+        fault = store.fail("slow", methods=("GET",), path=last_part, delay_s=100)
+        started = start()
+        eventually(lambda: fault.hits, "the restore reads the last part", timeout_s=90)
+        return started
+
+    command = ("restore", topic, "--rename", f"{topic}=copy", "--until", "-0s")
+    process = hold_last_part(lambda: journal.backups.start(*command))
+    wait_for_end(cx, "copy", 1)
+    process.kill()
+    assert_closed(cx.port, "copy")
+    store.heal()
+    produce(cx, topic, "later")
+    journal.wait()
+    journal.backups(*command)
+    equal(records(cx, "copy"), before)
+
+    before = records(cx, topic)
+    commands.run(cx, "topic", "delete", "copy", "--yes")
+    destroy(cx, journal.nodes)
+    hold_last_part(cx.broker.launch)
+    cx.broker.kill()
+    store.heal()
+    journal.start()
+    equal(records(cx, topic), before)
+
+
+@case(fresh=True, only_chronik=True)
+def gaps_begin_a_base_and_histories_stay_apart(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    node, topic, table = cx.broker, cx.topic(), cx.topic(configs=COMPACT)
+
+    def while_switched_off(change, gap):
+        keys = node.tables.pop("backup")
+        node.start()
+        change()
+        node.stop()
+        node.tables["backup"] = keys
+        node.start()
+        journal.problem("BACKUP_GAP", gap)
+        assert http.scrape(node)("chronik_backup_gaps_total") > 0
+        journal.wait()
+
+    produce(cx, topic, "a")
+    produce_all(cx.producer(), table, [("gone", "1"), ("kept", "2")])
+    journal.wait()
+    node.stop()
+    subprocess.run(["cp", "-a", node.data_dir, node.directory / "older"], check=True)
+    node.start()
+    produce(cx, topic, "lost")
+    first_history = journal.wait()
+    # Like an unclean election, an older copy of the disk gives old offsets to new records.
+    destroy(cx, [node])
+    (node.directory / "older").rename(node.data_dir)
+    while_switched_off(lambda: produce(cx, topic, "b", "c"), "was truncated")
+    equal((restored(cx, journal, topic), restored(cx, journal, topic, "--until", first_history)), (list("abc"), ["a", "lost"]))
+
+    def delete_unseen():
+        produce(cx, topic, "d", "e")
+        delete_before(cx, topic, 4)
+        produce_all(cx.producer(), table, [("gone", None), ("kept", "3")])
+        eventually(lambda: (compact(cx, node), len(records(cx, table)))[1] == 1, "the tombstone is gone")
+        # A journal that misses no point has no gap.
+        time.sleep(0.4)
+
+    node.stop()
+    while_switched_off(delete_unseen, "")
+    equal((restored(cx, journal, topic), restored(cx, journal, table)), (["e"], ["3"]))
+    gaps = " ".join(journal.backups("verify")["gaps"])
+    assert "deleted before they were copied" in gaps and "delete.retention.ms" in gaps, gaps
+
+
+@case(fresh=True, only_chronik=True)
+def old_points_expire(cx):
+    journal = Journal(cx, Directory(cx), base_interval="1s", keep="1s").start()
+    topic = cx.topic()
+    journal.wait()
+    first, own = {journal.keys()[0], *journal.store.keys("backups/manifests/")}, journal.backups("create")["backup"]
+    eventually(lambda: produce(cx, topic, "a") or not first & set(journal.store.keys()), "the first entry and base expire", 90)
+    journal.wait()
+    cx.broker.stop()
+    del cx.broker.tables["backup"]
+    journal.start()
+    equal(restored(cx, journal, topic), values(cx, topic))
+    equal(journal.backups("verify")["result"], "intact")
+    assert own in [backup["id"] for backup in journal.backups("list")]
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_stopping_node_stores_a_last_point(cx):
+    journal = Journal(cx, Directory(cx), interval="1m").start()
+    eventually(lambda: journal.status()["backup"]["point"], "the first base is complete")
+    topic = cx.topic()
+    produce(cx, topic, "last")
+    equal(cx.broker.stop(), 0)
+    cx.use(cx.new_broker("drill")).start()
+    equal(restored(cx, journal, topic), ["last"])
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def an_offline_partition_makes_points_inexact_and_stops_no_other(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    topic = cx.topic()
+    commands.run(cx, "topic", "create", "single", "--partitions", "1", "--replication-factor", "1")
+    produce(cx, topic, "exact")
+    journal.wait()
+    cx.cluster.leader("single").kill()
+    journal.problem("BACKUP_BEHIND", "single-0 has no confirmed leader")
+    produce(cx, topic, "inexact")
+    eventually(lambda: restored(cx, journal, topic, "--newest") == ["exact", "inexact"], "the journal goes on")
+    assert not journal.backups("restore", topic, "--prefix", "newest.", "--newest")["exact"]
+    assert "add --newest" in journal.backups.run("restore", topic, "--prefix", "exact.").error
+    equal(values(cx, f"exact.{topic}"), ["exact"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_store_without_conditional_writes_is_refused(cx):
+    class Unconditional(Proxy):
+        def translated(self, _body):
+            return self.path, {name: value for name, value in self.headers.items() if name.lower() != "if-none-match"}
+
+    journal = Journal(cx, S3(cx, proxy=Unconditional)).start()
+    produce(cx, cx.topic(), "producers do not wait")
+    journal.problem("BACKUP_BEHIND", "ignores the condition")
+    equal(journal.keys(), [])
+
+
+@case(only_chronik=True)
+def incomplete_keys_are_refused(cx):
+    cx.directory.mkdir(parents=True, exist_ok=True)
+    file = cx.directory / "chronik.toml"
+    for key, text in ("continuous = true", "no object store"), ("restore_if_empty = true", "needs"), ('url = "ftp://a"', "malformed"):
+        file.write_text(f"[backup]\n{key}\n")
+        assert text in commands.run(cx, "config", "check", "-c", file, bootstrap=False, code=CONFIGURATION).error
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=400)
+def the_command_follows_apache_kafka(cx):
+    store, kafka = Directory(cx), Context("kafka", cx.directory / "kafka", {})
+    kafka.use(cx.own(kafka.new_broker("broker"))).start()
+    topic, backups = kafka.topic(), Backups(cx, store)
+    produce(kafka, topic, "in the base")
+    process = backups.start("follow", "-b", kafka.bootstrap)
+    eventually(lambda: store.keys("backups/manifests/"), "the base is stored", 90)
+    produce(kafka, topic, "in the journal")
+    commit(kafka, "billing", topic, 2)
+    process.send_signal(signal.SIGINT)
+    equal(process.wait(90), 0)
+    assert not backups("restore")["exact"]
+    equal((records(cx, topic), committed(cx, "billing", topic)), (records(kafka, topic), (2, "")))
+
+
+@breadth
+@needs("browser")
+@case(fresh=True, only_chronik=True, timeout_s=400)
+def the_console_shows_the_lag(cx):
+    Journal(cx, Directory(cx)).start().wait()
+    drive(cx.broker, "backupLag")

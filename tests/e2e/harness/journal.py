@@ -1,0 +1,63 @@
+"""Switches the continuous backup on, waits for its points, and reads its entries."""
+
+import json
+import re
+import time
+
+from harness import commands, http
+from harness.backups import Backups
+from harness.cluster import tolerant
+from harness.context import eventually
+
+# The hold is long, so that a busy machine gets exact points too.
+KEYS = {"continuous": True, "interval": "100ms", "hold": "5s"}
+
+
+class Journal:
+    def __init__(self, cx, store, **keys):
+        """Configures the node or the cluster of the case, and does not start it."""
+        self.cx, self.store, self.backups = cx, store, Backups(cx, store)
+        self.owner = cx.new_cluster() if cx.nodes > 1 else cx.use(cx.new_broker("node"))
+        self.nodes = self.owner.nodes if cx.nodes > 1 else [self.owner]
+        self.attach(*self.nodes, **keys)
+
+    def attach(self, *nodes, **keys):
+        self.store.attach(*nodes)
+        for node in nodes:
+            node.tables["backup"] = KEYS | keys
+        return nodes[0]
+
+    def start(self):
+        self.owner.start()
+        return self
+
+    def wait(self, *nodes):
+        """Waits until an exact point with everything up to now is stored. Returns a time that chooses it."""
+        began = time.time()
+
+        def is_stored(node):
+            waited = time.time() - began
+            lag = http.scrape(node)("chronik_backup_lag_seconds")
+            return lag is not None and lag + 0.002 < waited and (backup := self.status(node).get("backup")) and backup["point"]
+
+        def point():
+            return next(filter(None, (is_stored(node) for node in nodes or self.nodes if node.running())), None)
+
+        return eventually(tolerant(point), lambda: f"the backup catches up: {self.status(*nodes)}", timeout_s=90)
+
+    def status(self, node=None):
+        return json.loads(commands.run(self.cx, "cluster", "status", "-o", "json", code=None, bootstrap=node and node.bootstrap).out or "{}")
+
+    def problem(self, code, text="", node=None):
+        """Waits until the status has this problem."""
+
+        def found():
+            return [problem for problem in self.status(node).get("problems", []) if problem["code"] == code and text in problem["title"]]
+
+        return eventually(found, lambda: f"the status has {code} with {text!r}: {self.status(node)}", timeout_s=90)[0]
+
+    def keys(self):
+        return [key for key in self.store.keys("backups/journal/") if re.search(r"/\d{15}$", key)]
+
+    def entry(self, key):
+        return json.loads(self.store.read(key).split(b"\n", 1)[0][33:])
