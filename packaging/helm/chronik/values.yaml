@@ -76,6 +76,10 @@ persistence:
     size: 4Gi
     storageClassName: ""
 
+# Memory budget of a node, for example 2GiB. Default: half of resources.limits.memory, or else a quarter of the machine's memory.
+memory: ""
+
+# For production, set limits.memory and requests.memory to the same value, 2Gi or more.
 resources:
   requests:
     cpu: 250m

@@ -117,6 +117,17 @@ def chart_gives_the_write_ahead_log_a_volume(cx):
 
 @breadth
 @needs("helm")
+@case(only_chronik=True)
+def chart_sets_the_memory_budget(cx):
+    def file(*values):
+        return Release("prod", "data", *values).named("ConfigMap", "prod")["data"]["chronik.toml"]
+
+    assert '[limits]\nmemory = "2GiB"\n' in file("memory=2GiB")
+    assert "memory" not in file()
+
+
+@breadth
+@needs("helm")
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def chart_grows_and_shrinks(cx):
     installation = Installation(cx)

@@ -8,6 +8,11 @@ data_dir = "/var/lib/chronik"
 [storage]
 wal_dir = "/var/lib/chronik-wal"
 {{- end }}
+{{- with $root.Values.memory }}
+
+[limits]
+memory = {{ quote . }}
+{{- end }}
 {{- if eq (include "chronik.mode" $root) "cluster" }}
 
 # The IP addresses of pods change. DNS returns the current ones.
