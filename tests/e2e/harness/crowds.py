@@ -1,0 +1,95 @@
+"""Many raw clients at once, a client with a fetch session, and the peak memory of a node."""
+
+import contextlib
+import re
+import selectors
+import socket
+import struct
+from pathlib import Path
+
+from harness import wire
+
+MIB = 1 << 20
+PIECE_BYTES = 64 << 10
+# A node may exceed its budget by a quarter.
+TOLERANCE = 1.25
+
+
+def peak_bytes(node):
+    """Returns the highest resident memory of the process so far."""
+    return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{node.pid}/status").read_text())[1]) << 10
+
+
+def request(key, version, body):
+    return wire.frame(wire.header(key, version, 1) + body)
+
+
+class Exchange:
+    """One request and its response, of which only the length and the first bytes are kept."""
+
+    def __init__(self, frame):
+        self.unsent, self.head, self.received = memoryview(frame), b"", 0
+
+    @property
+    def is_complete(self):
+        return self.received >= 4 and self.received == 4 + struct.unpack_from(">i", self.head)[0]
+
+    def advance(self, client):
+        if self.unsent:
+            self.unsent = self.unsent[client.send(self.unsent[:PIECE_BYTES]) :]
+            return
+        piece = client.recv(MIB)
+        assert piece, "the node has closed a connection"
+        self.head += piece[: 256 - len(self.head)]
+        self.received += len(piece)
+
+
+def crowd(port, frame, count):
+    """Sends the frame on `count` connections, a piece on each in turn as a network would. Returns the exchanges."""
+    exchanges = [Exchange(frame) for _ in range(count)]
+    with contextlib.ExitStack() as stack:
+        selector = stack.enter_context(selectors.DefaultSelector())
+        for exchange in exchanges:
+            client = stack.enter_context(wire.Connection(port)).socket
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, PIECE_BYTES)
+            client.setblocking(False)
+            selector.register(client, selectors.EVENT_WRITE, exchange)
+        while selector.get_map():
+            for key, _ in selector.select():
+                with contextlib.suppress(BlockingIOError):
+                    key.data.advance(key.fileobj)
+                if key.data.is_complete:
+                    selector.unregister(key.fileobj)
+                elif not key.data.unsent:
+                    selector.modify(key.fileobj, selectors.EVENT_READ, key.data)
+    return exchanges
+
+
+def fetch_body(topic, offsets, session=(0, -1), wait_ms=0):
+    """Fetch v7 from these offsets, by partition."""
+    positions = b"".join(struct.pack(">iqqi", partition, offset, -1, MIB) for partition, offset in offsets.items())
+    head = struct.pack(">4ib3i", -1, wait_ms, 1, 50 * MIB, 0, *session, 1)
+    return head + wire.string(topic) + struct.pack(">i", len(offsets)) + positions + bytes(4)
+
+
+class Session:
+    """A fetch session over all partitions of a topic, from offset 0."""
+
+    def __init__(self, connection, topic, partitions):
+        self.connection, self.topic, self.id, self.epoch = connection, topic, 0, 0
+        self.fetch(dict.fromkeys(range(partitions), 0))
+
+    def fetch(self, offsets=None, wait_ms=0):
+        """Returns the error, high watermark, log start offset and bytes of each partition in the response."""
+        body = fetch_body(self.topic, offsets or {}, (self.id, self.epoch), wait_ms)
+        response = wire.Reader(self.connection.request(wire.FETCH, 7, body))
+        _, error, self.id = response.int32(), response.int16(), response.int32()
+        assert self.id and not error, f"no session, error {error}"
+        self.epoch += 1
+
+        def partition():
+            index, *facts = struct.unpack(">ihq8xq4x", response.bytes(34))
+            return index, (*facts, len(response.bytes(max(0, response.int32()))))
+
+        topics = response.array(lambda: (response.string(), response.array(partition))[1])
+        return dict(found for partitions in topics for found in partitions)
