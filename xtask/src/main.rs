@@ -74,7 +74,13 @@ cargo xtask <command>
         Needs micromamba.
 
   stress
-        The end-to-end cases `connections` at full size: ten thousand connections, and clients that stall or send partial requests.
+        The end-to-end cases `connections` and `memory` at full size: ten thousand connections, clients that stall or send partial
+        requests, and crowds on a small memory budget. Prints their figures.
+
+  soak [--minutes N]
+        Three nodes of a release build with a small memory budget, for an hour or N minutes, while topics, groups, producers and
+        connections come and go and nodes restart. Judges the peak memory and the records, and from 20 minutes on whether memory
+        and descriptors level off.
 
   stores [--only PART]…
         The end-to-end cases with an object store against real servers: E2E_SEAWEEDFS or E2E_MINIO, and E2E_AZURITE name their programs.
@@ -115,6 +121,7 @@ fn main() -> ExitCode {
         Some("tables") => tables::run(&arguments[1..]),
         Some("opensearch") => opensearch::run(&arguments[1..]),
         Some("stress") => test::stress(&arguments[1..]),
+        Some("soak") => test::soak(&arguments[1..]),
         Some("stores") => test::stores(&arguments[1..]),
         Some("faults") => test::faults(&arguments[1..]),
         Some("lint") => lint::run(&arguments[1..]),

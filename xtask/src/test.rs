@@ -84,9 +84,21 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 /// The cases of very many connections, with all of their numbers.
 pub(crate) fn stress(arguments: &[String]) -> Result<()> {
     let mut options = parse(arguments)?;
-    options.only.push(CONNECTIONS.to_owned());
+    options.only.extend([CONNECTIONS, "memory::"].map(str::to_owned));
+    options.show = true;
     options.jobs = Some("1".to_owned());
     execute(&options, vec![("E2E_WHOLE", "1".into())])
+}
+
+/// The long run of three nodes under churn.
+pub(crate) fn soak(arguments: &[String]) -> Result<()> {
+    let minutes = match arguments {
+        [] => "60",
+        [flag, minutes] if flag == "--minutes" && minutes.parse::<u32>().is_ok_and(|count| count > 0) => minutes,
+        _ => anyhow::bail!("usage: cargo xtask soak [--minutes N], with a whole number above 0"),
+    };
+    let options = Options { only: vec!["soak::".to_owned()], show: true, shipped: true, ..Options::default() };
+    execute(&options, vec![("E2E_SOAK_MINUTES", minutes.into())])
 }
 
 /// The cases with an object store, against the real servers that the environment names.
