@@ -116,6 +116,9 @@ class Sink:
         worker = {
             "bootstrap.servers": cx.bootstrap,
             "listeners": f"http://127.0.0.1:{free_port()}",
+            "plugin.discovery": "service_load",
+            # An idle task answers its coordinator only so often.
+            "offset.flush.interval.ms": 500 * interval_s,
             "offset.storage.file.filename": cx.directory / "offsets",
             "key.converter": "org.apache.kafka.connect.storage.StringConverter",
             "value.converter": "org.apache.kafka.connect.json.JsonConverter",
@@ -135,13 +138,13 @@ class Sink:
         paths = [cx.directory / f"{name}.properties" for name in ("worker", "connector")]
         for path, properties in zip(paths, (worker, connector), strict=True):
             path.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
-        jars = f"{os.environ['E2E_ICEBERG']}/*:{os.environ['E2E_KAFKA_JARS']}/*"
+        jars = f"{os.environ['E2E_KAFKA_JARS']}/*:{os.environ['E2E_ICEBERG']}/*"
         command = ["java", "-Xms256M", "-Xmx2G", "-XX:+UseG1GC", "-cp", jars, "org.apache.kafka.connect.cli.ConnectStandalone", *paths]
         with self.log.open("wb") as log:
             self.process = cx.own(OwnProcess(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log))).process
 
     def rows(self):
-        assert self.process.poll() is None, self.log.read_text()[-3000:]
+        assert self.process.poll() is None and "unrecoverable exception" not in self.log.read_text(), self.log.read_text()[-3000:]
         texts = (path.read_text() for path in self.lake.glob("topics/sink/metadata/v*.metadata.json"))
         return max((int(snapshot["summary"]["total-records"]) for text in texts for snapshot in json.loads(text)["snapshots"]), default=0)
 
