@@ -173,5 +173,8 @@ class DirectoryCatalog:
         staged.unlink()
         return CommitTableResponse(metadata=metadata, metadata_location=f"file://{path}")
 
+    def supports_server_side_planning(self):
+        return False
+
     def _delete_old_metadata(self, *_):
         """The writer does that."""
