@@ -8,7 +8,7 @@ import struct
 
 from harness import commands, http, share, wire
 from harness.context import equal, eventually
-from harness.crowds import MIB, TOLERANCE, Session, crowd, fetch_body, peak_bytes, request
+from harness.crowds import MIB, Session, crowd, fetch_body, peak_bytes, request
 from harness.registry import breadth, case
 
 from cases.connections import raise_descriptor_limit
@@ -27,7 +27,7 @@ def small_node(cx):
 def assert_within_budget(node, load):
     peak = peak_bytes(node)
     print(f"{load}: peak {peak // MIB} MiB, {peak / BUDGET_BYTES:.2f} of the budget")
-    assert peak <= TOLERANCE * BUDGET_BYTES
+    assert peak <= BUDGET_BYTES
 
     def is_released():
         scrape = http.scrape(node)

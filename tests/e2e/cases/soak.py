@@ -13,7 +13,7 @@ import time
 from confluent_kafka import TopicPartition
 from harness import wire
 from harness.context import equal, eventually
-from harness.crowds import MIB, TOLERANCE, Session, crowd, peak_bytes, request
+from harness.crowds import MIB, Session, crowd, peak_bytes, request
 from harness.records import consume, produce_all
 from harness.registry import breadth, case
 
@@ -52,7 +52,7 @@ def memory_and_descriptors_level_off_and_no_record_is_lost(cx):
     print(f"peak memory of any node: {peak // MIB} MiB, {peak / BUDGET_BYTES:.2f} of the budget")
     memory, descriptors = zip(*samples, strict=True)
     growing = [report_growth("memory in MiB", memory), report_growth("descriptors", descriptors)]
-    assert peak <= TOLERANCE * BUDGET_BYTES and not any(growing)
+    assert peak <= BUDGET_BYTES and not any(growing)
 
 
 def report_growth(name, values):

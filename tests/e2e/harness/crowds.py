@@ -11,13 +11,12 @@ from harness import wire
 
 MIB = 1 << 20
 PIECE_BYTES = 64 << 10
-# A node may exceed its budget by a quarter.
-TOLERANCE = 1.25
 
 
 def peak_bytes(node):
-    """Returns the highest resident memory of the process so far."""
-    return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{node.pid}/status").read_text())[1]) << 10
+    """Returns the highest resident memory so far, without the pages of the program's file, which a debug build has many of."""
+    kib = dict(re.findall(r"(\w+):\s+(\d+) kB", Path(f"/proc/{node.pid}/status").read_text()))
+    return (int(kib["VmHWM"]) - int(kib["RssFile"])) << 10
 
 
 def request(key, version, body):
