@@ -254,7 +254,7 @@ def topics_change_during_a_backup(cx):
     fill(cx, first, 9)
     for topic in (deleted, shortened, table):
         produce_all(producer, topic, [("x", "old"), ("y", "old")])
-    process = backups.start_held("PUT", "create")
+    at_point, process = records(cx, table), backups.start_held("PUT", "create")
     assert "another backup command" in backups.run("delete", "--keep", "1", code=REFUSED).error
     commands.run(cx, "topic", "delete", deleted, "--yes")
     produce_all(cx.producer(), cx.topic(name=deleted), [("x", "of another topic")] * 2)
@@ -264,8 +264,24 @@ def topics_change_during_a_backup(cx):
     backups.store.heal()
     equal(process.wait(60), 0)
     equal(backups("restore", "--prefix", "r")["topics"], 3)
-    for topic in (shortened, table):
-        equal(records(cx, f"r{topic}"), records(cx, topic))
+    equal(records(cx, f"r{shortened}"), records(cx, shortened))
+    equal(records(cx, f"r{table}"), at_point, "compacted topics are read first")
+    assert "overtaken the copy of `c`" in backups("list")[0]["inexact"]
+
+
+@case(fresh=True, only_chronik=True)
+def an_overtaken_point_is_replaced(cx):
+    backups, producer = Backups(cx, S3(cx)), cx.producer()
+    first, table = (cx.topic(name=name, configs=COMPACT) for name in "ab")
+    fill(cx, first, 9)
+    produce_all(producer, table, [("x", "old"), ("y", "old")])
+    process = backups.start_held("PUT", "create")
+    deliver(producer, table, key="x", value="new")
+    eventually(lambda: (compact(cx, cx.broker), len(records(cx, table)))[1] == 2, "the old value is gone")
+    backups.store.heal()
+    equal(process.wait(60), 0)
+    assert backups("restore", table, "--prefix", "r")["exact"]
+    equal(records(cx, f"r{table}"), records(cx, table))
 
 
 @case(fresh=True, only_chronik=True)

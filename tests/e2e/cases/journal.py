@@ -230,8 +230,9 @@ def interrupted_restores_continue_at_their_point(cx):
     equal(records(cx, topic), before)
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
-def gaps_begin_a_base_and_histories_stay_apart(cx):
+def histories_stay_apart(cx):
     journal = Journal(cx, Directory(cx)).start()
     node, topic, table = cx.broker, cx.topic(), cx.topic(configs=COMPACT)
 

@@ -178,11 +178,11 @@ def long(cx):
 
 @breadth
 @case(SETTINGS, fresh=True, only_chronik=True, timeout_s=1200)
-def on_one_node_with_a_failing_store(cx):
+def on_one_node(cx):
     long(cx)
 
 
 @breadth
 @case(SETTINGS, nodes=3, only_chronik=True, timeout_s=1200)
-def on_three_nodes_with_a_failing_store(cx):
+def on_three_nodes(cx):
     long(cx)
