@@ -1,5 +1,6 @@
 """The continuous backup: its page, its owner, its contents, damage, gaps and expiry."""
 
+import json
 import os
 import re
 import shlex
@@ -15,12 +16,14 @@ from harness.browser import Browser
 from harness.commands import CONFIGURATION, FAILED, REFUSED
 from harness.console import drive
 from harness.context import Context, OwnProcess, equal, eventually
-from harness.journal import Journal
+from harness.journal import KEYS, Journal
 from harness.records import produce_all
 from harness.registry import breadth, case, needs
+from harness.security import ADMIN, start_secured
 from harness.store import S3, Directory, Proxy
 
 from cases.backup import assert_closed, configs, delete_before
+from cases.backup_access import run_as
 from cases.backup_faults import wait_for_end
 from cases.compaction import COMPACT, compact
 
@@ -319,6 +322,29 @@ def an_offline_partition_makes_points_inexact_and_stops_no_other(cx):
     assert not journal.backups("restore", topic, "--prefix", "newest.", "--newest")["exact"]
     assert "add --newest" in journal.backups.run("restore", topic, "--prefix", "exact.").error
     equal(values(cx, f"exact.{topic}"), ["exact"])
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def a_secured_cluster_comes_back_with_its_users(cx):
+    store = Directory(cx)
+    security = start_secured(cx, acl={"enabled": True}, backup=KEYS | {"url": store.url, "restore_if_empty": True})
+    security.add_user("alice")
+    run_as(cx, security, ADMIN, "topic create orders --partitions 3")
+    run_as(cx, security, ADMIN, "produce orders", stdin="record\n")
+    run_as(cx, security, ADMIN, "acl add --user alice --consumer --topic orders --group g")
+    began = time.time()
+
+    def is_stored():
+        waited_ms = (time.time() - began) * 1000
+        lag_ms = json.loads(run_as(cx, security, ADMIN, "cluster status -o json", code=None).out)["backup"]["lag_ms"]
+        return lag_ms is not None and lag_ms < waited_ms
+
+    eventually(is_stored, "the backup catches up", timeout_s=90)
+    assert not any("ExportCredentials" in node.log_path.read_text() for node in security.nodes)
+    destroy(cx, security.nodes)
+    cx.cluster.start()
+    equal(run_as(cx, security, "alice", "consume orders --exit").out, "record\n")
 
 
 @breadth
