@@ -68,7 +68,7 @@ impl LocalReplicas for Replicas {
     }
 
     fn on_brokers(&self, image: &Image) {
-        self.replication.on_brokers(self.node_id, image);
+        self.replication.check_brokers(self.node_id, image);
     }
 
     fn settle_proposals<'a>(&'a self, alter: &'a AlterPartition<'a>) -> LocalBoxFuture<'a, ()> {

@@ -95,6 +95,8 @@ pub struct Replication {
     peers: Mutex<Peers>,
     /// Counts the changes of `peers`.
     peers_version: AtomicU64,
+    /// The brokers as the leaders were last given them.
+    standings: Mutex<Vec<(BrokerId, Standing)>>,
     /// Whose metadata this node copies, and from where that one came last.
     guided_by: Mutex<Option<(BrokerId, IpAddr)>>,
     /// The open connections on which configured leaders serve requests, the newest last.
@@ -167,6 +169,7 @@ impl Replication {
             guided_by: Mutex::default(),
             leader_links: Mutex::default(),
             peers_version: AtomicU64::new(0),
+            standings: Mutex::default(),
             throttle: Mutex::new(Throttle::new(tokio::time::Instant::now())),
             leader_heard_at: Mutex::new(Instant::now()),
             threads: (0..threads).map(|_| ThreadState::default()).collect(),
@@ -223,9 +226,16 @@ impl Replication {
     /// Takes over the brokers of `image`: their addresses, epochs and fencing.
     pub fn on_brokers(&self, own_id: BrokerId, image: &Image) {
         self.update_peers(own_id, image);
+        *self.standings.lock() = standings(image);
         for partition in self.carried_by(Lane::ONLY) {
             partition.on_brokers(|id| Some(Standing::of(id, image)));
         }
+    }
+
+    /// As [`Replication::on_brokers`], for the periodic check. It visits the replicas only if a change was missed.
+    pub fn check_brokers(&self, own_id: BrokerId, image: &Image) {
+        let is_known = *self.standings.lock() == standings(image);
+        if is_known { self.update_peers(own_id, image) } else { self.on_brokers(own_id, image) }
     }
 
     fn carried_by(&self, lane: Lane) -> Vec<Arc<Partition>> {
@@ -309,6 +319,10 @@ pub async fn settle_proposals(&self, partitions: &PartitionRegistry, decide: imp
         }
     }
 }
+}
+
+fn standings(image: &Image) -> Vec<(BrokerId, Standing)> {
+    image.brokers().map(|broker| (broker.id, Standing::of(broker.id, image))).collect()
 }
 
 /// Returns the name of one of `count` replication threads.

@@ -37,7 +37,7 @@ fn a_node_that_does_not_know_where_another_is_looks_again() {
             &node.controller.metadata,
             Duration::from_millis(10),
             || {},
-            |image| node.replica.replication.on_brokers(1, image),
+            |image| node.replica.replication.check_brokers(1, image),
         );
         assert!(
             tokio::time::timeout(Duration::from_millis(100), looking).await.is_err(),

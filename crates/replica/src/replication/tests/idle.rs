@@ -4,7 +4,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{BrokerId, LogId};
 
 use super::node::Cluster;
-use crate::testing::cluster::{ALL, ONE};
+use crate::testing::cluster::{ALL, ONE, PATIENCE};
 
 fn settle(cluster: &mut Cluster, log: LogId, nodes: &[BrokerId]) {
     cluster.wait("no replica awaits a tick", |cluster| {
@@ -37,4 +37,19 @@ fn retention_of_an_idle_partition_reaches_the_follower() {
     cluster.node(1).log_maintenance.apply_retention(now_ms() + 7_200_000).unwrap();
     assert_eq!(cluster.partition(1, log).log.log_start_offset(), 1);
     cluster.wait("the start moves", |cluster| cluster.partition(2, log).log.log_start_offset() == 1);
+}
+
+#[test]
+fn the_periodic_check_of_the_brokers_visits_no_replica() {
+    let mut cluster = Cluster::of(2);
+    let log = cluster.create("t", &[1, 2], &[]);
+    let (partition, replication, image) =
+        (cluster.partition(1, log), cluster.node(1).replication.clone(), cluster.image().clone());
+    let _role = partition.hold_role();
+    let (done, is_done) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        replication.check_brokers(1, &image);
+        done.send(())
+    });
+    is_done.recv_timeout(PATIENCE).expect("the check does not wait for the role");
 }
