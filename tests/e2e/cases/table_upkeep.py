@@ -220,6 +220,19 @@ def the_settings_of_a_catalog_reach_it(cx):
     until_seen("/login grant_type=client_credentials&client_id=me&client_secret=hush&scope=all", "Bearer issued")
 
 
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=900)
+def a_topic_with_many_partitions_keeps_fewer_snapshots(cx):
+    node, topic, producer = cx.broker, cx.topic(2500, ON), cx.producer()
+    for count in range(1, 46):
+        producer.produce(topic, b"value", partition=50 * count)
+        producer.flush(WAIT_S)
+        tables.until(node, topic, rows=count)
+    readers = Readers.of(node)
+    assert len(readers.table(topic).snapshots()) <= 43
+    equal(len(readers.duckdb(topic)), 45)
+
+
 @case(acls.SETTINGS, fresh=True, only_chronik=True)
 def switching_on_needs_the_right_to_read(cx):
     secured = Secured(cx)
