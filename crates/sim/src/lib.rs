@@ -7,7 +7,7 @@
 //! - `random`
 //! - `disk`, `model`
 //! - `backup`, `bank`, `crash`, `lost_files`
-//! - `cluster`, `link`, `tier`
+//! - `cluster`, `link`, `table`, `tier`
 
 pub mod backup;
 pub mod bank;
