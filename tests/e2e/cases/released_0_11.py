@@ -124,10 +124,12 @@ def check_all(cx, node):
     check_schemas_and_search(node)
 
 
-def check_schemas_and_search(node):
+def check_schemas_and_search(node, later_subjects=()):
     registry = Registry(node)
     versions = [(one["subject"], one["version"], one["id"], "".join(one["schema"].split())) for one in registry("GET", "/schemas")]
     hits = eventually(lambda: registry("GET", "/api/v1/search?topic=parcels&q=code:p4711")["hits"], "the search has a hit", timeout_s=90)
     level = registry("GET", "/config/parcels-value")["compatibilityLevel"]
-    content = [versions, registry("GET", "/subjects?deleted=true"), level, [hit["offset"] for hit in hits]]
+    versions = [version for version in versions if version[0] not in later_subjects]
+    subjects = [subject for subject in registry("GET", "/subjects?deleted=true") if subject not in later_subjects]
+    content = [versions, subjects, level, [hit["offset"] for hit in hits]]
     equal(hashlib.sha256(repr(content).encode()).hexdigest()[:16], LEVEL_9_DIGEST, f"the digest of {content}")

@@ -6,10 +6,11 @@ import re
 import shutil
 
 from harness import commands, http, released
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.links import POLICY_VIOLATION, Site
 from harness.registry import breadth, case
-from harness.released import LINKS_LEVEL, SCHEMAS_LEVEL, TRANSACTIONS_LEVEL
+from harness.released import LINKS_LEVEL, MESSAGE_INDEXES_LEVEL, SCHEMAS_LEVEL, TRANSACTIONS_LEVEL
+from harness.schema_registry import Registry
 
 from cases.released_0_7 import LEVEL_5_DIGEST, adopt, check_apis_metrics_and_documents, level_5_digest, paths, restore
 from cases.released_0_11 import check_schemas_and_search
@@ -116,7 +117,10 @@ def check_content(site, level):
     if level >= TRANSACTIONS_LEVEL:
         equal(level_5_digest(site), LEVEL_5_DIGEST, f"the transactions, tiered records, users and ACLs of `{site.site}`")
     if level >= SCHEMAS_LEVEL:
-        check_schemas_and_search(site.members[0])
+        check_schemas_and_search(site.members[0], later_subjects=["nested-value"])
+    if level >= MESSAGE_INDEXES_LEVEL:
+        api = Registry(site.members[0])
+        eventually(lambda: api("GET", "/api/v1/search?topic=nested&q=b:7")["hits"], "the record is read as message B", timeout_s=90)
 
 
 def install(node, release, data_dir, store):

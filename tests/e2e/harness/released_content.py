@@ -19,7 +19,7 @@ from confluent_kafka.admin import (
 from harness import wire
 from harness.context import equal, eventually
 from harness.messages import Caller
-from harness.released import SCHEMAS_LEVEL
+from harness.released import MESSAGE_INDEXES_LEVEL, SCHEMAS_LEVEL
 from harness.schema_registry import Registry
 
 KEPT = {"retention.ms": "-1"}
@@ -36,6 +36,8 @@ def write(site, level):
     write_tiered_and_compacted(site)
     if level >= SCHEMAS_LEVEL:
         write_schemas_and_index(site)
+    if level >= MESSAGE_INDEXES_LEVEL:
+        write_nested_message(site)
     # Last, so that a kill leaves references in the write-ahead log.
     produce(site, site.topic(1, KEPT, "large"), [{"value": filler(at, 20_000)} for at in range(3)])
 
@@ -111,6 +113,13 @@ def write_schemas_and_index(site):
     prefix = struct.pack(">bib", 0, schema_id, 2 * 60)
     produce(site, "parcels", [{"value": prefix + f"p{at}".ljust(60).encode(), "timestamp": TIMESTAMP_MS} for at in range(40_000)])
     eventually(lambda: api("GET", "/api/v1/topics/parcels/index")["indexed_records"], "records are indexed", timeout_s=180)
+
+
+def write_nested_message(site):
+    text = 'syntax = "proto3"; message M { map<int32, bool> m = 1; message A { int32 a = 1; } message B { int32 b = 1; } }'
+    schema_id = Registry(site.members[0]).register("nested-value", text, schemaType="PROTOBUF")
+    # The indexes 0 and 1 name B in the text, and A in the descriptor. Field 1 is 7.
+    produce(site, site.topic(1, KEPT, "nested"), [{"value": struct.pack(">bi", 0, schema_id) + bytes([4, 0, 2, 8, 7])}])
 
 
 def produce(site, topic, records, **settings):
