@@ -10,6 +10,7 @@ from harness import commands, http, share, wire
 from harness.context import equal, eventually
 from harness.crowds import MIB, Session, crowd, fetch_body, peak_bytes, request
 from harness.registry import breadth, case
+from harness.security import start_secured
 
 from cases.connections import raise_descriptor_limit
 
@@ -141,3 +142,18 @@ def a_fetch_session_reports_each_change_of_an_idle_partition(cx):
             equal(session.fetch({7: 1}), {})
             connection.request(DELETE_RECORDS, 0, struct.pack(">i", 1) + wire.string(topic) + struct.pack(">iiqi", 1, 7, 1, 20_000))
             equal(session.fetch(), {7: (0, 1, 1, 0)})
+
+
+@case(fresh=True, only_chronik=True)
+def pipelined_requests_pass_through_tls_without_memory_to_read_ahead(cx):
+    os.environ["CHRONIK_LIMITS__REQUEST_MEMORY"] = "16MiB"
+    security = start_secured(cx)
+    topic, connection = cx.topic(), security.log_in()
+    # A quarter of the memory is for reading ahead, which is eight buffers.
+    holders = [security.log_in() for _ in range(8)]
+    for holder in holders:
+        holder.send(struct.pack(">ihh", 200_000, wire.PRODUCE, 3) + bytes(100_000))
+    eventually(lambda: http.scrape(cx.broker)("chronik_memory_used_bytes", part="requests") > 8 * 100_000, "the buffers are taken")
+    sizes = [1, 3000, 1, 4096, 20_000, 1, 600_000, *range(3900, 4000)]
+    connection.send(b"".join(request(wire.PRODUCE, 3, wire.produce_body(topic, 0, wire.batch([bytes(size)]))) for size in sizes))
+    equal([wire.produce_error(connection.response()[1]) for _ in sizes], [(0, offset) for offset in range(len(sizes))])
