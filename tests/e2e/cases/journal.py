@@ -140,6 +140,7 @@ def everything_comes_back_and_the_old_cluster_stops(cx):
     equal(journal.problem("BACKUP_STOPPED", "another cluster", old)["severity"], "DEGRADED")
     equal(http.scrape(old)("chronik_backup_failing"), 1)
     journal.wait(new)
+    assert http.scrape(new)("chronik_backup_lag_seconds") >= 0
     equal(restored(cx, journal, topic), ["b", "c"])
 
 

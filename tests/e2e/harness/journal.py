@@ -4,9 +4,8 @@ import json
 import re
 import time
 
-from harness import commands, http
+from harness import commands
 from harness.backups import Backups
-from harness.cluster import tolerant
 from harness.context import eventually
 
 # The hold is long, so that a busy machine gets exact points too.
@@ -31,19 +30,15 @@ class Journal:
         self.owner.start()
         return self
 
-    def wait(self, *nodes):
+    def wait(self, node=None):
         """Waits until an exact point with everything up to now is stored. Returns a time that chooses it."""
         began = time.time()
 
-        def is_stored(node):
-            waited = time.time() - began
-            lag = http.scrape(node)("chronik_backup_lag_seconds")
-            return lag is not None and lag + 0.002 < waited and (backup := self.status(node).get("backup")) and backup["point"]
-
         def point():
-            return next(filter(None, (is_stored(node) for node in nodes or self.nodes if node.running())), None)
+            waited_ms, backup = (time.time() - began) * 1000, self.status(node).get("backup") or {}
+            return backup.get("lag_ms") is not None and backup["lag_ms"] + 2 < waited_ms and backup["point"]
 
-        return eventually(tolerant(point), lambda: f"the backup catches up: {self.status(*nodes)}", timeout_s=90)
+        return eventually(point, lambda: f"the backup catches up: {self.status(node)}", timeout_s=90)
 
     def status(self, node=None):
         return json.loads(commands.run(self.cx, "cluster", "status", "-o", "json", code=None, bootstrap=node and node.bootstrap).out or "{}")
