@@ -243,6 +243,12 @@ impl PartitionLog {
         self.high_watermark.store(offset, Ordering::Release);
     }
 
+    /// Raises the high watermark to the end. The next checkpoint has it, even if nothing else of the log has changed.
+    pub fn declare_committed(&self) {
+        self.note_high_watermark(self.log_end_offset());
+        self.mark_dirty(&mut self.state.lock());
+    }
+
     /// Puts a changed topic configuration into effect.
     pub fn update_config(&self, config: LogConfig) {
         self.state.lock().config = config;

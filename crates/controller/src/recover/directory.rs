@@ -121,7 +121,7 @@ impl Directory {
         // A leader below min.insync.replicas does not advance its high watermark by itself.
         let led = image.partitions().filter(|(_, partition)| partition.eligible_leaders.contains(&id));
         let logs = self.stores.logs();
-        led.filter_map(|(log, _)| logs.get(&log)).for_each(|log| log.note_high_watermark(log.log_end_offset()));
+        led.filter_map(|(log, _)| logs.get(&log)).for_each(|log| log.declare_committed());
         self.journal.begin_behind(snapshot.index).map_err(failed(path))?;
         for store in &self.stores.open {
             store.storage.close(now_ms()).map_err(failed(&store.path))?;
