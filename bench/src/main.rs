@@ -42,7 +42,7 @@ use crate::process::Programs;
 use crate::report::record::Record;
 use crate::report::text;
 
-const PARTS: [&str; 18] = [
+const PARTS: [&str; 22] = [
     "reader",
     "move",
     "compaction",
@@ -61,6 +61,10 @@ const PARTS: [&str; 18] = [
     "fetch",
     "partitions",
     "failover",
+    "lag",
+    "clients",
+    "cpu",
+    "restore",
 ];
 
 /// Measures brokers on this machine. Started by `cargo xtask bench`, which builds and fetches what is measured.

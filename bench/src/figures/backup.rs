@@ -31,11 +31,12 @@ const LATENCY: Duration = Duration::from_millis(50);
 const ROUNDS: usize = 3;
 const PRODUCERS: usize = 16;
 
+type Part = fn(&mut Lab, &DistantStore, &mut Outcome) -> Result<()>;
+
 fn run(lab: &mut Lab) -> Result<Outcome> {
     lab.stop_all();
     let mut outcome = Outcome::default();
-    let parts: [(&str, fn(&mut Lab, &DistantStore, &mut Outcome) -> Result<()>); 4] =
-        [("lag", lag), ("clients", clients), ("cpu", cpu), ("restore", restore)];
+    let parts: [(&str, Part); 4] = [("lag", lag), ("clients", clients), ("cpu", cpu), ("restore", restore)];
     for (name, part) in parts {
         if lab.selects(name) {
             let store = DistantStore::start(free_port()?)?;
