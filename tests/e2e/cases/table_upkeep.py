@@ -4,7 +4,6 @@ import os
 import subprocess
 from pathlib import Path
 
-from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewPartitions
 from harness import acls, backups, commands, http, tables, tiering
 from harness.acls import ALTER_CONFIGS, CREATE, READ, TOPIC, Right, Secured
@@ -116,8 +115,8 @@ def missed_offsets_are_reported_and_stop_an_upsert_table(cx):
         topic.configure({"chronik.table": "none"})
         # No turn is under way after it.
         restart(node)
-        (deleted,) = cx.admin().delete_records([TopicPartition(topic.send().name, 0, 40)]).values()
-        deleted.result(WAIT_S)
+        topic.send()
+        acls.anonymous(node).do("DeleteRecords", {"Topics": [{"Name": topic.name, "Partitions": [{"Offset": 40}]}], "TimeoutMs": 30_000})
         topic.configure({"chronik.table": mode})
         if mode == "append":
             topic.check(rows + topic.consumed())
