@@ -472,3 +472,21 @@ fn a_log_whose_topic_is_not_known_yet_keeps_everything() {
     storage.retention(long_after, |_| true).unwrap();
     assert_eq!(log.log_start_offset(), 40);
 }
+
+#[test]
+fn an_expired_producer_does_not_overtake_its_batch_that_found_no_memory() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = StorageOptions { producer_bytes_max: 1, ..StorageOptions::new(directory.path()) };
+    let (storage, _) = Storage::open(Arc::new(RealDisk), options, 0).unwrap();
+    let log = storage.create(LOG, LogConfig::default()).unwrap();
+    let is_taken = |producer_id, sequence| {
+        let mut builder = BatchBuilder::new().producer(producer_id, 0, sequence);
+        builder.record(1, None, Some(b"a"), &[]);
+        log.append(builder.build().as_valid(), at(0)).is_ok()
+    };
+    assert!(is_taken(7, 0));
+    storage.expire_producers(10, 10);
+    assert!(is_taken(8, 0) && !is_taken(7, 1));
+    storage.expire_producers(10, 10);
+    assert_eq!([2, 1, 2, 1, 2].map(|sequence| is_taken(7, sequence)), [false, false, false, true, true]);
+}

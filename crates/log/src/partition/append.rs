@@ -113,7 +113,7 @@ impl PartitionLog {
             }
             let is_known = state.producers.knows(producer.producer_id);
             if !is_known && let Err(error) = self.shared.producer_memory().admit(producer) {
-                state.late_beginnings.expect(producer.producer_id, producer.first_sequence);
+                state.late_beginnings.refuse(producer);
                 return Err(error.into());
             }
             state.late_beginnings.check(producer, is_known)?;

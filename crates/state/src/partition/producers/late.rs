@@ -45,6 +45,12 @@ impl LateBeginnings {
         self.asked.retain(|(id, sequence)| *id != producer_id || *sequence <= first_sequence);
     }
 
+    /// A batch of an unknown producer was refused. Later ones may be on their way, even if the producer has been idle.
+    pub fn refuse(&mut self, batch: &ProducerBatch) {
+        self.expired.remove(&batch.producer_id);
+        self.expect(batch.producer_id, batch.first_sequence);
+    }
+
     /// May this batch be appended, which is in sequence otherwise? `is_known`: its producer has written here, and is remembered.
     pub fn check(&mut self, batch: &ProducerBatch, is_known: bool) -> Result<(), ProducerError> {
         let beginning = (batch.producer_id, batch.first_sequence);
@@ -57,6 +63,7 @@ impl LateBeginnings {
         if !begins_late || was_asked || self.asked.len() >= ASKED_MAX {
             return Ok(());
         }
+        self.refuse(batch);
         self.asked.insert(beginning);
         Err(ProducerError::BeginsLate { producer_id: batch.producer_id, found: batch.first_sequence })
     }
