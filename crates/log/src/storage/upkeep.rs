@@ -116,8 +116,11 @@ impl Storage {
     /// Forgets producers that have been idle for `expiration_ms`, and younger ones while their memory is short. Returns the
     /// shortest expiration that it has applied.
     pub fn expire_producers(&self, now_ms: TimestampMs, mut expiration_ms: i64) -> i64 {
+        // One scan serves all expirations: most of them find no producer.
+        let logs = self.log_list(self.log_ids());
+        let idle_ms: Vec<_> = logs.iter().map(|log| log.with_producers(|all| all.longest_idle_ms(now_ms))).collect();
         loop {
-            for log in self.log_list(self.log_ids()) {
+            for (log, _) in logs.iter().zip(&idle_ms).filter(|(_, idle_ms)| **idle_ms >= Some(expiration_ms)) {
                 log.expire_producers(now_ms, expiration_ms);
             }
             let Some(shorter_ms) = self.producer_memory().next_expiration_ms(expiration_ms) else {

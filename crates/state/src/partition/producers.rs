@@ -196,6 +196,12 @@ impl Producers {
         self.states.iter().filter(move |(_, state)| state.is_idle(now_ms, expiration_ms)).map(|(id, _)| *id)
     }
 
+    /// Returns the longest expiration at which [`expire`](Self::expire) forgets a producer.
+    pub fn longest_idle_ms(&self, now_ms: TimestampMs) -> Option<i64> {
+        let expirable = self.states.values().filter(|state| state.transaction_first_offset.is_none());
+        expirable.map(|state| now_ms.saturating_sub(state.last_seen_ms)).max()
+    }
+
     /// The log was cut to end at `end_offset`: batches at or behind it were never written.
     ///
     /// Nothing has to be read again. What a producer may still repeat is among its last [`BATCHES_REMEMBERED`], so what was pushed out by
