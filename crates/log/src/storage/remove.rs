@@ -67,7 +67,10 @@ impl Storage {
         let shared = &self.shared;
         for id in ids {
             let mut lists = shared.lists.lock();
-            // Somebody else may have been faster.
+            // Another thread may have been faster. A new log with this id must not begin before that one is done.
+            while lists.removing.contains(id) {
+                shared.removed_one.wait(&mut lists);
+            }
             let Some(leaving) = lists.deleted.remove(id) else { continue };
             lists.removing.insert(*id);
             drop(lists);
@@ -93,5 +96,30 @@ impl Storage {
         let first = lists.deleted.values().map(|leaving| leaving.lsn).min().unwrap_or(Lsn::MAX);
         shared.deleted_lsn.store(first, Ordering::Relaxed);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::StorageOptions;
+    use crate::disk::RealDisk;
+
+    #[test]
+    fn a_removal_waits_for_the_thread_that_has_begun_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let (storage, _) = Storage::open(Arc::new(RealDisk), StorageOptions::new(directory.path()), 0).unwrap();
+        storage.shared.lists.lock().removing.insert(LogId::METADATA);
+        std::thread::scope(|scope| {
+            let second = scope.spawn(|| storage.remove_deleted(&[LogId::METADATA]).unwrap());
+            while !storage.shared.removed_one.notify_one() {
+                assert!(!second.is_finished());
+                std::thread::yield_now();
+            }
+            storage.shared.lists.lock().removing.clear();
+            storage.shared.removed_one.notify_all();
+        });
     }
 }
