@@ -46,6 +46,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         sync_interval_ms: settings.duration_ms(&schema::SYNC_INTERVAL),
         wal_file_bytes: settings.bytes(&schema::WAL_FILE_SIZE),
         checkpoint_distance_bytes: settings.bytes(&schema::CHECKPOINT_DISTANCE),
+        checkpoint_distance_is_fixed: settings.entry(&schema::CHECKPOINT_DISTANCE).origin != Origin::Default,
         disk_reserve_bytes: settings.bytes(&schema::DISK_RESERVE),
         scrub_bytes_per_second: settings.bytes(&schema::SCRUB_RATE),
         connections_max: number(settings.integer(&schema::MAX_CONNECTIONS)),

@@ -444,7 +444,7 @@ pub(crate) const WAL_FILE_SIZE: Key = Key {
 pub(crate) const CHECKPOINT_DISTANCE: Key = Key {
     kind: Kind::Bytes { min: 4 * MIB, max: 64 * GIB },
     default: Some("64MiB"),
-    about: "Length of the write-ahead log between checkpoints, which a start after a crash replays. With more than 256 written partitions it grows in proportion, to at most 32 files.",
+    about: "Length of the write-ahead log between checkpoints, which a start after a crash replays. If the key is not set, the length grows in proportion beyond 256 written partitions, to at most 32 files.",
     ..key("storage", "checkpoint_distance")
 };
 pub(crate) const DISK_RESERVE: Key = Key {

@@ -26,6 +26,8 @@ pub struct StorageOptions {
     pub wal_reserve_bytes: u64,
     /// A checkpoint is due when this much has been appended since the last.
     pub checkpoint_distance_bytes: u64,
+    /// That distance does not grow with the changed logs.
+    pub checkpoint_distance_is_fixed: bool,
     /// Appends wait when so much has been appended since the last checkpoint.
     pub wal_bytes_max: u64,
     /// The tail is moved to segments when it is this large; later if it belongs to many logs.
@@ -93,6 +95,7 @@ impl StorageOptions {
             wal_file_bytes: 64 << 20,
             wal_reserve_bytes: 256 << 10,
             checkpoint_distance_bytes: 64 << 20,
+            checkpoint_distance_is_fixed: false,
             wal_bytes_max: 512 << 20,
             materialise_bytes: 8 << 20,
             step_bytes_min: 256 << 10,

@@ -490,3 +490,22 @@ fn an_expired_producer_does_not_overtake_its_batch_that_found_no_memory() {
     storage.expire_producers(10, 10);
     assert_eq!([2, 1, 2, 1, 2].map(|sequence| is_taken(7, sequence)), [false, false, false, true, true]);
 }
+
+#[test]
+fn a_fixed_distance_of_checkpoints_does_not_grow_with_the_logs() {
+    for is_fixed in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let options = StorageOptions {
+            checkpoint_distance_bytes: 40_000,
+            checkpoint_distance_is_fixed: is_fixed,
+            checkpoint_logs: 1,
+            ..StorageOptions::new(directory.path())
+        };
+        let (storage, _) = Storage::open(Arc::new(RealDisk), options, 0).unwrap();
+        for partition in 0..8 {
+            let log = storage.create(LogId { partition, ..LOG }, LogConfig::default()).unwrap();
+            log.append(batch(&[&"a".repeat(10_000)]).as_valid(), at(1)).unwrap();
+        }
+        assert_eq!(storage.wants_checkpoint(), is_fixed);
+    }
+}

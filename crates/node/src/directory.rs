@@ -171,6 +171,7 @@ pub(crate) fn storage_options(config: &Config) -> StorageOptions {
         writer_threads: config.reactor_count().div_ceil(2 * stores),
         wal_file_bytes: config.wal_file_bytes,
         checkpoint_distance_bytes: config.checkpoint_distance_bytes,
+        checkpoint_distance_is_fixed: config.checkpoint_distance_is_fixed,
         disk_reserve_bytes: config.disk_reserve_bytes,
         open_files_max: config.segment_descriptors_max.div_ceil(stores),
         seed: u64::from_le_bytes(*random_id().first_chunk().expect("an id has 16 bytes")),

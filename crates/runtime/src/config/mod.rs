@@ -61,6 +61,8 @@ pub struct Config {
     pub wal_file_bytes: u64,
     /// The most write-ahead log after the last checkpoint, which a restart has to replay.
     pub checkpoint_distance_bytes: u64,
+    /// The operator has set that distance. Otherwise it grows with the written partitions.
+    pub checkpoint_distance_is_fixed: bool,
     /// Produce is refused while the data directory's file system has less than this left.
     pub disk_reserve_bytes: u64,
     /// The rate at which old records are read, to find damage before a consumer does; 0 disables it.
@@ -411,6 +413,7 @@ impl Default for Config {
             sync_interval_ms: 200,
             wal_file_bytes: 64 << 20,
             checkpoint_distance_bytes: 64 << 20,
+            checkpoint_distance_is_fixed: false,
             disk_reserve_bytes: 256 << 20,
             scrub_bytes_per_second: 4 << 20,
             connections_max: 20_000,

@@ -27,6 +27,9 @@ impl Shared {
     /// Returns the distance at which a checkpoint is due.
     pub(crate) fn due_distance(&self) -> u64 {
         let base = self.options.checkpoint_distance_bytes;
+        if self.options.checkpoint_distance_is_fixed {
+            return base;
+        }
         let free_share = self.free_bytes.load(Ordering::Relaxed) / FREE_SHARE;
         self.scale_by_changed_logs(base).min(GROWTH_MAX as u64 * self.options.wal_file_bytes).min(free_share).max(base)
     }
