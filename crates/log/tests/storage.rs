@@ -509,3 +509,23 @@ fn a_fixed_distance_of_checkpoints_does_not_grow_with_the_logs() {
         assert_eq!(storage.wants_checkpoint(), is_fixed);
     }
 }
+
+#[test]
+fn rolls_and_retention_do_not_wait_for_a_checkpoint() {
+    let usual = LogConfig::default;
+    for (config, segments) in [
+        (usual(), 0),
+        (LogConfig { segment_bytes: 100, ..usual() }, 2),
+        (LogConfig { segment_ms: 500, ..usual() }, 1),
+        (LogConfig { retention_ms: 500, ..usual() }, 1),
+        (LogConfig { retention_bytes: 0, ..usual() }, 1),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let (storage, _) = open(directory.path());
+        let log = storage.create(LOG, config).unwrap();
+        (0..2).for_each(|_| _ = log.append(batch(&["a"]).as_valid(), at(1_000)).unwrap());
+        storage.flush_overdue(2_000).unwrap();
+        let files = std::fs::read_dir(log.directory()).into_iter().flatten().map(|file| file.unwrap().path());
+        assert_eq!(files.filter(|path| path.extension().is_some_and(|end| end == "log")).count(), segments);
+    }
+}

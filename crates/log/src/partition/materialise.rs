@@ -68,6 +68,15 @@ impl PartitionLog {
         Ok(progress)
     }
 
+    /// Moves the tail if a roll or retention waits for it.
+    pub(crate) fn materialise_if_overdue(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
+        if !self.state.lock().is_tail_overdue(now_ms) {
+            return Ok(());
+        }
+        let _writer = self.segments_writer.lock();
+        self.move_tail(self.log_end_offset(), u64::MAX, now_ms, false).map(drop)
+    }
+
     /// Moves the batches before `until`, and no others. The caller holds the segments' lock.
     pub(super) fn move_tail(
         &self,
@@ -363,6 +372,21 @@ impl State {
         let is_free = self.tail.front().is_none_or(|first| first.end_lsn > self.referring.last_lsn);
         self.roll_next |= is_free;
         is_free
+    }
+
+    /// Returns whether the tail would end a segment, or has records that retention would delete.
+    fn is_tail_overdue(&self, now_ms: TimestampMs) -> bool {
+        let Some((first, last)) = self.tail.front().zip(self.tail.back()) else { return false };
+        let (length, began_ms) =
+            self.active.map_or((0, first.appended_ms), |active| (active.length, active.first_append_ms));
+        let config = &self.config;
+        let ends_segment = self.roll_next
+            || length + self.tail_bytes > self.segment_bytes_max()
+            || now_ms.saturating_sub(began_ms) > config.segment_ms
+            || last.is_late(self.first_timestamp.unwrap_or(first.max_timestamp), began_ms, config.segment_ms);
+        let oldest_ms = if first.max_timestamp < 0 { first.appended_ms } else { first.max_timestamp };
+        let is_too_large = u64::try_from(config.retention_bytes).is_ok_and(|bytes| self.tail_bytes > bytes);
+        ends_segment || config.delete && (is_too_large || self.is_expired(oldest_ms, now_ms))
     }
 
     /// True when the first batch of the tail does not belong into the active segment.

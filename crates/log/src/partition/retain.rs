@@ -93,7 +93,7 @@ impl State {
         self.segments_bytes > 0 && (too_much || is_unknown || self.is_expired(self.oldest_max_timestamp, now_ms))
     }
 
-    fn is_expired(&self, newest: TimestampMs, now_ms: TimestampMs) -> bool {
+    pub(super) fn is_expired(&self, newest: TimestampMs, now_ms: TimestampMs) -> bool {
         self.config.retention_ms >= 0 && newest >= 0 && now_ms - newest > self.config.retention_ms
     }
 }

@@ -30,6 +30,16 @@ impl Storage {
         done
     }
 
+    /// Moves the tails that a roll or retention waits for, while a checkpoint is postponed.
+    ///
+    /// # Errors
+    /// As those of [`Storage::upkeep`].
+    pub fn flush_overdue(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
+        let ripe = self.shared.lists.lock().ripe.clone();
+        let (logs, writers) = (self.log_list(ripe), self.shared.options.writer_threads);
+        self.shared.write_side_by_side(&logs, writers, &|log| log.materialise_if_overdue(now_ms))
+    }
+
     /// Moves every tail to segments in one step, if together they hold `bytes_min` of memory.
     pub(super) fn materialise(&self, bytes_min: u64, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         if self.shared.tail_memory() < bytes_min {

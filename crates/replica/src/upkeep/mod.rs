@@ -227,6 +227,11 @@ impl Schedule {
         } else if pressure.due || is_old || self.step.is_some() {
             self.step(upkeep, now, is_old);
         }
+        if self.postponed.0 == now
+            && let Err(error) = upkeep.storage.flush_overdue(now_ms())
+        {
+            self.failed(upkeep, now, &error);
+        }
         upkeep.maintenance.set_stepping(self.step.is_some());
     }
 
