@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::{Image, Partition};
@@ -65,6 +66,8 @@ pub struct Directory {
     /// The writes of the label, which show whether an idle disk answers.
     pub stamp_calls: DiskCalls,
     id: StoreId,
+    /// The newest durable generation of the ledger, for the next stamp.
+    generation: AtomicU32,
     stamping: Mutex<()>,
     /// These two are never locked while the disk is called.
     stamp: Mutex<Stamp>,
@@ -214,12 +217,16 @@ impl Directories {
             ledger.stores.insert(*id, KnownStore { path: path.to_string_lossy().into_owned(), stamp: *stamp.lock() });
         }
         self.note_awaited(&ledger);
-        self.open[0].write_ledger(&ledger)
+        ledger.generation = ledger.generation.saturating_add(1);
+        self.open[0].write_ledger(&ledger)?;
+        self.open.iter().for_each(|directory| directory.generation.store(ledger.generation, Ordering::Relaxed));
+        Ok(())
     }
 }
 
 impl Directory {
     fn new(path: PathBuf, id: StoreId, stamp: Stamp, (storage, recovered): (Arc<Storage>, Recovered)) -> Self {
+        let generation = AtomicU32::new(stamp.generation);
         let (stamp, space) = (Mutex::new(stamp), Mutex::new(storage.disk_space().ok()));
         Directory {
             path,
@@ -227,6 +234,7 @@ impl Directory {
             recovered,
             stamp_calls: DiskCalls::default(),
             id,
+            generation,
             stamping: Mutex::new(()),
             stamp,
             space,
@@ -250,7 +258,8 @@ impl Directory {
             let label = read_label(disk, &self.path)?.filter(|label| label.id == self.id && label.stamp >= last);
             let label =
                 label.ok_or_else(|| io::Error::other("the label is gone, so the disk has failed or was unmounted"))?;
-            let stamp = Stamp { count: last.count.saturating_add(1), ..last };
+            let stamp =
+                Stamp { generation: self.generation.load(Ordering::Relaxed), count: last.count.saturating_add(1) };
             write_label(disk, &self.path, &Label { stamp, ..label })?;
             *self.stamp.lock() = stamp;
             Ok(())

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 from pathlib import Path
 
 from harness import commands, frozen, http, released, wire
@@ -296,3 +297,22 @@ def commands_on_a_stopped_node_cover_all_disks(cx):
     away.rename(second)
     node.start()
     equal(values(cx, topic, 4), [b"a"] * 4)
+
+
+@case(fresh=True, only_chronik=True)
+def a_snapshot_of_a_running_data_dir_deletes_no_later_topic(cx):
+    node = cx.new_broker("node")
+    first = node.data_dir
+    give(node, "second")
+    cx.use(node.start())
+    os.kill(node.pid, signal.SIGSTOP)
+    snapshot = shutil.copytree(first, cx.directory / "snapshot", ignore=shutil.ignore_patterns("*.sock", "*.tmp"))
+    os.kill(node.pid, signal.SIGCONT)
+    topic = cx.topic(partitions=1)
+    write(cx, topic, [0], b"a")
+    node.stop()
+    swap(first, snapshot)
+    assert_refused(node, "it is newer than data_dir")
+    swap(first, snapshot)
+    node.start()
+    equal(values(cx, topic, 1), [b"a"])

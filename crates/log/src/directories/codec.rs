@@ -20,7 +20,7 @@ pub(super) fn decode_label(bytes: &[u8]) -> Option<Label> {
 
 pub(super) fn encode_ledger(ledger: &Ledger) -> Vec<u8> {
     let mut bytes = LEDGER_MAGIC.to_vec();
-    bytes.put_u32(ledger.starts);
+    bytes.put_u32(ledger.generation);
     bytes.put_u32(ledger.paths.len() as u32);
     ledger.paths.iter().for_each(|path| put_text(&mut bytes, path));
     bytes.put_u32(ledger.stores.len() as u32);
@@ -43,7 +43,7 @@ pub(super) fn encode_ledger(ledger: &Ledger) -> Vec<u8> {
 
 pub(super) fn decode_ledger(bytes: &[u8]) -> Option<Ledger> {
     let bytes = &mut bytes.strip_prefix(LEDGER_MAGIC)?;
-    let mut ledger = Ledger { starts: number(bytes)?, ..Ledger::default() };
+    let mut ledger = Ledger { generation: number(bytes)?, ..Ledger::default() };
     for _ in 0..number(bytes)? {
         ledger.paths.insert(text(bytes)?);
     }
@@ -60,7 +60,7 @@ pub(super) fn decode_ledger(bytes: &[u8]) -> Option<Ledger> {
 }
 
 fn put_stamp(bytes: &mut Vec<u8>, stamp: Stamp) {
-    bytes.put_u32(stamp.start);
+    bytes.put_u32(stamp.generation);
     bytes.put_u32(stamp.count);
 }
 
@@ -78,7 +78,7 @@ fn id(bytes: &mut &[u8]) -> Option<[u8; 16]> {
 }
 
 fn stamp(bytes: &mut &[u8]) -> Option<Stamp> {
-    Some(Stamp { start: number(bytes)?, count: number(bytes)? })
+    Some(Stamp { generation: number(bytes)?, count: number(bytes)? })
 }
 
 fn text(bytes: &mut &[u8]) -> Option<String> {
@@ -92,10 +92,10 @@ mod tests {
 
     #[test]
     fn every_changed_or_cut_ledger_is_refused_or_decodes_to_a_stable_one() {
-        let stamp = Stamp { start: 3, count: 9 };
+        let stamp = Stamp { generation: 3, count: 9 };
         let replica = |n: u8| (LogId { topic: TopicId([n % 2; 16]), partition: n.into() }, [n % 3; 16]);
         let ledger = Ledger {
-            starts: 3,
+            generation: 3,
             paths: ["/a".to_owned(), "/ü".to_owned()].into(),
             stores: [([1; 16], KnownStore { path: "/a".to_owned(), stamp })].into(),
             replicas: (0..9).map(replica).collect(),

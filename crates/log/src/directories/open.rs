@@ -83,9 +83,9 @@ impl Directories {
             }
             let mut labels =
                 Vec::from_iter(judged.iter_mut().filter_map(|(_, found)| Some(&mut found.as_mut().ok()?.1)));
-            ledger.starts =
-                labels.iter().map(|label| label.stamp.start).fold(ledger.starts, u32::max).saturating_add(1);
-            labels.iter_mut().for_each(|label| label.stamp = Stamp { start: ledger.starts, count: 0 });
+            ledger.generation =
+                labels.iter().map(|label| label.stamp.generation).fold(ledger.generation, u32::max).saturating_add(1);
+            labels.iter_mut().for_each(|label| label.stamp = Stamp { generation: ledger.generation, count: 0 });
             directories.open[0].write_ledger(&ledger)?;
             first.disk().sync_directory(&root).map_err(failed)?;
             judged = each(judged, opening.timeout, claim);

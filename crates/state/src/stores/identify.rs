@@ -76,7 +76,7 @@ impl Ledger {
         }
         let is_old = self.stores.get(&label.id).is_some_and(|known| label.stamp < known.stamp);
         let old = (is_old && upheld(Rule::OldStoresStayOffline)).then_some(Rejection::Old);
-        match old.or((label.stamp.start > self.starts).then_some(Rejection::Newer)) {
+        match old.or((label.stamp.generation > self.generation).then_some(Rejection::Newer)) {
             Some(rejection) if !is_accepted => Err(rejection),
             mismatch => Ok(Verdict::Open { id: label.id, is_torn: mismatch.is_some() }),
         }

@@ -25,8 +25,8 @@ pub const FIRST_STORE_ID: StoreId = [0; 16];
 /// A node's record of its stores and its replicas.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ledger {
-    /// Counts the starts of the node. It is durable before a label has it.
-    pub starts: u32,
+    /// Counts the saves of the ledger. It is durable before a label has it.
+    pub generation: u32,
     /// The directories beside `data_dir` at the last start.
     pub paths: BTreeSet<String>,
     /// The stores beside the first.
@@ -46,8 +46,8 @@ pub struct KnownStore {
 /// The age of a store. A running node raises it every second.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stamp {
-    /// See [`Ledger::starts`].
-    pub start: u32,
+    /// See [`Ledger::generation`].
+    pub generation: u32,
     pub count: u32,
 }
 

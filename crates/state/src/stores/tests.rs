@@ -105,7 +105,7 @@ fn a_full_disk_moves_only_its_own_leaderships() {
 
 #[test]
 fn a_store_that_is_there_twice_or_newer_than_the_ledger_is_rejected() {
-    let found = Contents::Store(Label { owner: [1; 16], id: [2; 16], stamp: Stamp { start: 1, count: 0 } });
+    let found = Contents::Store(Label { owner: [1; 16], id: [2; 16], stamp: Stamp { generation: 1, count: 0 } });
     let identify = |is_accepted, all: &[Contents]| Ledger::default().identify([1; 16], "/a", found, is_accepted, all);
     assert_eq!(identify(true, &[found, found]), Err(Rejection::Twice));
     assert_eq!(identify(false, &[found]), Err(Rejection::Newer));
