@@ -18,7 +18,7 @@ use chronik_state::stores::{FIRST_STORE_ID, KnownStore, Label, Ledger, OnlineSto
 use parking_lot::Mutex;
 use thiserror::Error;
 
-pub use self::open::{Opening, Prepare, check_data_dir};
+pub use self::open::{Opening, Prepare, check_data_dir, check_new_node};
 use crate::disk::{BLOCK_BYTES, Disk, DiskCalls, DiskSpace};
 use crate::identity::Identity;
 use crate::partition::PartitionLog;
@@ -38,6 +38,13 @@ pub enum DirectoryError {
          (docs/operate/disks.md)"
     )]
     Unusable { path: PathBuf, reason: String },
+    #[error(
+        "the data_dir {path} has no node, but {store} is a further directory of one\n\n\
+         The disk of data_dir is not mounted, or was replaced. No records were changed.\n\n\
+         Fix: mount that disk. Only if it is lost for good, empty all directories and replace the node \
+         (docs/operate/disks.md)"
+    )]
+    NoDataDir { path: PathBuf, store: PathBuf },
     #[error(
         "the files ledger.1 and ledger.2 in {path} cannot be used: {source}\n\n\
          They say which directory has which replica.\n\n\

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use chronik_controller::control::Contradicted;
 use chronik_controller::metadata;
-use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir};
+use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir, check_new_node};
 use chronik_log::disk::{Disk, OpenMode, ScheduledDisk};
 use chronik_log::{
     CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark,
@@ -31,6 +31,9 @@ pub(crate) fn open_directory(
         Some(found) if found.node_id == UNNUMBERED => Some(Identity { node_id: config.node_id, ..found }),
         _ => Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?,
     };
+    if found.is_none() {
+        check_new_node(disk.as_ref(), &config.data_dir, &config.data_dirs)?;
+    }
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
     let (storage, recovered) = Storage::open(disk, options, now_ms())?;
     report_loss(&recovered);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_controller::metadata::{note_possible_loss, read_stored};
-use chronik_log::directories::{Directories, Directory, Opening};
+use chronik_log::directories::{Directories, Directory, Opening, check_new_node};
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
@@ -120,12 +120,18 @@ pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, Compa
     Ok(Examined { damaged, failures, wal_losses, tiered_topics })
 }
 
-/// Returns one sentence for each directory that the next start could not use. A new node has none.
+/// Returns one sentence for each directory that the next start could not use.
 pub fn unusable_directories(config: &Config) -> Vec<String> {
-    let Ok(Some(identity)) = Identity::read_any(&RealDisk, &config.data_dir) else { return Vec::new() };
+    let Ok(found) = Identity::read_any(&RealDisk, &config.data_dir) else { return Vec::new() };
     let prepare = |path: &Path| (Arc::new(RealDisk) as Arc<dyn Disk>, StorageOptions::new(path));
-    let opening = Opening { new_id: Some(&Default::default), ..directory::opening(config, &identity, &prepare) };
-    match opening.preview(&RealDisk, &config.absolute_data_dir()) {
+    let previewed = match found {
+        Some(identity) => {
+            Opening { new_id: Some(&Default::default), ..directory::opening(config, &identity, &prepare) }
+                .preview(&RealDisk, &config.absolute_data_dir())
+        }
+        None => check_new_node(&RealDisk, &config.data_dir, &config.data_dirs).map(|()| Vec::new()),
+    };
+    match previewed {
         Ok(offline) => {
             offline.iter().map(|(path, reason)| format!("{} would be offline: {reason}", path.display())).collect()
         }

@@ -241,7 +241,7 @@ def a_full_disk_rejects_only_its_own_records(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True)
-def a_released_directory_gets_more_disks_through_log_dirs(cx):
+def a_released_directory_gets_more_disks_only_on_request(cx):
     node = cx.new_broker("node", storage={"wal_file_size": "4MiB"})
     program, node.binary = node.binary, released.program(released.V0_11)
     cx.use(node.start())
@@ -257,6 +257,14 @@ def a_released_directory_gets_more_disks_through_log_dirs(cx):
     second = node.directory / "second"
     second.mkdir()
     os.environ.update(KAFKA_LOG_DIRS=f"{second},{node.data_dir}", CHRONIK_KAFKA_VARIABLES="true")
+    # Earlier releases ignored the other directories, which may have any files, or lie on no volume.
+    (second / "meta.properties").touch()
+    equal(layout(node.start(), before), {"data": [0, 1]})
+    node.stop()
+    (second / "meta.properties").unlink()
+    equal(layout(node.start(), before), {"data": [0, 1]})
+    node.stop()
+    os.environ["CHRONIK_DATA_DIRS"] = os.environ["KAFKA_LOG_DIRS"]
     node.start()
     after = cx.topic(partitions=2)
     write(cx, after, range(2), b"b")
@@ -266,7 +274,7 @@ def a_released_directory_gets_more_disks_through_log_dirs(cx):
     node.stop()
 
     # Neither a forgotten setting nor the old program makes an empty partition of a missing one.
-    del os.environ["KAFKA_LOG_DIRS"], os.environ["CHRONIK_KAFKA_VARIABLES"]
+    del os.environ["KAFKA_LOG_DIRS"], os.environ["CHRONIK_KAFKA_VARIABLES"], os.environ["CHRONIK_DATA_DIRS"]
     wait_for_offline(node.start(), after, lost)
     node.stop()
     node.binary = released.program(released.V0_11)
@@ -316,3 +324,18 @@ def a_snapshot_of_a_running_data_dir_deletes_no_later_topic(cx):
     swap(first, snapshot)
     node.start()
     equal(values(cx, topic, 1), [b"a"])
+
+
+@case(fresh=True, only_chronik=True)
+def a_missing_data_dir_makes_no_new_node(cx):
+    node = cx.new_broker("node", storage={"wal_file_size": "4MiB"})
+    first, second = node.data_dir, node.directory / "second"
+    for path in (first, second):
+        path.mkdir(parents=True, exist_ok=True)
+    os.environ.update(KAFKA_LOG_DIRS=f"{first},{second}", CHRONIK_KAFKA_VARIABLES="true")
+    equal(layout(node.start(), "none"), {"data": [], "second": []})
+    node.stop()
+    shutil.rmtree(first)
+    assert_refused(node, "has no node")
+    equal(contents(first), {})
+    assert "has no node" in commands.run(cx, "config", "check", "--data-dir", first, bootstrap=False).error

@@ -97,12 +97,17 @@ fn data_directory(translation: &mut Translation<'_>) {
     let first = data_dirs::with_metadata(&directories).unwrap_or_default();
     // The image sets `data_dir` to the first of the list. The others may lack a volume, and earlier releases ignored them.
     let own = given(translation.own, &schema::DATA_DIR).pop().map(ToString::to_string);
-    let are_mounted =
-        || Path::new(first).join("ledger.1").exists() || directories.iter().all(|it| Path::new(it).is_dir());
+    let any_has = |name| [first].iter().chain(&directories).any(|it| Path::new(it).join(name).exists());
+    let is_new = || !has_node(first) && directories.iter().all(|it| Path::new(it).is_dir());
     if translation.is_own(&schema::DATA_DIRS) {
         translation.ignore(&list, "the node's own `data_dirs` applies");
-    } else if directories.len() > 1 && own.is_some_and(|own| directories.contains(&own.as_str())) && are_mounted() {
-        translation.set(&schema::DATA_DIRS, &list);
+    } else if directories.len() > 1 && own.is_some_and(|own| directories.contains(&own.as_str())) {
+        if any_has("ledger.1") || any_has("label.1") || is_new() {
+            translation.set(&schema::DATA_DIRS, &list);
+        } else {
+            let what = "the node uses only its `data_dir`: it has run without the other directories, or one is missing";
+            translation.warn(&list, what, "to use all, list them in `data_dirs` or CHRONIK_DATA_DIRS");
+        }
     } else if translation.is_own(&schema::DATA_DIR) {
         translation.ignore(&list, "the node's own `data_dir` applies");
         let of_kafka = directories.iter().filter_map(|directory| kafka_directory::check(Path::new(directory)));

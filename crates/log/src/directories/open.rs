@@ -57,6 +57,14 @@ pub fn check_data_dir(disk: &dyn Disk, path: &Path) -> Result<(), DirectoryError
         .map_or(Ok(()), |_| Err(DirectoryError::Unusable { path: path.to_owned(), reason }))
 }
 
+/// Fails if one of `paths` is a further store although `data_dir` has no node, as when its disk is not mounted.
+pub fn check_new_node(disk: &dyn Disk, data_dir: &Path, paths: &[PathBuf]) -> Result<(), DirectoryError> {
+    match paths.iter().find(|path| matches!(read_label(disk, path), Ok(Some(_)))) {
+        Some(store) => Err(DirectoryError::NoDataDir { path: data_dir.to_owned(), store: store.clone() }),
+        None => Ok(()),
+    }
+}
+
 impl Directories {
     /// Opens the further stores of the node whose `first` one is at `root`. One that has worked before and does not now
     /// becomes offline.
