@@ -131,6 +131,7 @@ impl Directories {
         }
         self.change(|ledger| {
             ledger.replicas.retain(|log, _| held(log).is_some());
+            self.note_awaited(ledger);
             let mut has_changed = false;
             for (log, copies) in &copies {
                 has_changed |= held(log).is_some_and(|partition| ledger.adopt(*log, partition, own, copies));
@@ -166,7 +167,11 @@ impl Directories {
 
     /// Forgets a replica that was removed from this node.
     pub fn forget(&self, log: LogId) {
-        self.ledger.iter().for_each(|ledger| _ = ledger.lock().replicas.remove(&log));
+        let Some(mut ledger) = self.ledger.as_ref().map(Mutex::lock) else { return };
+        let missing = ledger.replicas.remove(&log).filter(|id| self.open.iter().all(|open| open.id != *id));
+        if missing.is_some_and(|id| ledger.replicas.values().all(|other| *other != id)) {
+            self.note_awaited(&ledger);
+        }
     }
 
     /// Returns the last path of each store that has replicas and is not open, with these replicas.

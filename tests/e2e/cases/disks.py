@@ -339,3 +339,17 @@ def a_missing_data_dir_makes_no_new_node(cx):
     assert_refused(node, "has no node")
     equal(contents(first), {})
     assert "has no node" in commands.run(cx, "config", "check", "--data-dir", first, bootstrap=False).error
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_removed_disk_is_forgotten_with_its_last_topic(cx):
+    node = cx.new_broker("node")
+    topic, placed, _ = start_with_records(cx, node, "data", "second")
+    node.stop()
+    give(node, "data")
+    wait_for_offline(node.start(), topic, placed["second"])
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    eventually(lambda: layout(node, topic) == {"data": []}, "the node misses no disk")
+    node.kill()
+    equal(layout(node.start(), topic), {"data": []})
