@@ -9,7 +9,7 @@ use chronik_runtime::live::LiveConfig;
 use chronik_runtime::stores::{StoreIndex, Stores};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LeaderEpoch, LogId, PartitionIndex, TopicId};
-use chronik_state::metadata::configs::{ConfigMap, TopicSettings};
+use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, NO_LEADER, Record};
 use chronik_state::metadata::{self as state, Image, Topic, topic_name};
@@ -91,7 +91,7 @@ impl ReplicaManager {
         // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
         let online = self.load_stores(image, is_held)?;
         for topic in image.topics() {
-            let settings = Arc::new(self.topic_settings(image, &topic.configs));
+            let settings = Arc::new(self.topic_settings(image, topic));
             for (index, partition) in topic.partitions.iter() {
                 if partition.replicas.contains(&self.config.node_id) {
                     let id = LogId { topic: topic.id, partition: *index };
@@ -171,7 +171,7 @@ impl ReplicaManager {
             return Ok(());
         };
         if partition.replicas.contains(&self.config.node_id) {
-            let settings = last.of(topic, || self.topic_settings(image, &topic.configs));
+            let settings = last.of(topic, || self.topic_settings(image, topic));
             let id = LogId { topic: topic_id, partition: index };
             self.update(image, id, partition, settings, online)?;
             if topic_name::is_internal(&topic.name) {
@@ -308,7 +308,7 @@ impl ReplicaManager {
 
     fn configure_topic(&self, image: &Image, name: &str) {
         let Some(topic) = image.topic(name) else { return };
-        let settings = Arc::new(self.topic_settings(image, &topic.configs));
+        let settings = Arc::new(self.topic_settings(image, topic));
         for index in topic.partitions.iter().map(|(index, _)| *index) {
             if let Some(partition) = self.partitions.partition(LogId { topic: topic.id, partition: index }) {
                 self.reconfigure(image, &partition, &settings);
@@ -356,8 +356,12 @@ impl ReplicaManager {
     }
 
     /// What holds for a topic: its own configs, then the brokers' dynamic ones, then the node's, then the defaults.
-    fn topic_settings(&self, image: &Image, configs: &ConfigMap) -> TopicSettings {
-        TopicSettings::resolve(configs, self.live.load().layers(image, &self.config.node_id.to_string()))
+    fn topic_settings(&self, image: &Image, topic: &Topic) -> TopicSettings {
+        let mut settings =
+            TopicSettings::resolve(&topic.configs, self.live.load().layers(image, &self.config.node_id.to_string()));
+        // A power cut must not keep a transaction's records on one disk, and lose the coordinators' on another.
+        settings.syncs_each |= topic_name::is_internal(&topic.name) && !self.stores.others().is_empty();
+        settings
     }
 }
 

@@ -5,7 +5,7 @@ import shutil
 import signal
 from pathlib import Path
 
-from harness import commands, frozen, http, released, wire
+from harness import commands, frozen, http, released, transactions, wire
 from harness.broker import Chronik
 from harness.cluster import tolerant
 from harness.context import equal, eventually
@@ -314,6 +314,7 @@ def a_snapshot_of_a_running_data_dir_deletes_no_later_topic(cx):
     give(node, "second")
     cx.use(node.start())
     os.kill(node.pid, signal.SIGSTOP)
+    os.waitpid(node.pid, os.WUNTRACED)
     snapshot = shutil.copytree(first, cx.directory / "snapshot", ignore=shutil.ignore_patterns("*.sock", "*.tmp"))
     os.kill(node.pid, signal.SIGCONT)
     topic = cx.topic(partitions=1)
@@ -353,3 +354,28 @@ def a_removed_disk_is_forgotten_with_its_last_topic(cx):
     eventually(lambda: layout(node, topic) == {"data": []}, "the node misses no disk")
     node.kill()
     equal(layout(node.start(), topic), {"data": []})
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_power_cut_leaves_no_transaction_open_across_disks(cx):
+    if not frozen.available():
+        raise Skipped("needs root and loop devices")
+    node = cx.new_broker("node", storage={"sync_interval": "1m", "disk_reserve": "32MiB"})
+    cx.use(node.start())
+    # The coordinator's log is in data_dir, and the topic on the other disk.
+    transactions.producer(cx, "writer")
+    node.stop()
+    node.disk = frozen.HangingDisk(*give(node, "second"))
+    node.start()
+    topic, synced = cx.topic(partitions=1, configs={"chronik.sync": "interval"}), cx.topic(partitions=1)
+    writer = transactions.producer(cx, "writer")
+    transactions.begin(writer, topic, b"a")
+    write(cx, synced, [0], b"syncs the record of the transaction too")
+    writer.commit_transaction(60)
+    # This waits for the completion.
+    transactions.producer(cx, "writer")
+    node.kill()
+    node.disk.cut_power()
+    node.start()
+    transactions.shows(cx, topic, [b"a"])

@@ -11,6 +11,7 @@ use chronik_coordinator::thread::ThreadContext;
 use chronik_replica::partition::append::AppendInfo;
 use chronik_replica::partition::{Partition, PartitionWatch};
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::reactor::Position;
 use chronik_runtime::task;
 use chronik_runtime::turn::Turns;
 use chronik_state::metadata::{Image, topic_name};
@@ -86,7 +87,10 @@ async fn write_all(apis: &TransactionApis, thread: &ThreadContext, markers: &[Wr
         }
         for pending in begun {
             let result = match pending {
-                Ok(Pending::Appended(partition, taken)) => committed(apis, &partition, taken, deadline).await,
+                Ok(Pending::Appended(partition, taken)) => match synced(thread, taken.position, deadline).await {
+                    Ok(()) => committed(apis, &partition, taken, deadline).await,
+                    failed => failed,
+                },
                 Ok(Pending::Needless) => Ok(()),
                 Ok(Pending::Offsets(task)) => task.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
                 Err(code) => Err(code),
@@ -137,6 +141,17 @@ fn offsets_error(error: CoordinatorError) -> ErrorCode {
         }
         code => code,
     }
+}
+
+/// Waits for the sync of a marker on a node with several disks, also with `sync = "interval"`. A power cut could otherwise
+/// lose it and keep the coordinator's completion on another disk, and the transaction would stay open.
+async fn synced(thread: &ThreadContext, position: Position, deadline: Instant) -> Result<(), ErrorCode> {
+    let reactor = thread.reactor();
+    if position.durable || reactor.stores().others().is_empty() {
+        return Ok(());
+    }
+    let synced = tokio::time::timeout_at(deadline, reactor.until(Position { durable: true, ..position })).await;
+    synced.map_err(|_| ErrorCode::RequestTimedOut)?.map_err(|_| ErrorCode::NotLeaderOrFollower)
 }
 
 async fn committed(
