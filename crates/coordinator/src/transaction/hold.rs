@@ -40,6 +40,12 @@ impl Holds {
         }
     }
 
+    /// Returns when a commit may be acknowledged. Its producer may then commit an offset or delete its input, and no exact
+    /// point may have that without the commit. So the response passes the gate like the markers.
+    pub async fn pass_response(self: &Arc<Self>) {
+        Passage::begin(self, false).started().await;
+    }
+
     /// See [`MarkerGate::release`].
     pub fn release(&self, token: u64) -> bool {
         let is_unbroken = self.gate.lock().release(token);

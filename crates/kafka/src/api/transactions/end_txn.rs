@@ -39,6 +39,9 @@ async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadReque
         })
         .await
         .map_err(|error| Failure::from(error).code);
+    if body.committed && ended.is_ok() {
+        request.apis.transaction_coordinator.holds.pass_response().await;
+    }
     let error_code =
         ended.err().map_or(0, |code| transaction::code_for(code, request.version() >= PRODUCER_FENCED_VERSION).code());
     let next = ended.ok().filter(|_| bumps_epoch).unwrap_or(Producer::NONE);
