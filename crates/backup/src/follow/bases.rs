@@ -127,7 +127,11 @@ async fn create(context: &Context<'_>, mut head: Head) -> Result<Base, Error> {
     };
     oldest_point.iter().for_each(|oldest| head.expire(oldest));
     let mut bases = Catalogue::load(repository).await?.summaries;
-    bases.retain(|summary| summary.journal_number.is_some());
+    // Another cluster's base belongs to this journal only by a seal. Otherwise it has outlived a deleted journal.
+    let is_sealed = |number| head.seals.last().is_some_and(|seal| number < *seal);
+    bases.retain(|base| {
+        base.journal_number.is_some_and(|number| base.cluster_id == head.cluster_id || is_sealed(number))
+    });
     // The last base before the kept time is the state at its beginning.
     let old = bases.iter().filter(|base| base.point_ms < now_ms() - options.keep_ms).count().saturating_sub(1);
     let is_needless = |base: &mut Summary| base.journal_number.is_some_and(|number| !head.needs_base(number));
