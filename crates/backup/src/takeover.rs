@@ -18,7 +18,8 @@ use crate::progress::Observer;
 const WATCH_MS_MIN: i64 = 3_000;
 const WATCH_MS_MAX: i64 = 180_000;
 /// The remedy if a start cannot decide or complete its restore.
-pub const BY_HAND: &str = "start without `backup.restore_if_empty`, and run `chronik-server backup restore` with --until or --newest. \
+pub const BY_HAND: &str = "start on empty data directories without `backup.restore_if_empty`, \
+                           and run `chronik-server backup restore` with --until or --newest. \
                            Then run `chronik-server backup take-over`. See docs/operate/continuous-backup.md";
 
 /// Returns the cluster that owns the journal.

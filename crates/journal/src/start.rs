@@ -39,8 +39,8 @@ pub(crate) async fn restore_if_empty(
         let term = journal.leading_term();
         let is_done = match (topics(journal), term) {
             (Topics::InUse, _) => Ok(true),
-            (Topics::Restoring, None) => Ok(false),
-            (Topics::None, None) => takeover::may_serve(repository, &journal.node.cluster_id).await,
+            // The topics of a restore that an operator has given up by a takeover keep no node closed.
+            (_, None) => takeover::may_serve(repository, &journal.node.cluster_id).await,
             (_, Some(_)) => tokio::select! {
                 restored = Box::pin(restore(journal, cluster, repository)) => restored.map(|()| true),
                 () = journal.until_term_changes(term) => Ok(false),
