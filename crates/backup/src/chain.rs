@@ -123,7 +123,7 @@ impl<'a> Chain<'a> {
         Ok(self.read(*numbers.start()).await?.entry.head)
     }
 
-    async fn try_read(&self, number: u64) -> Result<Option<StoredEntry>, Error> {
+    pub(crate) async fn try_read(&self, number: u64) -> Result<Option<StoredEntry>, Error> {
         match self.journal.read(number).await {
             Err(error) if is_damage(&error) => Ok(None),
             read => Ok(Some(read?)),

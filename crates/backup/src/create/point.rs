@@ -31,6 +31,9 @@ use crate::{access, configs, schemas};
 /// The time in which a backup tries again for an exact point.
 const EXACT_PATIENCE: Duration = Duration::from_secs(5);
 
+/// Ends the line of [`Summary::lacks`] for a topic that is being restored.
+pub(crate) const UNFINISHED: &str = "whose restore is not complete";
+
 /// An exact point, or the reason why the backup has none.
 type Exact = Result<Point, String>;
 
@@ -126,8 +129,7 @@ async fn contents(create: &CreateOptions, cluster: &Cluster) -> Result<(Contents
     contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| names.contains(&offset.topic)));
     contents.groups.retain(|group| !group.offsets.is_empty());
     let unfinished = chosen.iter().filter(|topic| !names.contains(&topic.name));
-    let mut lacks: Vec<_> =
-        unfinished.map(|topic| format!("topic `{}`, whose restore is not complete", topic.name)).collect();
+    let mut lacks: Vec<_> = unfinished.map(|topic| format!("topic `{}`, {UNFINISHED}", topic.name)).collect();
     lacks.extend(super::hidden::find(options, cluster).await?);
     lacks.extend(unlisted_parts(options, cluster).await?);
     Ok((contents, lacks, exact))

@@ -7,6 +7,7 @@ use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::patterns::Patterns;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::backup::journal::Head;
+use chronik_state::pattern::matches;
 use chronik_tier::backup::{Manifest, Repository, Summary};
 use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
@@ -15,7 +16,7 @@ use super::tail::{self, Tail};
 use crate::catalogue::{Catalogue, no_backup};
 use crate::chain::Chain;
 use crate::error::Error;
-use crate::options::RestoreOptions;
+use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
 
 /// Ends the value of [`RESTORE_CONFIG`] in a restore that a node runs at its start.
@@ -52,6 +53,7 @@ pub(super) async fn make(
         Ok::<_, Error>(Box::new(ChosenPoint { manifest, tail, label }))
     };
     if let Some(number) = options.automatic_number {
+        remark_before_seal(&chain, repository, options, number, observer).await?;
         return load(number, AUTOMATIC).await.map(Choice::Point);
     }
     let (last_number, last) = if options.backup.is_some() { Default::default() } else { chain.last_readable().await? };
@@ -64,7 +66,7 @@ pub(super) async fn make(
         return load(*number, &command).await.map(Choice::Point);
     }
     let (summaries, until_ms) = (Catalogue::load(repository).await?.summaries, options.until_ms.unwrap_or(i64::MAX));
-    if summaries.iter().any(|summary| outdates(summary, &last, options)) {
+    if has_newer_backup(&summaries, &last, options, repository).await? {
         observer.remark(&format!("note: the journal ends at {}, and a backup is newer", rfc3339(last.time_ms)));
         return Ok(Choice::Backups);
     }
@@ -74,9 +76,7 @@ pub(super) async fn make(
     {
         let name = unfinished.iter().find(|(other, _)| *other == number).map_or(&command, |(_, name)| name);
         let point = load(number, name).await?;
-        let names = point.manifest.contents.topics.iter().map(|topic| topic.name.clone());
-        let absent = Patterns::new(&options.transfer.topics).choose(names, |_| false).without_match;
-        let Some(absent) = absent.first() else {
+        let Some(absent) = first_absent(&point.manifest, options) else {
             remark_on_later(&chain, &head, number, observer).await;
             return Ok(Choice::Point(point));
         };
@@ -86,18 +86,80 @@ pub(super) async fn make(
                 &format!("with `{absent}` at {}", rfc3339(point.manifest.summary.point_ms)),
             ));
         }
-        let before_deletion =
-            point.tail.deleted.get(*absent).filter(|before| (last.first_point_number..number).contains(*before));
-        let Some(before_deletion) = before_deletion else { return Ok(Choice::Backups) };
-        observer.remark(&harmless(&format!("note: topic `{absent}` was deleted; taking the last point that has it")));
-        found = Some(chain.read(*before_deletion).await?.entry.head);
+        // A history may not know the deletions before it.
+        let deletions = point.tail.deleted.iter().filter(|(name, _)| matches(absent, name)).map(|(_, before)| *before);
+        let earlier = deletions.max().unwrap_or(point.tail.history_number.saturating_sub(1));
+        if !(last.first_point_number.max(1)..number).contains(&earlier) {
+            observer.remark(&harmless(&format!("note: no point of the journal has `{absent}`; looking for a backup")));
+            return Ok(Choice::Backups);
+        }
+        observer.remark(&harmless(&format!(
+            "note: `{absent}` did not exist at {}; looking for the last point that has it",
+            rfc3339(point.manifest.summary.point_ms)
+        )));
+        found = Some(chain.read(earlier).await?.entry.head);
     }
     observer.remark("note: the journal has no point at that time, so the restore takes a backup");
     let base = summaries.iter().rfind(|summary| summary.journal_number.is_some() && summary.point_ms <= until_ms);
+    // The newest base lacks a deleted topic.
+    let base = base.filter(|_| options.until_ms.is_some() || options.transfer.topics.is_empty());
     Ok(base.map_or(Choice::Backups, |base| Choice::Base(base.id.clone())))
 }
 
-/// Returns whether a backup has the wanted topics, and lies between the end of the journal and the wanted time.
+/// Returns a wanted name or pattern for which the manifest has no topic.
+fn first_absent<'a>(manifest: &Manifest, options: &'a RestoreOptions) -> Option<&'a str> {
+    let names = manifest.contents.topics.iter().map(|topic| topic.name.clone());
+    Patterns::new(&options.transfer.topics).choose(names, |_| false).without_match.first().copied()
+}
+
+/// Every backup of an idle cluster is newer than its journal, so one replaces the journal only if it has all that is wanted.
+async fn has_newer_backup(
+    summaries: &[Summary],
+    last: &Head,
+    options: &RestoreOptions,
+    repository: &Repository,
+) -> Result<bool, Error> {
+    for summary in summaries.iter().rev().filter(|summary| outdates(summary, last, options)) {
+        if first_absent(&repository.manifest(&summary.id).await?, options).is_some() {
+            continue;
+        }
+        let mut wanted = Part::ALL.into_iter().filter(|part| options.restores(*part)).map(Part::name);
+        let Some(part) = wanted.find(|part| summary.skipped.iter().any(|skipped| skipped.as_str() == *part)) else {
+            return Ok(true);
+        };
+        let (end, id) = (rfc3339(last.time_ms), &summary.id);
+        return Err(Error::Journal {
+            what: harmless(&format!("the journal ends at {end}, and the newer backup {id} has skipped the {part}")),
+            fix: "choose the journal with --until and that time, or the backup with --backup and that ID",
+        });
+    }
+    Ok(false)
+}
+
+/// Says what the lost cluster has stored after the point that a start restores.
+async fn remark_before_seal(
+    chain: &Chain<'_>,
+    repository: &Repository,
+    options: &RestoreOptions,
+    chosen: u64,
+    observer: &dyn Observer,
+) -> Result<(), Error> {
+    let seal = chain.last().await?.entry.head;
+    let number = (chosen..seal.number).rfind(|number| !seal.seals.contains(number)).unwrap_or(chosen);
+    let Some(last) = chain.try_read(number).await?.map(|stored| stored.entry.head) else { return Ok(()) };
+    remark_on_later(chain, &last, chosen, observer).await;
+    let summaries = Catalogue::load(repository).await?.summaries;
+    if let Some(newer) = summaries.iter().rfind(|summary| outdates(summary, &last, options)) {
+        observer.remark(&harmless(&format!(
+            "warning: backup {} is newer than the journal, and has more unless the cluster was idle since {}",
+            newer.id,
+            rfc3339(last.time_ms)
+        )));
+    }
+    Ok(())
+}
+
+/// Returns whether a backup has the wanted topics in its scope, and lies between the end of the journal and the wanted time.
 fn outdates(summary: &Summary, last: &Head, options: &RestoreOptions) -> bool {
     let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
     let covers = if wanted.is_empty() { saved.covers("*") } else { wanted.iter().all(|name| saved.covers(name)) };

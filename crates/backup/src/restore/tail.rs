@@ -7,6 +7,7 @@ use chronik_tier::backup::journal::{Journal, PartPlace, StoredEntry};
 use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
 
 use crate::chain::Chain;
+use crate::create::UNFINISHED;
 use crate::error::Error;
 use crate::point::{LogKey, parse_id};
 
@@ -15,6 +16,8 @@ use crate::point::{LogKey, parse_id};
 pub(super) struct Tail {
     /// The first entry that needs the base.
     pub(super) adoption_number: Option<u64>,
+    /// The first entry of the point's history.
+    pub(super) history_number: u64,
     pub(super) logs: BTreeMap<LogKey, TailLog>,
     pub(super) parts: Vec<PartPlace>,
     /// The last entry that has each deleted topic, by its name.
@@ -40,8 +43,10 @@ pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64
         Ok(base) => base,
         Err(cause) => return Err(chain.broken(head.adoption_number, cause).await),
     };
-    let (mut tail, mut chunks) =
-        (Tail { adoption_number: Some(head.adoption_number), ..Tail::default() }, BTreeMap::new());
+    let (mut tail, mut chunks) = (
+        Tail { adoption_number: Some(head.adoption_number), history_number: head.history_number, ..Tail::default() },
+        BTreeMap::new(),
+    );
     for topic in base.contents.topics {
         for (index, partition) in (0..).zip(topic.partitions) {
             let (log, covered) = ((parse_id(&topic.id), index), partition.start_offset..partition.end_offset);
@@ -64,9 +69,9 @@ pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64
             partition.chunks.retain(|chunk| chunk.end_offset > partition.start_offset);
         }
     }
-    // A topic that the base lacks has come through the journal.
-    let summary =
-        Summary { point_ms: head.time_ms, inexact: point.entry.inexact.clone(), lacks: Vec::new(), ..base.summary };
+    let mut summary = Summary { point_ms: head.time_ms, inexact: point.entry.inexact.clone(), ..base.summary };
+    // Such a topic comes through the journal. One that ACLs have hidden from the base is hidden from the journal too.
+    summary.lacks.retain(|line| !line.ends_with(UNFINISHED));
     Ok((Manifest { summary, contents }, tail))
 }
 

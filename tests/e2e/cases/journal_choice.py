@@ -1,0 +1,112 @@
+"""The continuous backup beside other backups, owners and users: a restore takes the right source, and names what it lacks."""
+
+import re
+import shutil
+import signal
+
+from harness import commands
+from harness.backups import Backups, destroy
+from harness.commands import REFUSED
+from harness.context import equal, eventually
+from harness.identities import write_private
+from harness.journal import Journal
+from harness.registry import breadth, case
+from harness.security import start_secured
+from harness.store import Directory
+
+from cases.backup_access import INCOMPLETE
+from cases.journal import produce, says, values
+
+
+def take_over(cx, journal):
+    """Returns when the new history has a point."""
+    seal = journal.backups("take-over", "--yes", "-b", cx.bootstrap)["seal"]
+    eventually(lambda: journal.entry(journal.keys()[-1])["head"]["exact_number"] > seal, "the writer goes on after the seal", 90)
+
+
+def start_with_base(cx):
+    """The topic `orders` has one record in the base and one in the journal."""
+    journal = Journal(cx, Directory(cx))
+    keys = cx.broker.tables.pop("backup")
+    journal.start()
+    produce(cx, cx.topic(name="orders"), "base")
+    cx.broker.stop()
+    cx.broker.tables["backup"] = keys
+    journal.start().wait()
+    produce(cx, "orders", "journal")
+    journal.wait()
+    return journal
+
+
+@case(fresh=True, only_chronik=True)
+def a_deleted_topic_has_its_last_records(cx):
+    journal = start_with_base(cx)
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    journal.wait()
+    journal.backups("create")
+    journal.backups("restore", "orders", "--prefix", "backup.")
+    journal.wait()
+    journal.backups("restore", "ord*", "--prefix", "pattern.")
+    take_over(cx, journal)
+    journal.backups("restore", "orders", "--prefix", "seal.")
+    equal([values(cx, f"{prefix}.orders") for prefix in ("backup", "pattern", "seal")], [["base", "journal"]] * 3)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_newer_backup_with_less_does_not_replace_the_journal(cx):
+    journal = start_with_base(cx)
+    newer = journal.backups("create", "--skip", "acls")["backup"]
+    cx.broker.kill()
+    cx.use(cx.new_broker("drill")).start()
+    error = journal.backups.run("restore", code=REFUSED).error
+    journal.backups("restore", "--until", re.search(r"ends at (\S+),", error)[1])
+    equal(values(cx, "orders"), ["base", "journal"])
+    new = journal.attach(cx.new_broker("new"), restore_if_empty=True)
+    new.start()
+    says(new, f"backup {newer} is newer than the journal")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def the_bases_of_a_deleted_journal_do_not_expire(cx):
+    journal = start_with_base(cx)
+    destroy(cx, journal.nodes)
+    shutil.rmtree(journal.store.path / "backups/journal")
+    [old] = journal.backups("list")
+    journal.attach(cx.broker, base_interval="1s", keep="1s")
+    journal.start().wait()
+    own, topic = journal.store.keys("backups/manifests/")[-1], cx.topic()
+    eventually(lambda: produce(cx, topic, "a") or own not in journal.store.keys("backups/"), "the new cluster's first base expires", 90)
+    journal.backups("restore", "--backup", old["id"])
+    equal(values(cx, "orders"), ["base"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_journal_with_hidden_topics_is_incomplete(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    security.add_user("alice")
+    for topic in "orders", "payroll":
+        cx.topic(name=topic)
+    for rule in "All --topic *", "All --topic payroll --deny", "Describe --cluster":
+        commands.run(cx, "acl", "add", "--user", "alice", "--operation", *rule.split())
+    lines = "".join(f"{name}={value}\n" for name, value in security.librdkafka("alice").items())
+    backups, properties = Backups(cx, Directory(cx)), write_private(cx.directory / "alice.properties", lines.encode())
+    process = backups.start("follow", "--skip", "settings,users,acls,quotas", "--client-config", properties)
+    eventually(lambda: backups.store.keys("backups/manifests/"), "the base is stored", 90)
+    process.send_signal(signal.SIGINT)
+    equal(process.wait(90), 0)
+    printed = backups.run("restore", "--prefix", "copy.", code=INCOMPLETE).out
+    assert "`payroll`" in printed and "ClusterAction" in printed, printed
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def an_abandoned_restore_keeps_no_node_closed(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True).start()
+    journal.wait()
+    commands.run(cx, "topic", "create", "left", "--config", "chronik.restore.unfinished=left # entry 1 restore_if_empty")
+    for node in journal.nodes:
+        node.stop()
+    journal.start().wait()
