@@ -23,6 +23,11 @@ pub(crate) const DECODED_BYTES_PER_BYTE: usize = 256;
 /// The length of a part of a record that a visitor gets as JSON.
 pub(crate) const PART_BYTES_MAX: usize = 8 << 20;
 
+/// The memory for the fields of a Protobuf message and of those around it, while a visitor gets them.
+pub(crate) const VISITED_FIELDS_BYTES_MAX: usize = 24 << 20;
+/// The same while a whole record becomes JSON.
+pub(crate) const DECODED_FIELDS_BYTES_MAX: usize = 4 * DECODED_BYTES_MAX;
+
 /// The length of a full name, a property name or a URI. Each is copied or compared many times.
 pub(crate) const NAME_BYTES_MAX: usize = 1024;
 

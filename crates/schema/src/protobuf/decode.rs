@@ -17,7 +17,7 @@ use crate::calendar::{NANOS_PER_SECOND, Notation, write_fraction};
 use crate::error::RecordError;
 use crate::json::write_display;
 use crate::json_writer::JsonWriter;
-use crate::limits::{PART_BYTES_MAX, RECURSION_MAX};
+use crate::limits::{DECODED_FIELDS_BYTES_MAX, PART_BYTES_MAX, RECURSION_MAX, VISITED_FIELDS_BYTES_MAX};
 use crate::visitor::{Container, Scalar, Visitor};
 
 /// Without `is_exact`, unknown fields and extensions are left out.
@@ -30,7 +30,8 @@ pub(super) fn decode(
 ) -> Result<(), RecordError> {
     let mut json = JsonWriter::new(out, decoded_length_max(payload));
     json.undeclared_key = is_exact.then_some(UNKNOWN_KEY);
-    Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, payload, (), 0)
+    let room = Room::new(DECODED_FIELDS_BYTES_MAX);
+    Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, payload, (), room)
 }
 
 pub(super) fn visit<V: Visitor>(
@@ -40,12 +41,12 @@ pub(super) fn visit<V: Visitor>(
     visitor: &mut V,
     place: V::Place,
 ) -> Result<(), RecordError> {
-    Decoder { layout, visitor, time_text: None }.message(id, payload, place, 0)
+    Decoder { layout, visitor, time_text: None }.message(id, payload, place, Room::new(VISITED_FIELDS_BYTES_MAX))
 }
 
 /// Returns whether the bytes are whole fields, none of which the message declares.
 pub(super) fn are_unknown_fields(message: &Message, bytes: &[u8]) -> bool {
-    scan(message, bytes, None).is_ok_and(|known| known.is_empty())
+    scan(message, bytes, None, Room::new(DECODED_FIELDS_BYTES_MAX)).is_ok_and(|known| known.is_empty())
 }
 
 struct Decoder<'a, V> {
@@ -65,17 +66,46 @@ struct Entry<'a> {
     bytes: &'a [u8],
 }
 
+/// The limits of a message within the messages around it. A field of two bytes takes a whole [`Entry`].
+#[derive(Clone, Copy)]
+struct Room {
+    depth: usize,
+    free_bytes: usize,
+}
+
+impl Room {
+    fn new(free_bytes: usize) -> Self {
+        Self { depth: 0, free_bytes }
+    }
+
+    fn deeper(self) -> Self {
+        Self { depth: self.depth + 1, ..self }
+    }
+
+    fn without(self, bytes: usize) -> Self {
+        Self { free_bytes: self.free_bytes.saturating_sub(bytes), ..self }
+    }
+
+    fn check(self, bytes: usize) -> Result<(), RecordError> {
+        if bytes > self.free_bytes {
+            return Err(RecordError::new("the message has too many fields or parts for the memory of a decoder"));
+        }
+        Ok(())
+    }
+}
+
 impl<V: Visitor> Decoder<'_, V> {
-    fn message(&mut self, id: MessageId, bytes: &[u8], place: V::Place, depth: usize) -> Result<(), RecordError> {
-        if depth > RECURSION_MAX {
+    fn message(&mut self, id: MessageId, bytes: &[u8], place: V::Place, room: Room) -> Result<(), RecordError> {
+        if room.depth > RECURSION_MAX {
             return Err(RecordError::too_deep());
         }
         if self.visitor.wants_json(place) {
-            return self.visitor.scalar(place, Scalar::Json(&json_of(self.layout, id, bytes, depth)?));
+            return self.visitor.scalar(place, Scalar::Json(&json_of(self.layout, id, bytes, room)?));
         }
         let message = &self.layout.messages[id];
         let mut unknown = Vec::new();
-        let entries = scan(message, bytes, Some(&mut unknown))?;
+        let entries = scan(message, bytes, Some(&mut unknown), room)?;
+        let room = room.without(entries.capacity() * size_of::<Entry>());
         if let (Form::Timestamp | Form::Duration, Some(text)) = (message.form, &mut self.time_text) {
             text.clear();
             if write_time(message.form, &entries, text) {
@@ -83,12 +113,12 @@ impl<V: Visitor> Decoder<'_, V> {
             }
         }
         match (message.form, entries.last()) {
-            (Form::OnlyField, _) => self.field(&message.fields[0], &entries, place, depth),
+            (Form::OnlyField, _) => self.field(&message.fields[0], &entries, place, room),
             (Form::AnyValue, Some(set)) => {
-                self.field(&message.fields[set.position], of(&entries, set.position), place, depth)
+                self.field(&message.fields[set.position], of(&entries, set.position), place, room)
             }
             (Form::AnyValue, None) => self.visitor.scalar(place, Scalar::Null),
-            _ => self.object(message, &entries, &unknown, place, depth),
+            _ => self.object(message, &entries, &unknown, place, room),
         }
     }
 
@@ -99,7 +129,7 @@ impl<V: Visitor> Decoder<'_, V> {
         mut entries: &[Entry],
         unknown: &[u8],
         place: V::Place,
-        depth: usize,
+        room: Room,
     ) -> Result<(), RecordError> {
         self.visitor.begin(place, Container::Struct);
         let mut shown = message.always_shown.iter().copied().peekable();
@@ -111,7 +141,7 @@ impl<V: Visitor> Decoder<'_, V> {
             (own, entries) = entries.split_at(entries.iter().take_while(|entry| entry.position == position).count());
             let field = &message.fields[position];
             let inner = self.visitor.field(place, position, &field.name).map_err(|error| error.within(&field.name))?;
-            self.field(field, own, inner, depth).map_err(|error| error.within(&field.name))?;
+            self.field(field, own, inner, room).map_err(|error| error.within(&field.name))?;
         }
         if !unknown.is_empty() {
             self.visitor.undeclared(place, unknown);
@@ -119,62 +149,66 @@ impl<V: Visitor> Decoder<'_, V> {
         self.visitor.end(place, Container::Struct, 0)
     }
 
-    fn field(&mut self, field: &Field, entries: &[Entry], place: V::Place, depth: usize) -> Result<(), RecordError> {
+    fn field(&mut self, field: &Field, entries: &[Entry], place: V::Place, room: Room) -> Result<(), RecordError> {
         match (field.shape, field.message) {
-            (Shape::Map, Some(entry)) => self.map(&self.layout.messages[entry], entries, place, depth),
-            (Shape::List { .. }, _) => self.list(field, entries, place, depth),
+            (Shape::Map, Some(entry)) => self.map(&self.layout.messages[entry], entries, place, room),
+            (Shape::List { .. }, _) => self.list(field, entries, place, room),
             // The parts of a message are merged; of other values the last counts.
             (_, Some(message)) if entries.len() > 1 => {
-                let merged: Vec<u8> = entries.iter().flat_map(|entry| entry.bytes).copied().collect();
-                self.message(message, &merged, place, depth + 1)
+                let bytes = entries.iter().map(|entry| entry.bytes.len()).sum();
+                room.check(bytes)?;
+                let mut merged = Vec::with_capacity(bytes);
+                entries.iter().for_each(|entry| merged.extend_from_slice(entry.bytes));
+                self.message(message, &merged, place, room.without(bytes).deeper())
             }
-            _ => self.value(field, entries.last().copied().unwrap_or_default(), place, depth),
+            _ => self.value(field, entries.last().copied().unwrap_or_default(), place, room),
         }
     }
 
-    fn list(&mut self, field: &Field, entries: &[Entry], place: V::Place, depth: usize) -> Result<(), RecordError> {
+    fn list(&mut self, field: &Field, entries: &[Entry], place: V::Place, room: Room) -> Result<(), RecordError> {
         self.visitor.begin(place, Container::List);
         let mut count = 0;
         for (index, entry) in entries.iter().enumerate() {
             if entry.wire_type == field.wire_type {
                 let item = self.visitor.item(place, count, None)?;
-                self.value(field, *entry, item, depth).map_err(|error| error.within(index))?;
+                self.value(field, *entry, item, room).map_err(|error| error.within(index))?;
                 count += 1;
                 continue;
             }
             let mut packed = Input(entry.bytes);
             while !packed.0.is_empty() {
                 let item = self.visitor.item(place, count, None)?;
-                self.value(field, read(&mut packed, field.wire_type)?, item, depth)?;
+                self.value(field, read(&mut packed, field.wire_type)?, item, room)?;
                 count += 1;
             }
         }
         self.visitor.end(place, Container::List, count)
     }
 
-    fn map(&mut self, pair: &Message, entries: &[Entry], place: V::Place, depth: usize) -> Result<(), RecordError> {
+    fn map(&mut self, pair: &Message, entries: &[Entry], place: V::Place, room: Room) -> Result<(), RecordError> {
         self.visitor.begin(place, Container::Map);
         for (index, entry) in entries.iter().enumerate() {
-            let parts = scan(pair, entry.bytes, None)?;
+            let parts = scan(pair, entry.bytes, None, room)?;
+            let room = room.without(parts.capacity() * size_of::<Entry>());
             let key = of(&parts, 0).last().copied().unwrap_or_default();
             let item = with_scalar(&pair.fields[0].kind, key, |key| self.visitor.item(place, index, Some(key)))?;
-            self.field(&pair.fields[1], of(&parts, 1), item, depth + 1)?;
+            self.field(&pair.fields[1], of(&parts, 1), item, room.deeper())?;
         }
         self.visitor.end(place, Container::Map, entries.len())
     }
 
-    fn value(&mut self, field: &Field, entry: Entry, place: V::Place, depth: usize) -> Result<(), RecordError> {
+    fn value(&mut self, field: &Field, entry: Entry, place: V::Place, room: Room) -> Result<(), RecordError> {
         match field.message {
-            Some(message) => self.message(message, entry.bytes, place, depth + 1),
+            Some(message) => self.message(message, entry.bytes, place, room.deeper()),
             None => with_scalar(&field.kind, entry, |value| self.visitor.scalar(place, value)),
         }
     }
 }
 
-fn json_of(layout: &Layout, id: MessageId, bytes: &[u8], depth: usize) -> Result<String, RecordError> {
+fn json_of(layout: &Layout, id: MessageId, bytes: &[u8], room: Room) -> Result<String, RecordError> {
     let mut text = String::new();
     let mut json = JsonWriter::new(&mut text, decoded_length_max(bytes).min(PART_BYTES_MAX));
-    Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, bytes, (), depth)?;
+    Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, bytes, (), room)?;
     Ok(text)
 }
 
@@ -183,6 +217,7 @@ fn scan<'a>(
     message: &Message,
     bytes: &'a [u8],
     mut unknown: Option<&mut Vec<u8>>,
+    room: Room,
 ) -> Result<Vec<Entry<'a>>, RecordError> {
     let mut input = Input(bytes);
     let mut entries = Vec::with_capacity(message.fields.len().min(bytes.len() / 2));
@@ -196,6 +231,7 @@ fn scan<'a>(
         let fits =
             |field: &Field| entry.wire_type == field.wire_type || (entry.wire_type == DELIMITED && field.is_packable());
         if let Some(position) = message.position(tag >> 3).filter(|&position| fits(&message.fields[position])) {
+            room.check((entries.len() + 1) * size_of::<Entry>())?;
             entries.push(Entry { position, ..entry });
         } else if let Some(unknown) = &mut unknown {
             unknown.extend(&start[..start.len() - input.0.len()]);
