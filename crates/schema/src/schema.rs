@@ -219,7 +219,8 @@ impl Schema {
         }
     }
 
-    /// Reports the values of a payload. `tree` is the result of [`Schema::tree`] for its message.
+    /// Reports the values of a payload. `tree` is the result of [`Schema::tree`] for its message, or [`Type::Json`]
+    /// to check only the encoding.
     pub fn visit<V: Visitor>(
         &self,
         tree: &Type,

@@ -41,7 +41,7 @@ pub use deletes::{read_deletes, write_deletes};
 pub use error::{FileError, MappingError};
 pub use file::ParquetFile;
 pub use keys::{RowKey, read_keys};
-pub use limits::memory_bytes;
+pub use limits::HEADERS_MAX;
 pub use mapping::{ERROR_FIELD_ID, MAPPING_PROPERTY, Mapping, TIMESTAMP_FIELD_ID};
 pub use merge::Merger;
 pub use record::{Record, Registered, Schemas, Unavailable};

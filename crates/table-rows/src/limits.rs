@@ -12,17 +12,14 @@ pub(crate) const MAPPING_BYTES_MAX: usize = 512 << 10;
 /// The value of one record, both as it is encoded and as values and nulls in the columns.
 pub(crate) const ROW_BYTES_MAX: usize = 8 << 20;
 
+/// The headers of one record. One of two bytes takes over a hundred on its way into a file.
+pub const HEADERS_MAX: usize = 10_000;
+
 /// The size before compression at which a row group is encoded.
 pub(crate) const ROW_GROUP_BYTES: usize = 8 << 20;
 
 /// The columns times the row groups of a new file. Their metadata stays in memory until the file ends.
 pub(crate) const CHUNKS_MAX: usize = 16_000;
-
-/// Returns the memory to reserve for a writer or merger of files of this size, besides its inputs: the file, a row group
-/// before and after encoding, and the pages of one column. A row of several megabytes adds three times its size.
-pub fn memory_bytes(file_bytes: usize) -> usize {
-    file_bytes + 3 * row_group_bytes(file_bytes) + (8 << 20)
-}
 
 pub(crate) fn row_group_bytes(file_bytes: usize) -> usize {
     ROW_GROUP_BYTES.min(file_bytes / 4)

@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use crate::evolve::{Source, evolve};
 use crate::mapping::Mapping;
 use crate::record::{Record, Registered, Schemas, Unavailable};
-use crate::shred::{Place, Shredder};
+use crate::shred::{Counter, Place, Shredder};
 use crate::step::Step;
 
 /// Binary values can look like millions of IDs.
@@ -111,7 +111,7 @@ impl Plans {
         let payload = registered.schema.payload(framed)?;
         if !self.by_schema.contains_key(&Some((registered.id, payload.message))) {
             // Bytes that only look like a record of the schema must not add its columns for good.
-            registered.schema.decode(framed, &mut String::new())?;
+            registered.schema.visit(&Type::Json, payload, &mut Counter::default(), ())?;
         }
         Ok((self.registered(registered, payload.message, lookup)?, payload))
     }

@@ -143,6 +143,31 @@ impl<'a> Visitor for Shredder<'a> {
     }
 }
 
+/// The visitor that keeps nothing, to find out whether a value can be decoded.
+#[derive(Default)]
+pub(crate) struct Counter(usize);
+
+impl Visitor for Counter {
+    type Place = ();
+
+    fn scalar(&mut self, (): (), _: Scalar<'_>) -> Result<(), RecordError> {
+        Ok(())
+    }
+
+    fn field(&mut self, (): (), position: usize, _: &str) -> Result<(), RecordError> {
+        self.item((), position, None)
+    }
+
+    fn item(&mut self, (): (), _: usize, _: Option<Scalar<'_>>) -> Result<(), RecordError> {
+        self.0 += 1;
+        if self.0 > ROW_BYTES_MAX { Err(too_large()) } else { Ok(()) }
+    }
+
+    fn end(&mut self, (): (), _: Container, _: usize) -> Result<(), RecordError> {
+        Ok(())
+    }
+}
+
 #[inline]
 fn write(group: &mut RowGroup, place: Place<'_>, cell: Cell<'_>) -> Result<(), RecordError> {
     if matches!(cell, Cell::Bytes(bytes) if group.row_bytes + bytes.len() > ROW_BYTES_MAX) {

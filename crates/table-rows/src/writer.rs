@@ -4,7 +4,7 @@ use chronik_schema::RecordError;
 
 use crate::error::FileError;
 use crate::file::{FileWriter, ParquetFile};
-use crate::limits::{CHUNKS_MAX, ROW_BYTES_MAX, row_group_bytes};
+use crate::limits::{CHUNKS_MAX, HEADERS_MAX, ROW_BYTES_MAX, row_group_bytes};
 use crate::mapping::Mapping;
 use crate::plans::{Lookup, Obstacle, Plans};
 use crate::record::{Record, Schemas};
@@ -73,6 +73,9 @@ impl RowWriter {
                 self.group.discard_row();
                 return Ok(Pushed::Deleted);
             }
+            _ if record.headers.len() > HEADERS_MAX => {
+                (true, Some(RecordError::new(format!("the record has more than {HEADERS_MAX} headers"))))
+            }
             Ok(Value::Written { keeps_raw }) => (keeps_raw, None),
             Ok(Value::Deletion) | Err(Obstacle::Binary) => (true, None),
         };
@@ -129,7 +132,8 @@ impl RowWriter {
         if is_bad {
             self.group.discard_row();
         }
-        self.group.end_row(record, remarks);
+        let headers = record.headers.get(..HEADERS_MAX).unwrap_or(record.headers);
+        self.group.end_row(&Record { headers, ..*record }, remarks);
         self.rows += 1;
         if self.group.bytes >= self.group_bytes() {
             self.flush()?;

@@ -9,7 +9,7 @@ use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
 use chronik_state::table::{Gap, Progress, Reading};
 use chronik_table_rows::{
-    FileError, ParquetFile, Pushed, Record, Registered, RowWriter, Schemas, Unavailable, write_deletes,
+    FileError, HEADERS_MAX, ParquetFile, Pushed, Record, Registered, RowWriter, Schemas, Unavailable, write_deletes,
 };
 use chronik_wire::messages::fetch_response::PartitionData;
 
@@ -112,7 +112,8 @@ impl Converter {
     ) -> Result<(), Trouble> {
         let (mut headers, mut next_offset, mut count) =
             (Vec::new(), offsets.start, offsets.end.abs_diff(offsets.start));
-        for record in batch.records(unpacked) {
+        // One header beyond the limit makes the row bad.
+        for record in batch.records(unpacked).with_headers_max(HEADERS_MAX + 1) {
             let record = match record {
                 Ok(record) if record.offset < offsets.start => continue,
                 Ok(record) => record,

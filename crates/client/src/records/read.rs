@@ -118,6 +118,7 @@ impl<'a> Batch<'a> {
         let is_append_time = self.attributes() & LOG_APPEND_TIME != 0;
         Records {
             rest: unpacked,
+            headers_max: usize::MAX,
             left: self.record_count(),
             base_offset: self.base_offset(),
             base_timestamp_ms: i64::from_be_bytes(self.field(27)),
@@ -138,6 +139,7 @@ impl<'a> Batch<'a> {
 #[derive(Clone, Debug)]
 pub struct Records<'a> {
     rest: &'a [u8],
+    headers_max: usize,
     left: i32,
     base_offset: i64,
     base_timestamp_ms: i64,
@@ -161,6 +163,12 @@ impl<'a> Iterator for Records<'a> {
 }
 
 impl<'a> Records<'a> {
+    /// Leaves out the headers of each record after the first `headers_max`.
+    #[must_use]
+    pub fn with_headers_max(self, headers_max: usize) -> Records<'a> {
+        Records { headers_max, ..self }
+    }
+
     fn read(&mut self) -> Option<Record<'a>> {
         let length = usize::try_from(varint::take(&mut self.rest)?).ok()?;
         let (mut body, rest) = self.rest.split_at_checked(length)?;
@@ -173,7 +181,7 @@ impl<'a> Records<'a> {
             let key = take_bytes(&mut body)??;
             Some(Header { key, value: take_bytes(&mut body)? })
         });
-        let headers = headers.collect::<Option<Vec<_>>>()?;
+        let headers = headers.take(self.headers_max).collect::<Option<Vec<_>>>()?;
         let timestamp_ms = self.append_time_ms.unwrap_or(self.base_timestamp_ms.wrapping_add(timestamp_delta));
         Some(Record { offset, timestamp_ms, key, value, headers })
     }
