@@ -5,8 +5,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `budget`, `catalog`, `keys`, `names`, `progress`, `source`
-//! - `error`
+//! - `budget`, `catalog`, `keys`, `progress`, `source`
+//! - `error`, `names`
 //! - `requests`
 //! - `tables`
 //! - `context`, `status`

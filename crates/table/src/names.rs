@@ -2,6 +2,8 @@
 
 use chronik_runtime::ids::random_id;
 
+use crate::catalog::MANIFESTS_FOLDER;
+
 /// Leaves room for the id in a file system's 255 bytes.
 const TOPIC_CHARACTERS_MAX: usize = 200;
 
@@ -21,7 +23,7 @@ pub(crate) fn directory(topic: &str, table_id: u64) -> String {
 pub(crate) fn new_file(directory: &str, kind: FileKind, term: u64) -> String {
     let (folder, extension) = match kind {
         FileKind::Parquet => ("data", "parquet"),
-        FileKind::Avro => ("manifests", "avro"),
+        FileKind::Avro => (MANIFESTS_FOLDER, "avro"),
     };
     format!("{directory}/{folder}/t{term}-{:032x}.{extension}", u128::from_be_bytes(random_id()))
 }

@@ -57,7 +57,12 @@ impl<'a> OpenTable<'a> {
                     Progress { topic_id, mode, complete_ms: now_ms(), ..Progress::default() }.next_term(now_ms());
                 catalog.create(&address, progress::properties(&first), now_ms()).await?
             }
-            None => return Err(Trouble::invalid("the table is missing in its catalog")),
+            None => {
+                let last = &record.head.metadata_location;
+                return Err(Trouble::invalid(format_args!(
+                    "the table is missing in its catalog, which last had it as {last}"
+                )));
+            }
         };
         let metadata = &loaded.metadata;
         metadata.check_writable()?;

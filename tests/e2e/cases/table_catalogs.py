@@ -225,6 +225,12 @@ def a_refused_token_waits_and_another_programs_table_is_left_alone(cx):
     topic.write(1).check(catalog.readers)
     equal(catalog.readers.pyiceberg("theirs"), [{"theirs": 1}])
 
+    # A table that was renamed in the catalog still uses its files.
+    other.rename_table("topics.orders", "topics.archive")
+    table(cx, "rebuild", "orders", "--yes")
+    topic.write(1).check(catalog.readers)
+    equal(len(catalog.readers.pyiceberg("archive")), 3)
+
 
 @breadth
 @needs("iceberg")

@@ -22,6 +22,8 @@ pub use self::warehouse::Warehouse;
 
 /// The one namespace of the catalog that the nodes serve.
 pub const NAMESPACE: &str = "topics";
+/// The folder of the writer's manifests, in the directory of a table.
+pub(crate) const MANIFESTS_FOLDER: &str = "manifests";
 
 /// The catalog to which the writers of a node commit.
 pub struct Catalog {
@@ -104,12 +106,26 @@ impl Catalog {
     }
 
     /// Removes the table from the catalog, then deletes its directory. A table of the same name elsewhere stays.
+    ///
+    /// A table that an external catalog lacks may have been renamed there, and keeps its files. The manifests are deleted
+    /// first, which tells an interrupted deletion from that case.
     pub async fn drop_table(&self, address: &TableAddress) -> Result<(), CatalogError> {
         // An empty name would stand for the directories of all tables.
         let directory = self.warehouse.key_of(&self.warehouse.url_of(&address.directory))?;
+        let (store, manifests) = (self.warehouse.store(), format!("{directory}/{MANIFESTS_FOLDER}"));
         if let Some(catalog) = &self.external {
-            catalog.drop_table(address).await?;
+            if catalog.has_table(address).await? {
+                store.delete_directory(&manifests).await?;
+                catalog.drop_table(address).await?;
+            } else if !store.list(&manifests).await?.is_empty() {
+                tracing::warn!(
+                    topic = %address.name,
+                    "the files in {} stay, because the catalog may have their table under another name. Delete them if it has not",
+                    self.warehouse.url_of(&directory)
+                );
+                return Ok(());
+            }
         }
-        Ok(self.warehouse.store().delete_directory(&directory).await?)
+        Ok(store.delete_directory(&directory).await?)
     }
 }

@@ -88,11 +88,17 @@ impl RestCatalog {
         self.change(&path, &body, &base.address).await
     }
 
-    /// Reads only the location, so that it also drops a table that cannot be loaded.
+    /// Reads only the location, so that it also finds a table that cannot be loaded.
+    pub(super) async fn has_table(&self, address: &TableAddress) -> Result<bool, CatalogError> {
+        let path = self.table_path(address).await?;
+        let Some(response) = self.send_if_present(Method::GET, &path).await? else { return Ok(false) };
+        Ok(address.is_at(&self.warehouse, &result_in::<Located>(&response)?.metadata.location))
+    }
+
+    /// The API has no condition for it, so the check comes directly before the request.
     pub(super) async fn drop_table(&self, address: &TableAddress) -> Result<(), CatalogError> {
         let path = self.table_path(address).await?;
-        let Some(response) = self.send_if_present(Method::GET, &path).await? else { return Ok(()) };
-        if address.is_at(&self.warehouse, &result_in::<Located>(&response)?.metadata.location) {
+        if self.has_table(address).await? {
             self.send_if_present(Method::DELETE, &format!("{path}?purgeRequested=false")).await?;
         }
         Ok(())

@@ -156,6 +156,22 @@ async fn a_table_in_another_directory_is_neither_loaded_nor_dropped() {
 }
 
 #[tokio::test]
+async fn a_renamed_table_keeps_its_files_and_an_interrupted_deletion_goes_on() {
+    let (_directory, warehouse) = warehouse();
+    let (store, own) = (warehouse.store().clone(), table_at(&warehouse.url_of("orders-1")));
+    for key in ["orders-1/data/a", "orders-1/manifests/b"] {
+        store.put(key, bytes::Bytes::from_static(b"x")).await.unwrap();
+    }
+    let absent = (404, json!({ "error": { "type": "NoSuchTableException" } }));
+    let (config, _) = serve(vec![(200, json!({})), absent.clone(), own.clone(), own, (CLOSE, json!({})), absent]);
+    let catalog = Catalog::new(warehouse, Some(&config)).unwrap();
+    for expected in [(true, 2), (false, 1), (true, 0)] {
+        let is_done = catalog.drop_table(&orders()).await.is_ok();
+        assert_eq!((is_done, store.list("orders-1").await.unwrap().len()), expected);
+    }
+}
+
+#[tokio::test]
 async fn a_refused_token_is_replaced_once_and_no_secret_is_quoted() {
     let (_directory, warehouse) = warehouse();
     let (config, server) = serve(vec![
