@@ -37,6 +37,8 @@ impl Partition {
     pub(crate) fn set_tiered(&self, tiered: Option<Arc<Tiered>>) {
         if tiered.is_some() || self.tiered().is_some() {
             self.used.get_or_init(Box::default).tiered.store(tiered);
+            // The log start offset may have moved.
+            self.wake_readers();
         }
     }
 

@@ -113,7 +113,11 @@ impl LogMaintenance {
         let held_from = |id| Some(self.partitions.partition(id)?.held_from(&self.metadata.borrow_image(), now_ms));
         let applied = self.storage.retention_before(now_ms, |id| if leads(id) { held_from(id) } else { None });
         let partitions = self.storage.log_ids().into_iter().filter_map(|id| self.partitions.partition(id));
-        partitions.for_each(|partition| partition.note_log_start());
+        for partition in partitions {
+            partition.note_log_start();
+            // A fetch session reads an idle partition only after a wake.
+            partition.wake_readers();
+        }
         applied
     }
 }
