@@ -29,20 +29,22 @@ async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     if let Some(reason) = body.reason.as_deref().filter(|reason| !reason.is_empty()) {
         tracing::debug!(group = %join.group_id, member = %join.member_id, reason, "member joins the group");
     }
-    let group_id = body.group_id.as_str();
+    let (group_id, member_id) = (body.group_id.clone(), body.member_id.clone());
+    // The wait for the other members is not counted in the budget, and the body may be much larger than its frame.
+    drop(body);
     let asked = request.apis.group_coordinator.ask_until_disconnected(
         request.thread(),
         async { request.connection.disconnect_signal().wait().await },
-        group_id,
-        |groups, ticket, now| match request.apis.group_coordinator.mixed_context(groups, &body.group_id) {
+        group_id.as_str(),
+        |groups, ticket, now| match request.apis.group_coordinator.mixed_context(groups, &group_id) {
             Some(context) => groups.on_mixed_join(ticket, &join, &context, now),
             None => groups.on_join(ticket, join, now),
         },
     );
     let response = match asked.await {
         Ok(GroupReply::Join(reply)) => response(reply, request.version()),
-        Ok(_) => refused(ErrorCode::UnknownServerError, &body.member_id, request.version()),
-        Err(error) => refused(error, &body.member_id, request.version()),
+        Ok(_) => refused(ErrorCode::UnknownServerError, &member_id, request.version()),
+        Err(error) => refused(error, &member_id, request.version()),
     };
     request.reply(&response)
 }

@@ -25,12 +25,14 @@ async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
         return request.reply(&refused(error));
     }
     let sync = sync_request(&body);
-    let group_id = body.group_id.as_str();
+    let group_id = body.group_id.clone();
+    // The wait for the other members is not counted in the budget, and the body may be much larger than its frame.
+    drop(body);
     let asked = request.apis.group_coordinator.ask_until_disconnected(
         request.thread(),
         async { request.connection.disconnect_signal().wait().await },
-        group_id,
-        |groups, ticket, now| match request.apis.group_coordinator.mixed_context(groups, &body.group_id) {
+        group_id.as_str(),
+        |groups, ticket, now| match request.apis.group_coordinator.mixed_context(groups, &group_id) {
             Some(context) => groups.on_mixed_sync(ticket, &sync, &context, now),
             None => groups.on_sync(ticket, sync, now),
         },
