@@ -24,6 +24,12 @@ use pool::{Pool, Reservation};
 pub(crate) const SMALL_REQUEST_BYTES: usize = 4 << 10;
 /// A response up to this size is built without a reservation.
 const SMALL_RESPONSE_BYTES: usize = 16 << 10;
+/// The most records in a response while memory is scarce.
+pub(crate) const SCARCE_BYTES_MAX: usize = 1 << 20;
+/// The sockets take so much even if the client does not read, so a smaller response would free no memory.
+const SCARCE_BYTES_MIN: usize = 64 << 10;
+/// While memory is scarce, a fetch leaves room for so many others of its size.
+const SCARCE_RESPONSES: usize = 64;
 /// The listings of one API that are built at a time.
 const LISTINGS_MAX: usize = 4;
 
@@ -119,6 +125,14 @@ impl ConnectionMemory {
     /// Returns the size of the share for responses.
     pub(crate) fn response_share_bytes(&self) -> usize {
         self.node.responses.limit_bytes()
+    }
+
+    /// Returns the most records for a fetch now. A consumer may leave its response unread until its next poll, and would be closed
+    /// if others had to wait. So large responses get only half of the share, and in the other half they shrink as it fills.
+    pub(crate) fn fetch_room_bytes(&self) -> usize {
+        let free_bytes = self.node.responses.free_bytes();
+        let scarce_bytes = (free_bytes / SCARCE_RESPONSES).clamp(SCARCE_BYTES_MIN, SCARCE_BYTES_MAX);
+        free_bytes.saturating_sub(self.response_share_bytes() / 2).max(scarce_bytes)
     }
 
     /// Ends the reservations of a served request, and counts the memory that its response really has.

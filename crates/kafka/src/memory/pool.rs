@@ -67,6 +67,10 @@ impl Pool {
         self.limit_bytes
     }
 
+    pub(crate) fn free_bytes(&self) -> usize {
+        self.limit_bytes.saturating_sub(self.held_bytes.load(SeqCst))
+    }
+
     pub(crate) fn usage(&self) -> MemoryUse {
         let queue = self.queue.lock();
         MemoryUse { held_bytes: self.held_bytes.load(SeqCst), waiting: queue.waiting.len(), waits: queue.waits }

@@ -34,6 +34,11 @@ impl<A> Request<'_, A> {
         self.connection.memory.as_ref().map_or(usize::MAX, |memory| memory.response_share_bytes())
     }
 
+    /// Returns the most records that the memory for responses allows a fetch now.
+    pub(crate) fn fetch_room_bytes(&self) -> usize {
+        self.connection.memory.as_ref().map_or(usize::MAX, |memory| memory.fetch_room_bytes())
+    }
+
     /// Returns when a wait for records has to end early: the client has gone, or other requests need the memory of this one.
     pub(crate) async fn until_interrupted(&self) {
         let gone = self.connection.disconnect_signal();

@@ -36,6 +36,7 @@ use tokio::time::Instant;
 use super::ConsumeApis;
 use crate::api::common::leaders::Leaders;
 use crate::errors::{self, BadRequest};
+use crate::memory::SCARCE_BYTES_MAX;
 use crate::reply::{Reply, Run};
 use crate::request::{Request, serves};
 use cold::ColdReads;
@@ -43,9 +44,6 @@ use room::{Claim, Room};
 use sessions::{Exchange, Target};
 
 serves!(Fetch, ConsumeApis, InHandler);
-
-/// The most records in a response that had to wait for memory. A socket takes about so much at once, which frees the memory.
-const SCARCE_BYTES_MAX: usize = 1 << 20;
 
 async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> {
     let body: FetchRequest = request.decode_large().await?;
@@ -61,7 +59,7 @@ async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> 
     let mut reading = Reading {
         apis: request.apis,
         is_throttled: allowed_bytes == 0,
-        bytes_max: (body.max_bytes.max(0) as usize).min(allowed_bytes),
+        bytes_max: (body.max_bytes.max(0) as usize).min(allowed_bytes).min(request.fetch_room_bytes()),
         bytes_min: body.min_bytes.max(0) as usize,
         committed_only: body.isolation_level == 1,
         targets: exchange.targets(),
@@ -80,6 +78,7 @@ async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> 
     if !round.is_enough(&reading) && exchange.partition_count() > 0 && wait_ms > 0 && !reading.is_throttled {
         let deadline = Instant::now() + Duration::from_millis(wait_ms);
         reading.wait(&request, &mut exchange, deadline, round, &mut turns).await;
+        reading.bytes_max = reading.bytes_max.min(request.fetch_room_bytes());
         round = reading.read_again(&mut exchange, &mut turns).await;
     }
     if !request.try_reserve_response(round.memory_bytes()) {
