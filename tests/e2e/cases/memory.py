@@ -4,6 +4,7 @@
 """
 
 import os
+import socket
 import struct
 
 from harness import commands, http, share, wire
@@ -17,6 +18,7 @@ from cases.connections import raise_descriptor_limit
 BUDGET_BYTES = 128 * MIB
 SCALE = 5 if os.environ.get("E2E_WHOLE") else 1
 OFFSET_COMMIT, OFFSET_FETCH, DELETE_RECORDS, DESCRIBE_CONFIGS, DESCRIBE_LOG_DIRS = 8, 9, 21, 32, 35
+JOIN_GROUP, SYNC_GROUP = 11, 14
 ALL = struct.pack(">i", -1)
 
 
@@ -157,3 +159,64 @@ def pipelined_requests_pass_through_tls_without_memory_to_read_ahead(cx):
     sizes = [1, 3000, 1, 4096, 20_000, 1, 600_000, *range(3900, 4000)]
     connection.send(b"".join(request(wire.PRODUCE, 3, wire.produce_body(topic, 0, wire.batch([bytes(size)]))) for size in sizes))
     equal([wire.produce_error(connection.response()[1]) for _ in sizes], [(0, offset) for offset in range(len(sizes))])
+
+
+@case(fresh=True, only_chronik=True, settings={"log.retention.check.interval.ms": "100"})
+def a_fetch_session_reports_the_log_start_after_retention(cx):
+    topic = cx.topic(configs={"retention.ms": "2000", "message.timestamp.type": "LogAppendTime"})
+    with wire.Connection(cx.broker.port) as connection:
+        session = Session(connection, topic, 1)
+        produce(cx.broker, topic, wire.batch([b"x"]))
+        expired = {0: (0, 1, 1, 0)}
+        if session.fetch({0: 1}) != expired:
+            eventually(lambda: session.fetch() == expired, "the session reports the log start")
+
+
+@case(fresh=True, only_chronik=True)
+def consumers_between_their_polls_make_nobody_wait(cx):
+    node, topic, batch = small_node(cx), cx.topic(), wire.batch([bytes(16_000)])
+    with wire.Connection(node.port) as connection:
+        for _ in range(400):
+            connection.request(wire.PRODUCE, 3, wire.produce_body(topic, 0, batch))
+    consumers = [wire.Connection(node.port) for _ in range(12)]
+    for consumer in consumers:
+        consumer.send_request(wire.FETCH, 4, wire.fetch_body(topic, 0, 0, max_bytes=50 * MIB))
+        consumer.socket.recv(1, socket.MSG_PEEK)
+    assert all(len(consumer.answer()) > len(batch) for consumer in consumers)
+    equal(http.scrape(node)("chronik_memory_waits_total", part="responses"), 0)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def members_that_wait_for_their_leader_keep_no_decoded_request(cx):
+    node = small_node(cx)
+    share.Group(cx, cx.topic()).coordinator_port()
+
+    def join(connection, member):
+        head = wire.string("g") + struct.pack(">ii", 300_000, 300_000) + wire.string(member) + wire.string("test")
+        connection.send_request(JOIN_GROUP, 4, head + struct.pack(">i", 1) + wire.string("p") + bytes(4))
+
+    def joined(connection):
+        """Returns the generation, the protocol, the leader and the member."""
+        response = wire.Reader(connection.answer()[6:])
+        return response.int32(), response.string(), response.string(), response.string()
+
+    def new_member():
+        connection = wire.Connection(node.port, timeout_s=200)
+        return eventually(lambda: join(connection, "") or joined(connection)[3], "the member has an id"), connection
+
+    def sync(member, assignments):
+        head = wire.string("g") + struct.pack(">i", generation) + wire.string(member)
+        members[member].send_request(SYNC_GROUP, 2, head + struct.pack(">i", assignments) + bytes(6 * assignments))
+
+    # A rebalance waits for all members that have been given an id.
+    members = dict(new_member() for _ in range(30))
+    for member, connection in members.items():
+        join(connection, member)
+    [(generation, _, leader)] = {joined(connection)[:3] for connection in members.values()}
+    for member in members.keys() - {leader}:
+        sync(member, 80_000)
+        assert wire.serves(node.port)
+    sync(leader, 0)
+    equal({connection.answer()[4:6] for connection in members.values()}, {bytes(2)})
+    assert_within_budget(node, "30 large SyncGroup requests")
