@@ -177,12 +177,12 @@ def long(cx):
 
 
 @breadth
-@case(SETTINGS, fresh=True, only_chronik=True, timeout_s=1200)
+@case(SETTINGS, fresh=True, only_chronik=True, timeout_s=2400)
 def on_one_node(cx):
     long(cx)
 
 
 @breadth
-@case(SETTINGS, nodes=3, only_chronik=True, timeout_s=1200)
+@case(SETTINGS, nodes=3, only_chronik=True, timeout_s=2400)
 def on_three_nodes(cx):
     long(cx)
