@@ -5,6 +5,9 @@ use futures_util::{StreamExt, stream};
 
 use crate::error::Error;
 
+/// Ends the line of [`Summary::lacks`] for a topic that is being restored.
+pub(crate) const UNFINISHED: &str = "whose restore is not complete";
+
 /// The backups of a store, oldest first.
 #[derive(Default)]
 pub struct Catalogue {

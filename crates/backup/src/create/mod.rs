@@ -26,7 +26,7 @@ use crate::point::{Point, parse_id};
 use copy::{Destination, PartitionCopy};
 use source::{Naming, Source};
 
-pub(crate) use point::{UNFINISHED, is_read_only_follower};
+pub(crate) use point::is_read_only_follower;
 pub(crate) use source::AS_STORED;
 
 /// After compaction has overtaken so many points, a backup reads compacted topics to their present ends.

@@ -22,6 +22,7 @@ use chronik_tier::backup::{Contents, Manifest, Partition, Summary, Topic};
 use chronik_units::time::now_ms;
 use chronik_units::time::rfc3339;
 
+use crate::catalogue::UNFINISHED;
 use crate::error::Error;
 use crate::options::{CreateOptions, Part, TransferOptions};
 use crate::point::{self, Point, parse_id};
@@ -30,9 +31,6 @@ use crate::{access, configs, schemas};
 
 /// The time in which a backup tries again for an exact point.
 const EXACT_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Ends the line of [`Summary::lacks`] for a topic that is being restored.
-pub(crate) const UNFINISHED: &str = "whose restore is not complete";
 
 /// An exact point, or the reason why the backup has none.
 type Exact = Result<Point, String>;

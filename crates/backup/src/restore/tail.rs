@@ -6,8 +6,8 @@ use chronik_state::backup::Markers;
 use chronik_tier::backup::journal::{Journal, PartPlace, StoredEntry};
 use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
 
+use crate::catalogue::UNFINISHED;
 use crate::chain::Chain;
-use crate::create::UNFINISHED;
 use crate::error::Error;
 use crate::point::{LogKey, parse_id};
 
