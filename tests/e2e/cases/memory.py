@@ -161,6 +161,7 @@ def pipelined_requests_pass_through_tls_without_memory_to_read_ahead(cx):
     equal([wire.produce_error(connection.response()[1]) for _ in sizes], [(0, offset) for offset in range(len(sizes))])
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings={"log.retention.check.interval.ms": "100"})
 def a_fetch_session_reports_the_log_start_after_retention(cx):
     topic = cx.topic(configs={"retention.ms": "2000", "message.timestamp.type": "LogAppendTime"})
@@ -202,15 +203,20 @@ def members_that_wait_for_their_leader_keep_no_decoded_request(cx):
         return response.int32(), response.string(), response.string(), response.string()
 
     def new_member():
-        connection = wire.Connection(node.port, timeout_s=200)
+        connection = wire.Connection(node.port, timeout_s=60)
         return eventually(lambda: join(connection, "") or joined(connection)[3], "the member has an id"), connection
 
     def sync(member, assignments):
         head = wire.string("g") + struct.pack(">i", generation) + wire.string(member)
         members[member].send_request(SYNC_GROUP, 2, head + struct.pack(">i", assignments) + bytes(6 * assignments))
 
-    # A rebalance waits for all members that have been given an id.
-    members = dict(new_member() for _ in range(30))
+    leader, first = new_member()
+    join(first, leader)
+    members, generation = {leader: first}, joined(first)[0]
+    sync(leader, 0)
+    first.answer()
+    # Each rebalance but the first waits for all members that have been given an id.
+    members.update(new_member() for _ in range(30))
     for member, connection in members.items():
         join(connection, member)
     [(generation, _, leader)] = {joined(connection)[:3] for connection in members.values()}
