@@ -49,10 +49,11 @@ pub struct Cluster<N> {
 
 /// A node's place, whether it runs or not.
 struct Seat<N> {
-    data_dir: tempfile::TempDir,
     rack: Option<String>,
     proxy: Proxy,
     running: Option<Running<N>>,
+    /// Last, so that it is deleted after the node has stopped.
+    data_dir: tempfile::TempDir,
 }
 
 /// Starts a node whose metadata the test dictates, with the configuration of a single node and that of its replication.
