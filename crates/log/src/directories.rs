@@ -121,6 +121,21 @@ impl Directories {
     /// logs are left over.
     pub fn adopt(&self, image: &Image, own: BrokerId, online: &[OnlineStore]) -> Result<(), DirectoryError> {
         let held = |log: &LogId| image.partition(log.topic, log.partition).filter(|held| held.replicas.contains(&own));
+        self.change(|ledger| {
+            ledger.replicas.retain(|log, _| held(log).is_some());
+            self.note_awaited(ledger);
+            self.adopt_copies(ledger, image, own, online)
+        })
+    }
+
+    /// Chooses among the copies of each replica as a start would, and writes nothing. Returns whether the choice needs
+    /// [`Directories::save`].
+    pub fn choose_copies(&self, image: &Image, own: BrokerId) -> bool {
+        let online = self.online(|_| false);
+        self.ledger.as_ref().is_some_and(|ledger| self.adopt_copies(&mut ledger.lock(), image, own, &online))
+    }
+
+    fn adopt_copies(&self, ledger: &mut Ledger, image: &Image, own: BrokerId, online: &[OnlineStore]) -> bool {
         let mut copies = BTreeMap::<_, Vec<_>>::new();
         for store in online {
             let storage = &self.open[usize::from(store.index)].storage;
@@ -129,15 +144,12 @@ impl Directories {
                 copies.entry(log.id()).or_default().push((store.id, (log.epoch_at(end - 1), end)));
             }
         }
-        self.change(|ledger| {
-            ledger.replicas.retain(|log, _| held(log).is_some());
-            self.note_awaited(ledger);
-            let mut has_changed = false;
-            for (log, copies) in &copies {
-                has_changed |= held(log).is_some_and(|partition| ledger.adopt(*log, partition, own, copies));
-            }
-            has_changed
-        })
+        let mut has_changed = false;
+        for (log, copies) in &copies {
+            let held = image.partition(log.topic, log.partition).filter(|held| held.replicas.contains(&own));
+            has_changed |= held.is_some_and(|partition| ledger.adopt(*log, partition, own, copies));
+        }
+        has_changed
     }
 
     /// Returns whether the log of an assigned replica belongs into the store with this index.

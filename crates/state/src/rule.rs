@@ -33,6 +33,8 @@ pub enum Rule {
     MissingStoreIsNoEmptyLog,
     /// A replica starts empty on another store only when no election relies on it. Else it wins one without records.
     RebuildsAwaitTheRelease,
+    /// The longer copy on a disk that returns replaces an unfinished rebuild. Else the node deletes a whole copy for a part.
+    UnfinishedRebuildsGiveWay,
     /// An offline replica stays a candidate while no other replica leads. Else the only whole log is given up.
     LastCopiesAwaitTheirDisk,
     /// An election awaits no report from an offline replica, although its node runs. Else one disk stops the partition.
@@ -571,10 +573,11 @@ impl Rule {
     ];
 
     /// The rules for several disks in one node, which are not in [`Rule::ALL`].
-    pub const STORES: [Rule; 8] = [
+    pub const STORES: [Rule; 9] = [
         Rule::PlacementPrecedesRecords,
         Rule::MissingStoreIsNoEmptyLog,
         Rule::RebuildsAwaitTheRelease,
+        Rule::UnfinishedRebuildsGiveWay,
         Rule::LastCopiesAwaitTheirDisk,
         Rule::ElectionsSkipOfflineReplicas,
         Rule::OldStoresStayOffline,

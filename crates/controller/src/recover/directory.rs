@@ -32,6 +32,8 @@ pub(super) struct Directory {
     storage: Arc<Storage>,
     journal: Journal,
     stores: Directories,
+    /// A copy on a disk that has returned counts in the place of its unfinished rebuild.
+    has_new_ledger: bool,
     pub(super) snapshot: SavedSnapshot,
     pub(super) survivor: Survivor,
     /// The index of the snapshot of an interrupted recovery.
@@ -84,6 +86,7 @@ impl Directory {
         let journal = Journal::new(storage.create(LogId::METADATA, log_config()).map_err(failed(path))?);
         let (image, last_entry) = replay(&snapshot, &journal, path)?;
         let stores = open_stores(path, &storage, &identity, others)?;
+        let has_new_ledger = stores.choose_copies(&image, identity.node_id);
         let missing = Vec::from_iter(stores.missing().into_iter().flat_map(|(_, logs)| logs));
         let logs = stores.logs().into_iter().map(|(id, log)| (id, end_of(&log)));
         let survivor = Survivor {
@@ -99,13 +102,26 @@ impl Directory {
             is_contradicted: mark::CONTRADICTED.peek(storage.disk(), path).map_err(failed(path))?.is_some(),
         };
         let mark = mark::RECOVERS.peek(storage.disk(), path).map_err(failed(path))?.map(|index| index as u64);
-        Ok(Directory { path: path.to_owned(), identity, storage, journal, stores, snapshot, survivor, mark })
+        Ok(Directory {
+            path: path.to_owned(),
+            identity,
+            storage,
+            journal,
+            stores,
+            has_new_ledger,
+            snapshot,
+            survivor,
+            mark,
+        })
     }
 
     /// Makes the logs durable on which the decision rests, and keeps the node from starting.
     pub(super) fn begin(&self, snapshot: &SavedSnapshot) -> Result<(), RecoverError> {
         for store in &self.stores.open {
             store.storage.sync_written().map_err(failed(&store.path))?;
+        }
+        if self.has_new_ledger {
+            self.stores.save().map_err(failed(&self.path))?;
         }
         mark::RECOVERS.leave(self.storage.disk(), &self.path, snapshot.index as i64).map_err(failed(&self.path))
     }

@@ -41,8 +41,9 @@ impl Ledger {
         copies: &[(StoreId, (Option<LeaderEpoch>, Offset))],
     ) -> bool {
         let placed = self.replicas.get(&log).copied();
-        // A rebuild has lost its source, and the failed disk is back: an unclean election may need its records.
-        let may_change = partition.leader == NO_LEADER && !partition.relies_on(own);
+        // A failed disk is back before the rebuild has ended. Its copy is the last whole one if the others are lost next.
+        // The start has a new broker epoch, so no confirmation of the rebuild can make the replica count later.
+        let may_change = !partition.relies_on(own) && upheld(Rule::UnfinishedRebuildsGiveWay);
         let longest = copies.iter().max_by_key(|(id, end)| (*end, Some(*id) == placed));
         let chosen = longest.filter(|_| placed.is_none() || may_change);
         chosen.is_some_and(|(id, _)| self.replicas.insert(log, *id) != Some(*id))

@@ -84,12 +84,13 @@ fn only_an_operator_starts_a_last_copy_empty() {
 }
 
 #[test]
-fn a_returned_copy_replaces_a_shorter_rebuild_only_without_a_source() {
+fn a_returned_copy_replaces_a_shorter_rebuild_until_an_election_relies_on_that() {
     let (mut controller, mut ledger) = (cluster(&[1, 2], 11), Ledger::default());
     ledger.replicas.insert(LOG, [1; 16]);
     let copies = [([1; 16], (Some(0), 5)), ([2; 16], (Some(0), 90))];
     change(&mut controller, 2, ReplicaEvent::Fail);
-    assert!(!ledger.adopt(LOG, partition(&controller), 2, &copies));
+    assert!(!ledger.adopt(LOG, partition(&controller), 2, &[([1; 16], (Some(0), 90)), copies[1]]));
+    assert!(ledger.clone().adopt(LOG, partition(&controller), 2, &copies), "the leader may be lost next");
     change(&mut controller, 1, ReplicaEvent::Fail);
     assert!(!ledger.adopt(LOG, partition(&controller), 1, &copies), "an election relies on the placed copy");
     assert!(ledger.adopt(LOG, partition(&controller), 2, &copies));

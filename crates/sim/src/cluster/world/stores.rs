@@ -71,6 +71,16 @@ impl Stores {
         &self.directories.open[usize::from(index)].storage
     }
 
+    /// Returns whether a left-over copy of a log has records after the end of the copy that stays.
+    fn gives_up_records(&self, log: LogId) -> bool {
+        let longest = |stays: bool| {
+            let stores = self.online().into_iter().filter(|(index, _)| self.directories.keeps(*index, log) == stays);
+            let copies = stores.filter_map(|(index, _)| self.storage(index).log(log));
+            copies.filter_map(|copy| Some((copy.epoch_at(copy.log_end_offset() - 1)?, copy.log_end_offset()))).max()
+        };
+        longest(false) > longest(true)
+    }
+
     /// Returns whether all that the node has confirmed is on its disks.
     pub(super) fn close(&self, bays: &[Bay], now_ms: i64) -> bool {
         let close = |(index, bay): (u8, usize)| {
@@ -145,6 +155,9 @@ impl World {
         let online = |stores: &Stores| stores.directories.online(|index| stores.failed.contains(&index));
         if stores.directories.adopt(image, id, &online(stores)).is_err() {
             return false;
+        }
+        for (log, _) in held.iter().filter(|(log, held)| !held.relies_on(id) && stores.gives_up_records(*log)) {
+            self.history.broken(|| format!("no copy is deleted for an unfinished rebuild: {log:?} on node {id}"));
         }
         for (index, _) in stores.online() {
             if stores.storage(index).retain(|log| stores.directories.keeps(index, log)).is_err() {
