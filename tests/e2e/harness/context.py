@@ -157,6 +157,10 @@ class Context:
             self._admins.append((self._admin, [node.process for node in self._running_nodes()]))
         return self._admin
 
+    def drop_replaced_admins(self):
+        """Closes the clients that `admin` has replaced. They must have no request open."""
+        del self._admins[:-1]
+
     def producer(self, **settings):
         from confluent_kafka import Producer
 

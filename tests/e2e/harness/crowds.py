@@ -11,12 +11,18 @@ from harness import wire
 
 MIB = 1 << 20
 PIECE_BYTES = 64 << 10
+SILENCE_S_MAX = 300
 
 
 def peak_bytes(node):
     """Returns the highest resident memory so far, without the pages of the program's file, which a debug build has many of."""
-    kib = dict(re.findall(r"(\w+):\s+(\d+) kB", Path(f"/proc/{node.pid}/status").read_text()))
-    return (int(kib["VmHWM"]) - int(kib["RssFile"])) << 10
+    status = status_bytes(node)
+    return status["VmHWM"] - status["RssFile"]
+
+
+def status_bytes(node):
+    """Returns the sizes that the system reports of the process, by name."""
+    return {name: int(kib) << 10 for name, kib in re.findall(r"(\w+):\s+(\d+) kB", Path(f"/proc/{node.pid}/status").read_text())}
 
 
 def request(key, version, body):
@@ -54,7 +60,9 @@ def crowd(port, frame, count):
             client.setblocking(False)
             selector.register(client, selectors.EVENT_WRITE, exchange)
         while selector.get_map():
-            for key, _ in selector.select():
+            ready = selector.select(SILENCE_S_MAX)
+            assert ready, f"the node serves none of {len(selector.get_map())} connections"
+            for key, _ in ready:
                 with contextlib.suppress(BlockingIOError):
                     key.data.advance(key.fileobj)
                 if key.data.is_complete:
