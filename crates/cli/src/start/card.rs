@@ -30,6 +30,7 @@ pub(crate) struct Card {
     /// The URL of the console, if it is served.
     pub(crate) console: Option<String>,
     pub(crate) data_dir: String,
+    pub(crate) data_dirs: Vec<String>,
     pub(crate) sync: String,
     pub(crate) mode: String,
     /// Nothing can be written here.
@@ -55,6 +56,7 @@ impl Card {
             http: String::new(),
             console: None,
             data_dir: absolute(&config.data_dir),
+            data_dirs: config.data_dirs.iter().map(|directory| absolute(directory)).collect(),
             sync: match config.sync {
                 SyncPolicy::Commit => "acknowledged records are on disk".to_owned(),
                 SyncPolicy::Interval => format!("synced every {} ms", config.sync_interval_ms),
@@ -96,6 +98,9 @@ impl Card {
             row(if index == 0 { "access" } else { "" }, line);
         }
         row("data", &format!("{}  ({})", self.data_dir, self.sync));
+        for directory in self.data_dirs.iter().filter(|directory| **directory != self.data_dir) {
+            row("", directory);
+        }
         row("config", &self.source);
         if self.is_secured {
             row("try", &format!("chronik-server topic list -b {} --client-config FILE", self.connect));
@@ -176,6 +181,14 @@ mod tests {
 "
         );
         assert_eq!(card.text(), expected);
+    }
+
+    #[test]
+    fn the_card_names_each_directory_once() {
+        let data_dirs = vec!["/var/lib/chronik".into(), "/mnt/disk2".into()];
+        let config = Config { data_dirs, ..config(Advertise::FollowConnection) };
+        let text = Card::new(&config, &[SocketAddr::from(([0, 0, 0, 0], 9092))], "abc", "defaults".to_owned()).text();
+        assert!(text.contains("(acknowledged records are on disk)\n          /mnt/disk2\n  config"), "{text}");
     }
 
     #[test]
