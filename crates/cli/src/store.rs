@@ -54,7 +54,7 @@ impl From<StoreError> for Failure {
                 ("check the bucket, the keys of [tier], and the provider's variables", Exit::Configuration)
             }
             ErrorKind::Unavailable => {
-                ("check that the store runs or is mounted, and repeat the command", Exit::Unreachable)
+                ("check that the store runs, or mount or create its directory; then try again", Exit::Unreachable)
             }
             ErrorKind::NotFound | ErrorKind::AlreadyExists | ErrorKind::Changed => {
                 ("check that no other program changes these objects, and repeat the command", Exit::Failed)

@@ -137,7 +137,7 @@ fn a_node_that_waits_for_others_is_told_from_one_that_is_not_there() {
         4,
         &[
             &format!("--> {address} accepts connections but does not answer: the node waits for other nodes, or hangs"),
-            "fix   start the other nodes; the log of a waiting node names them",
+            "fix   start the other nodes; the log of a waiting node names them, or the backup that it restores",
         ],
     );
 }

@@ -108,7 +108,7 @@ fn nobody(silent: &[(Target, Silence)]) -> Problem {
     match waits {
         true => problem
             .why("the first start of a cluster needs all of its nodes, and every later start a majority of them")
-            .fix("start the other nodes; the log of a waiting node names them"),
+            .fix("start the other nodes; the log of a waiting node names them, or the backup that it restores"),
         false => problem
             .why("the status is read from the nodes, and at least one of them must answer")
             .fix("start the nodes, or give the address of a running one: --bootstrap-server HOST:PORT"),
