@@ -18,7 +18,8 @@ from cases.connections import raise_descriptor_limit
 BUDGET_BYTES = 128 * MIB
 SCALE = 5 if os.environ.get("E2E_WHOLE") else 1
 OFFSET_COMMIT, OFFSET_FETCH, DELETE_RECORDS, DESCRIBE_CONFIGS, DESCRIBE_LOG_DIRS = 8, 9, 21, 32, 35
-JOIN_GROUP, SYNC_GROUP = 11, 14
+JOIN_GROUP, LEAVE_GROUP, SYNC_GROUP = 11, 13, 14
+COORDINATOR_NOT_AVAILABLE = 15
 ALL = struct.pack(">i", -1)
 
 
@@ -189,7 +190,7 @@ def consumers_between_their_polls_make_nobody_wait(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
-def members_that_wait_for_their_leader_keep_no_decoded_request(cx):
+def members_that_wait_for_their_leader_keep_neither_frame_nor_decoded_request(cx):
     node = small_node(cx)
     share.Group(cx, cx.topic()).coordinator_port()
 
@@ -208,7 +209,8 @@ def members_that_wait_for_their_leader_keep_no_decoded_request(cx):
 
     def sync(member, assignments):
         head = wire.string("g") + struct.pack(">i", generation) + wire.string(member)
-        members[member].send_request(SYNC_GROUP, 2, head + struct.pack(">i", assignments) + bytes(6 * assignments))
+        assignment = struct.pack(">hi", 0, 44) + bytes(44)
+        members[member].send_request(SYNC_GROUP, 2, head + struct.pack(">i", assignments) + assignment * assignments)
 
     leader, first = new_member()
     join(first, leader)
@@ -216,7 +218,7 @@ def members_that_wait_for_their_leader_keep_no_decoded_request(cx):
     sync(leader, 0)
     first.answer()
     # Each rebalance but the first waits for all members that have been given an id.
-    members.update(new_member() for _ in range(30))
+    members.update(new_member() for _ in range(40))
     for member, connection in members.items():
         join(connection, member)
     [(generation, _, leader)] = {joined(connection)[:3] for connection in members.values()}
@@ -225,4 +227,28 @@ def members_that_wait_for_their_leader_keep_no_decoded_request(cx):
         assert wire.serves(node.port)
     sync(leader, 0)
     equal({connection.answer()[4:6] for connection in members.values()}, {bytes(2)})
-    assert_within_budget(node, "30 large SyncGroup requests")
+    assert_within_budget(node, "40 large SyncGroup requests")
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def large_members_are_refused_at_their_limit_and_others_still_join(cx):
+    node = small_node(cx)
+    share.Group(cx, cx.topic()).coordinator_port()
+    connection = wire.Connection(node.port)
+
+    def join(group, size, member=""):
+        """Returns the error and the member."""
+        head = wire.string(group) + struct.pack(">ii", 600_000, 600_000) + wire.string(member) + wire.string("test")
+        protocols = struct.pack(">i", 1) + wire.string("p") + struct.pack(">i", size) + bytes(size)
+        response = wire.Reader(connection.request(JOIN_GROUP, 1, head + protocols))
+        error, _, _, _, member = response.int16(), response.int32(), response.string(), response.string(), response.string()
+        return error, member
+
+    errors, members = zip(*(join(f"g{number}", 3 * MIB) for number in range(50)), strict=True)
+    assert_within_budget(node, "50 large JoinGroup requests")
+    equal(errors, (0, 0) + (COORDINATOR_NOT_AVAILABLE,) * 48)
+    equal(join("g0", 3 * MIB + 1000, members[0]), (0, members[0]))
+    equal(join("small", 100)[0], 0)
+    equal(connection.request(LEAVE_GROUP, 0, wire.string("g0") + wire.string(members[0])), bytes(2))
+    eventually(lambda: join("late", 3 * MIB)[0] == 0, "the memory is free again")
+    assert "memory for large subscriptions" in node.log_path.read_text()

@@ -9,13 +9,15 @@ use chronik_controller::metadata::Metadata;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::settings::Settings;
-use chronik_state::group::{FetchedOffset, Groups};
+use chronik_state::group::{FetchedOffset, Groups, JoinRequest};
 use chronik_state::ids::{LogId, Offset, PartitionIndex};
 use chronik_state::metadata::{Image, Topic};
+use chronik_wire::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::group::GroupContext;
+use super::memory::JoinLimiter;
 use crate::group_config::GroupConfigManager;
 use crate::internal_topic::OFFSETS;
 use crate::runtime::{CoordinatorRuntime, RuntimeHandles, Shard};
@@ -45,6 +47,8 @@ pub struct GroupCoordinator {
     pub(super) transactions: Arc<TransactionCoordinator>,
     deleted: Mutex<Vec<Deleted>>,
     more_deleted: Notify,
+    /// Locked before any shard.
+    joins: Mutex<JoinLimiter>,
 }
 
 impl Deref for GroupCoordinator {
@@ -65,6 +69,7 @@ impl GroupCoordinator {
     ) -> Self {
         let (metadata, partitions) = (Arc::clone(&handles.metadata), Arc::clone(&handles.partitions));
         let context = GroupContext { settings, metadata: Arc::clone(&metadata), configs: Arc::clone(&configs) };
+        let joins = Mutex::new(JoinLimiter::new(handles.config.memory.shares().member_bytes));
         GroupCoordinator {
             runtime: CoordinatorRuntime::new(handles, context),
             partitions,
@@ -74,7 +79,13 @@ impl GroupCoordinator {
             transactions,
             deleted: Mutex::default(),
             more_deleted: Notify::new(),
+            joins,
         }
+    }
+
+    /// Checks that the node has memory for the metadata of a join. Clients retry after the error.
+    pub fn admit_join(&self, join: &JoinRequest) -> Result<(), ErrorCode> {
+        if join.counted_bytes() == 0 { Ok(()) } else { self.joins.lock().admit(&self.runtime, join) }
     }
 
     /// Returns the state of the loaded groups for metrics, without waiting for a commit.

@@ -4,6 +4,7 @@ pub(crate) mod codec;
 mod consumer;
 mod coordinator;
 mod group;
+mod memory;
 #[cfg(test)]
 mod tests;
 mod transactional;

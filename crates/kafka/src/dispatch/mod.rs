@@ -125,6 +125,10 @@ async fn serve_alone(dispatcher: &Dispatcher, connection: &mut ConnectionContext
     let handles = &*dispatcher.handles;
     if handles.config.follows() {
         let api = chronik_wire::Request::split(&frame)?.0.api_key;
+        if let (ApiKey::JoinGroup | ApiKey::SyncGroup, Some(memory)) = (api, &connection.memory) {
+            // The leader answers after the requests of the other members, which may need this memory.
+            memory.decoded.release();
+        }
         if group_forwarding::is_for_coordinator(api)
             && let Some(answer) = group_forwarding::ask_leader(handles, connection, &frame).await
             // Asked for all the same: that is when the leader makes the topic of the groups.

@@ -162,8 +162,8 @@ fn unless_small(response_bytes: usize) -> usize {
 fn decoded_bytes(api: ApiKey, length: usize) -> usize {
     use ApiKey::*;
     match api {
-        // These wait for the requests of other members, which must not wait for them in turn.
-        JoinGroup | SyncGroup => 0,
+        // Larger ones release their memory before they wait for the requests of other members.
+        JoinGroup | SyncGroup if length <= SMALL_REQUEST_BYTES => 0,
         ConsumerGroupHeartbeat | ShareGroupHeartbeat | StreamsGroupHeartbeat if length <= SMALL_REQUEST_BYTES => 0,
         _ if length <= 1 << 10 => 0,
         // A partition takes about 30 bytes in the frame, and under 500 with its target and its result.

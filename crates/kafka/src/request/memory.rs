@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::Request;
@@ -10,6 +11,15 @@ use super::Request;
 const LONG_POLL_MIN: Duration = Duration::from_millis(250);
 
 impl<A> Request<'_, A> {
+    /// Frees the frame and its reservation before a wait for other requests, which may need that memory. The caller must keep no
+    /// field of the decoded body, because each refers to the whole frame.
+    pub(crate) fn release_frame(&mut self) {
+        self.inner.body = Bytes::new();
+        if let Some(memory) = &self.connection.memory {
+            memory.decoded.release();
+        }
+    }
+
     /// Waits until the response may take `bytes`. Call it before the response is built, and after any long wait.
     pub(crate) async fn reserve_response(&self, bytes: usize) {
         if let Some(memory) = &self.connection.memory {

@@ -44,6 +44,8 @@ pub struct MemoryShares {
     pub producer_bytes: usize,
     /// Running searches.
     pub search_bytes: usize,
+    /// Large metadata of the members of classic groups, which lives in the rest.
+    pub member_bytes: usize,
     /// The journal; 0 if it is off.
     pub journal_bytes: usize,
     /// Tables; 0 if they are off.
@@ -78,6 +80,7 @@ impl MemoryConfig {
             log_bytes: log * unit,
             producer_bytes: producers * unit,
             search_bytes: searches * unit,
+            member_bytes: rest * unit,
             journal_bytes: journal * unit,
             table_bytes: tables * unit,
         }

@@ -269,6 +269,7 @@ impl Session<'_> {
     fn update_member(&mut self, ticket: Ticket, request: &JoinRequest, member_id: &str) {
         if let Some(member) = self.group.members.get_mut(member_id) {
             member.protocols.clone_from(&request.protocols);
+            member.protocols.shrink_to_fit();
             member.rebalance_timeout_ms = request.rebalance_timeout_ms;
             member.session_timeout_ms = request.session_timeout_ms;
             member.await_join(ticket, self.effects);

@@ -20,7 +20,7 @@ use crate::request::{Request, serves};
 
 serves!(JoinGroup, GroupApis, InHandler);
 
-async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
+async fn handle(mut request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: JoinGroupRequest = request.decode()?;
     if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
         return request.reply(&refused(error, &StrBytes::default(), request.version()));
@@ -29,9 +29,12 @@ async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     if let Some(reason) = body.reason.as_deref().filter(|reason| !reason.is_empty()) {
         tracing::debug!(group = %join.group_id, member = %join.member_id, reason, "member joins the group");
     }
-    let (group_id, member_id) = (body.group_id.clone(), body.member_id.clone());
-    // The wait for the other members is not counted in the budget, and the body may be much larger than its frame.
+    if let Err(error) = request.apis.group_coordinator.admit_join(&join) {
+        return request.reply(&refused(error, &body.member_id, request.version()));
+    }
+    let (group_id, member_id) = (join.group_id.clone(), StrBytes::from(join.member_id.clone()));
     drop(body);
+    request.release_frame();
     let asked = request.apis.group_coordinator.ask_until_disconnected(
         request.thread(),
         async { request.connection.disconnect_signal().wait().await },

@@ -16,7 +16,7 @@ use crate::request::{Request, serves};
 
 serves!(SyncGroup, GroupApis, InHandler);
 
-async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
+async fn handle(mut request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: SyncGroupRequest = request.decode()?;
     if request.version() >= 5 && (body.protocol_type.is_none() || body.protocol_name.is_none()) {
         return request.reply(&refused(ErrorCode::InconsistentGroupProtocol));
@@ -25,9 +25,9 @@ async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
         return request.reply(&refused(error));
     }
     let sync = sync_request(&body);
-    let group_id = body.group_id.clone();
-    // The wait for the other members is not counted in the budget, and the body may be much larger than its frame.
+    let group_id = sync.group_id.clone();
     drop(body);
+    request.release_frame();
     let asked = request.apis.group_coordinator.ask_until_disconnected(
         request.thread(),
         async { request.connection.disconnect_signal().wait().await },
