@@ -110,7 +110,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("backup.hold", ("tests/e2e/cases/journal_money.py", "short")),
     ("backup.restore_if_empty", ("tests/e2e/cases/journal_money.py", "short")),
     ("tables.url", (TABLES, "retention_and_compaction_wait_for_a_table_whose_store_is_away")),
-    ("tables.memory", (TABLES, "keys_beyond_the_memory_stop_a_table_and_a_huge_batch_does_not")),
+    ("tables.memory", (TABLES, "keys_beyond_the_memory_stop_a_table")),
     ("tables.threads", (TABLES, "a_second_thread_writes_while_one_table_waits_for_the_store")),
     ("tables.upkeep", (TABLES, "old_rows_expire_unless_upkeep_is_off")),
     ("tables.snapshot_retention", (TABLES, "files_are_merged_and_only_unused_ones_of_the_writer_are_deleted")),

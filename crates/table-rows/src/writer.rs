@@ -83,13 +83,15 @@ impl RowWriter {
         self.end_row(record, &Remarks { schema_id: lookup.schema_id, keeps_raw, error })
     }
 
-    /// Adds a bad row for a record whose batch cannot be read.
-    pub fn push_unreadable(&mut self, partition: i32, offset: i64, reason: &str) -> Result<Pushed, FileError> {
+    /// Adds a bad row for a record that was not read whole. A tombstone still deletes the row of its key.
+    pub fn push_unreadable(&mut self, record: &Record<'_>, reason: &str) -> Result<Pushed, FileError> {
         if self.is_full() {
             return Ok(Pushed::FileFull);
         }
-        let record = Record { partition, offset, timestamp_ms: -1, ..Record::default() };
-        self.end_row(&record, &Remarks { error: Some(reason.to_owned()), ..Remarks::default() })
+        if self.options.is_upsert && record.key.is_some() && record.value.is_none() {
+            return Ok(Pushed::Deleted);
+        }
+        self.end_row(record, &Remarks { error: Some(reason.to_owned()), ..Remarks::default() })
     }
 
     /// Returns the number of rows in the open file.

@@ -6,8 +6,8 @@ use chronik_runtime::config::memory::MemoryConfig;
 const FILE_BYTES_MIN: usize = 1 << 20;
 const FILE_BYTES_MAX: usize = 64 << 20;
 const FETCH_BYTES_MAX: usize = 4 << 20;
-/// Also the smallest node reads a batch that decompresses to this size.
-const BATCH_BYTES_MIN: usize = 64 << 20;
+/// Also the smallest node reads the largest value that gets columns, with its key and headers.
+const RECORD_BYTES_MIN: usize = 10 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
@@ -17,8 +17,8 @@ pub(crate) struct Budget {
     /// A turn has the file that it writes, one that it reads or has finished, and their decoded rows.
     pub(crate) file_bytes: usize,
     pub(crate) fetch_bytes: usize,
-    /// One decompressed batch.
-    pub(crate) batch_bytes: usize,
+    /// One decompressed record. It is copied about three times on its way into a file.
+    pub(crate) record_bytes: usize,
 }
 
 impl Budget {
@@ -32,7 +32,7 @@ impl Budget {
             key_bytes: total_bytes / 2,
             file_bytes,
             fetch_bytes: (file_bytes / 4).min(FETCH_BYTES_MAX),
-            batch_bytes: (turn_bytes / 2).max(BATCH_BYTES_MIN),
+            record_bytes: (turn_bytes / 8).clamp(RECORD_BYTES_MIN, FILE_BYTES_MAX),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use chronik_client::consumer::Aborted;
-use chronik_client::records::{Batch, BatchError, Batches};
+use chronik_client::records::{Batch, BatchError, Batches, RecordStream, Streamed};
 use chronik_schema::SchemaId;
 use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
@@ -32,7 +32,7 @@ pub(crate) struct Converter {
     pub(crate) delete_retention_ms: Option<i64>,
     pub(crate) registry: Registry,
     pub(crate) rows: RowWriter,
-    /// Its positions are always at the end of a batch, and cover exactly the converted records.
+    /// Its positions cover exactly the converted records.
     pub(crate) progress: Progress,
     pub(crate) keys: Option<Keys>,
     pub(crate) output: Output,
@@ -53,7 +53,7 @@ pub(crate) struct Registry {
 }
 
 impl Converter {
-    /// Returns whether the output has to be committed before the next batch.
+    /// Returns whether the output has to be committed before the next record.
     pub(crate) fn is_full(&self) -> bool {
         let Output { files, dead, .. } = &self.output;
         let bytes = files.iter().map(|(_, file)| file.bytes.len()).sum::<usize>() + dead.len() * DELETE_BYTES;
@@ -82,13 +82,15 @@ impl Converter {
                     self.reading,
                 )?;
             }
-            match has_rows.then(|| batch.unpack_within(self.budget.batch_bytes)) {
-                Some(Ok(unpacked)) => self.convert_records(partition, &batch, &unpacked, offsets)?,
-                Some(Err(error @ BatchError::Checksum { .. })) => return Err(damaged(error)),
-                Some(Err(error)) => self.convert_unreadable(partition, &batch, offsets, &error)?,
-                None => {}
-            }
-            self.progress.positions[partition] = position.moved_to(batch.next_offset(), batch.leader_epoch());
+            // One header beyond the limit makes the row bad.
+            let next_offset =
+                match has_rows.then(|| RecordStream::new(batch, self.budget.record_bytes, HEADERS_MAX + 1)) {
+                    Some(Ok(records)) => self.convert_records(partition, &batch, records, offsets)?,
+                    Some(Err(error @ BatchError::Checksum { .. })) => return Err(damaged(error)),
+                    Some(Err(error)) => self.convert_unreadable(partition, &batch, offsets, &error)?,
+                    None => offsets.end,
+                };
+            self.progress.positions[partition] = position.moved_to(next_offset, batch.leader_epoch());
         }
         Ok(())
     }
@@ -103,54 +105,67 @@ impl Converter {
         Ok(())
     }
 
+    /// Returns the next offset. It lies within the batch if the output is full.
     fn convert_records(
         &mut self,
         partition: usize,
         batch: &Batch<'_>,
-        unpacked: &[u8],
+        mut records: RecordStream<'_>,
         offsets: Range<Offset>,
-    ) -> Result<(), Trouble> {
-        let (mut headers, mut next_offset, mut count) =
-            (Vec::new(), offsets.start, offsets.end.abs_diff(offsets.start));
-        // One header beyond the limit makes the row bad.
-        for record in batch.records(unpacked).with_headers_max(HEADERS_MAX + 1) {
-            let record = match record {
-                Ok(record) if record.offset < offsets.start => continue,
-                Ok(record) => record,
+    ) -> Result<Offset, Trouble> {
+        let (mut next_offset, mut converted) = (offsets.start, 0);
+        while next_offset < offsets.end && !self.is_full() {
+            match records.next_record() {
+                Ok(Some(read)) if read.record.offset < offsets.start => {}
+                Ok(Some(read)) => {
+                    self.convert_record(partition as i32, &read)?;
+                    (next_offset, converted) = (read.record.offset.saturating_add(1).min(offsets.end), converted + 1);
+                }
+                Ok(None) => next_offset = offsets.end,
                 Err(error) => return self.convert_unreadable(partition, batch, next_offset..offsets.end, &error),
-            };
-            headers.clear();
-            headers.extend(record.headers.iter().map(|header| (header.key, header.value)));
-            let chronik_client::records::Record { offset, timestamp_ms, key, value, .. } = record;
-            let record = Record { partition: partition as i32, offset, timestamp_ms, key, value, headers: &headers };
-            self.push(record.partition, key, |rows, registry| rows.push(&record, registry))?;
-            (next_offset, count) = (offset + 1, count.saturating_sub(1));
+            }
         }
+        let count = next_offset.abs_diff(offsets.start).saturating_sub(converted);
         if let Some(delete_retention_ms) = self.delete_retention_ms.filter(|_| count > 0) {
             self.progress.pass_gap(partition, Gap::Compacted { count, delete_retention_ms }, self.reading)?;
         }
-        Ok(())
+        Ok(next_offset)
     }
 
-    /// Gives each record a bad row without its bytes.
+    fn convert_record(&mut self, partition: i32, read: &Streamed<'_>) -> Result<(), Trouble> {
+        let headers = Vec::from_iter(read.record.headers.iter().map(|header| (header.key, header.value)));
+        let chronik_client::records::Record { offset, timestamp_ms, key, value, .. } = read.record;
+        let record = Record { partition, offset, timestamp_ms, key, value, headers: &headers };
+        if !read.is_cut {
+            return self.push(partition, key, |rows, registry| rows.push(&record, registry));
+        }
+        let reason = format!(
+            "the record has more than {} MiB, so only the topic has its value and headers",
+            self.budget.record_bytes >> 20
+        );
+        self.push(partition, key, |rows, _| rows.push_unreadable(&record, &reason))
+    }
+
+    /// Gives each record of a damaged batch a bad row without its bytes. Returns the next offset.
     fn convert_unreadable(
         &mut self,
         partition: usize,
         batch: &Batch<'_>,
         offsets: Range<Offset>,
         error: &BatchError,
-    ) -> Result<(), Trouble> {
+    ) -> Result<Offset, Trouble> {
         let reason = error.to_string();
         if self.keys.is_some() && !self.reading.is_resuming {
             return Err(Trouble::Stop(format!(
-                "the keys in a batch of partition {partition} are unknown: {reason}. If it is too large, raise `memory` in \
-                 [tables]. `table resume` tries again, and otherwise adds bad rows for it"
+                "the keys in a batch of partition {partition} are unknown: {reason}. `table resume` adds bad rows for it, \
+                 and keeps the older rows of these keys"
             )));
         }
-        for offset in offsets.take(usize::try_from(batch.record_count()).unwrap_or(0)) {
-            self.push(partition as i32, None, |rows, _| rows.push_unreadable(partition as i32, offset, &reason))?;
+        for offset in offsets.clone().take(usize::try_from(batch.record_count()).unwrap_or(0)) {
+            let record = Record { partition: partition as i32, offset, timestamp_ms: -1, ..Record::default() };
+            self.push(record.partition, None, |rows, _| rows.push_unreadable(&record, &reason))?;
         }
-        Ok(())
+        Ok(offsets.end)
     }
 
     fn push(

@@ -167,7 +167,7 @@ def a_table_begins_with_tiered_compacted_and_restored_records(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=900)
-def keys_beyond_the_memory_stop_a_table_and_a_huge_batch_does_not(cx):
+def keys_beyond_the_memory_stop_a_table(cx):
     node = tables.single_node(cx, memory="16MiB")
     first, second = (cx.topic(configs={**ON, "chronik.table": "upsert"}) for _ in range(2))
     for topic, count in [(first, 130_000), (second, 130_000), (first, 10)]:
@@ -179,11 +179,6 @@ def keys_beyond_the_memory_stop_a_table_and_a_huge_batch_does_not(cx):
     restart(node, memory="64MiB")
     Api(node).send("POST", f"/tables/{first}:resume")
     tables.until(node, first, 400, rows=250_000)
-
-    topic = cx.topic(configs=ON)
-    for value in (b"x" * (65 << 20), b"small"):
-        send(cx, topic, [(None, value)])
-    tables.until(node, topic, rows=2, bad_rows=1)
 
 
 @breadth

@@ -60,13 +60,22 @@ impl Compression {
         out
     }
 
+    /// Decompresses on demand, except for Snappy: its blocks have any size, and expand at most 22 times.
+    pub(super) fn reader(self, records: &[u8]) -> io::Result<Box<dyn Read + '_>> {
+        Ok(match self {
+            Compression::None => Box::new(records),
+            Compression::Gzip => Box::new(flate2::read::MultiGzDecoder::new(records)),
+            Compression::Snappy => Box::new(io::Cursor::new(read_snappy(records, records.len().saturating_mul(22))?)),
+            Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(records)),
+            Compression::Zstd => Box::new(zstd::stream::read::Decoder::with_buffer(records)?),
+        })
+    }
+
     pub(super) fn decompress(self, records: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
         match self {
             Compression::None => Ok(records.to_vec()),
-            Compression::Gzip => read_all(flate2::read::MultiGzDecoder::new(records), bytes_max),
             Compression::Snappy => read_snappy(records, bytes_max),
-            Compression::Lz4 => read_all(lz4_flex::frame::FrameDecoder::new(records), bytes_max),
-            Compression::Zstd => read_all(zstd::stream::read::Decoder::with_buffer(records)?, bytes_max),
+            Compression::Gzip | Compression::Lz4 | Compression::Zstd => read_all(self.reader(records)?, bytes_max),
         }
     }
 }

@@ -13,6 +13,7 @@ mod compression;
 mod legacy;
 mod partitioner;
 mod read;
+mod stream;
 mod varint;
 
 pub use build::{BatchBuilder, SealedBatch};
@@ -20,6 +21,7 @@ pub use compression::Compression;
 pub use legacy::{entries, modernize};
 pub use partitioner::partition_of_key;
 pub use read::{Batch, BatchError, Batches, Records};
+pub use stream::{RecordStream, Streamed};
 
 /// Bytes of a batch before its records.
 pub const HEADER_BYTES: usize = 61;

@@ -99,18 +99,23 @@ impl<'a> Batch<'a> {
 
     /// As [`unpack`](Batch::unpack), and fails if the records decompress to more than `bytes_max`.
     pub fn unpack_within(&self, bytes_max: usize) -> Result<Cow<'a, [u8]>, BatchError> {
+        match self.packed()? {
+            (Compression::None, records) => Ok(Cow::Borrowed(records)),
+            (codec, records) => match codec.decompress(records, bytes_max) {
+                Ok(records) => Ok(Cow::Owned(records)),
+                Err(source) => Err(BatchError::Decompression { offset: self.base_offset(), codec, source }),
+            },
+        }
+    }
+
+    /// Checks the checksum, and returns the records as they are stored.
+    pub(super) fn packed(&self) -> Result<(Compression, &'a [u8]), BatchError> {
         let offset = self.base_offset();
         if crc32c::crc32c(&self.bytes[CHECKED_FROM..]) != u32::from_be_bytes(self.field(17)) {
             return Err(BatchError::Checksum { offset });
         }
-        let records = &self.bytes[HEADER_BYTES..];
-        match Compression::of_attributes(self.attributes()).ok_or(BatchError::Codec { offset })? {
-            Compression::None => Ok(Cow::Borrowed(records)),
-            codec => match codec.decompress(records, bytes_max) {
-                Ok(records) => Ok(Cow::Owned(records)),
-                Err(source) => Err(BatchError::Decompression { offset, codec, source }),
-            },
-        }
+        let codec = Compression::of_attributes(self.attributes()).ok_or(BatchError::Codec { offset })?;
+        Ok((codec, &self.bytes[HEADER_BYTES..]))
     }
 
     /// The records in `unpacked`, which [`unpack`](Batch::unpack) returned.
@@ -118,7 +123,6 @@ impl<'a> Batch<'a> {
         let is_append_time = self.attributes() & LOG_APPEND_TIME != 0;
         Records {
             rest: unpacked,
-            headers_max: usize::MAX,
             left: self.record_count(),
             base_offset: self.base_offset(),
             base_timestamp_ms: i64::from_be_bytes(self.field(27)),
@@ -139,7 +143,6 @@ impl<'a> Batch<'a> {
 #[derive(Clone, Debug)]
 pub struct Records<'a> {
     rest: &'a [u8],
-    headers_max: usize,
     left: i32,
     base_offset: i64,
     base_timestamp_ms: i64,
@@ -163,32 +166,35 @@ impl<'a> Iterator for Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    /// Leaves out the headers of each record after the first `headers_max`.
-    #[must_use]
-    pub fn with_headers_max(self, headers_max: usize) -> Records<'a> {
-        Records { headers_max, ..self }
-    }
-
     fn read(&mut self) -> Option<Record<'a>> {
         let length = usize::try_from(varint::take(&mut self.rest)?).ok()?;
-        let (mut body, rest) = self.rest.split_at_checked(length)?;
+        let (body, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
-        body = body.get(1..)?;
-        let timestamp_delta = varint::take(&mut body)?;
-        let offset = self.base_offset.checked_add(varint::take(&mut body)?)?;
+        self.parse(body, usize::MAX)
+    }
+
+    /// Parses the bytes after a record's length, and leaves out the headers after the first `headers_max`.
+    pub(super) fn parse<'r>(&self, mut body: &'r [u8], headers_max: usize) -> Option<Record<'r>> {
+        let (offset, timestamp_ms) = self.take_offset_and_time(&mut body)?;
         let (key, value) = (take_bytes(&mut body)?, take_bytes(&mut body)?);
         let headers = (0..varint::take(&mut body)?).map(|_| {
             let key = take_bytes(&mut body)??;
             Some(Header { key, value: take_bytes(&mut body)? })
         });
-        let headers = headers.take(self.headers_max).collect::<Option<Vec<_>>>()?;
-        let timestamp_ms = self.append_time_ms.unwrap_or(self.base_timestamp_ms.wrapping_add(timestamp_delta));
+        let headers = headers.take(headers_max).collect::<Option<Vec<_>>>()?;
         Some(Record { offset, timestamp_ms, key, value, headers })
+    }
+
+    pub(super) fn take_offset_and_time(&self, body: &mut &[u8]) -> Option<(i64, i64)> {
+        *body = body.get(1..)?;
+        let timestamp_delta = varint::take(body)?;
+        let offset = self.base_offset.checked_add(varint::take(body)?)?;
+        Some((offset, self.append_time_ms.unwrap_or(self.base_timestamp_ms.wrapping_add(timestamp_delta))))
     }
 }
 
 /// The outer option is whether there is such a field, the inner one whether it is null.
-fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
+pub(super) fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let length = varint::take(bytes)?;
     if length == -1 {
         return Some(None);

@@ -1,7 +1,7 @@
 //! A record that does not fit becomes a row with its bytes and the reason, and the next record is written.
 
 use chronik_schema::Format;
-use chronik_table_rows::Pushed;
+use chronik_table_rows::{Pushed, Record};
 use serde_json::json;
 
 use crate::{Table, avro, latin1};
@@ -67,7 +67,7 @@ fn bytes_that_fit_no_schema_add_no_columns() {
     for value in [&b"\0\0\0\0\x01\x02\x02"[..], b"\0\0\0\0\x09", b"{}"] {
         table.send_bytes(value);
     }
-    table.writer.push_unreadable(0, 3, "the batch is damaged").unwrap();
+    table.writer.push_unreadable(&Record { offset: 3, ..Record::default() }, "the batch is damaged").unwrap();
     let expected = [
         "1 bytes follow the end of the record",
         "the registry has no schema with the ID 9 for this topic",
