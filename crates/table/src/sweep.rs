@@ -12,7 +12,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use crate::commit::Draft;
 use crate::error::Trouble;
 use crate::names;
-use crate::open::OpenTable;
+use crate::open::{OpenTable, unsigned};
 
 /// Each commit and each query reads the summaries of all snapshots, and each summary has the offsets of all partitions.
 const SNAPSHOTS_MAX: usize = 500;
@@ -76,7 +76,7 @@ impl OpenTable<'_> {
         let snapshots = &self.loaded.metadata.snapshots;
         let mut referenced: BTreeSet<_> =
             snapshots.iter().filter_map(|snapshot| names::parse(&snapshot.manifest_list)).collect();
-        let (mut seen, mut manifests) = (BTreeSet::new(), Vec::new());
+        let (mut seen, mut manifests) = (BTreeSet::new(), Vec::<ManifestFile>::new());
         let mut lists =
             stream::iter(snapshots).map(|snapshot| self.manifests_of(snapshot)).buffer_unordered(PARALLEL_READS);
         while let Some(listed) = lists.try_next().await? {
@@ -86,7 +86,9 @@ impl OpenTable<'_> {
             let paths = self.live_entries(&manifest).await?.into_iter().map(|entry| entry.file.path);
             Ok::<_, Trouble>(Vec::from_iter(paths.chain([manifest.path]).filter_map(|path| names::parse(&path))))
         };
-        let mut files = stream::iter(manifests).map(read).buffer_unordered(PARALLEL_READS);
+        let largest_bytes = manifests.iter().map(|manifest| unsigned(manifest.length_bytes)).max().unwrap_or(0);
+        let reads = parallel_reads(largest_bytes, self.context.budget.fetch_bytes);
+        let mut files = stream::iter(manifests).map(read).buffer_unordered(reads);
         while let Some(files) = files.try_next().await? {
             referenced.extend(files);
         }
@@ -95,5 +97,20 @@ impl OpenTable<'_> {
 
     fn snapshots_max(&self) -> usize {
         (POSITIONS_MAX / self.progress.positions.len().max(1)).clamp(SNAPSHOTS_MIN, SNAPSHOTS_MAX)
+    }
+}
+
+/// Returns the number of manifests that fit the memory together. A larger one is read alone.
+fn parallel_reads(manifest_bytes: u64, memory_bytes: usize) -> usize {
+    ((memory_bytes as u64 / manifest_bytes.max(1)) as usize).clamp(1, PARALLEL_READS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn larger_manifests_are_read_fewer_at_a_time() {
+        assert_eq!([0, 9_000, 1 << 20, 8 << 20].map(|bytes| parallel_reads(bytes, 4 << 20)), [16, 16, 4, 1]);
     }
 }
