@@ -7,7 +7,7 @@
 //! - `random`
 //! - `disk`, `model`
 //! - `backup`, `bank`, `crash`, `lost_files`
-//! - `cluster`, `link`, `table`, `tier`
+//! - `cluster`, `link`, `table`, `table_upkeep`, `tier`
 
 pub mod backup;
 pub mod bank;
@@ -19,6 +19,7 @@ pub mod lost_files;
 pub mod model;
 pub mod random;
 pub mod table;
+pub mod table_upkeep;
 pub mod tier;
 
 /// Returns the number of seeds for a test: `all` if `TEST_ALL_SEEDS` is set, as by `cargo xtask test --all`, and else `gate`.

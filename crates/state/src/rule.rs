@@ -502,6 +502,24 @@ pub enum Rule {
     TruncationStopsTables,
     /// Retention and compaction keep the records that a table lacks.
     RetentionWaitsForTables,
+    /// After a failed commit, position deletes are computed again. Another program may have moved their rows, which would stay.
+    UpsertsAreNotCommittedAgain,
+    /// The places of keys are read again after a commit of another writer. Else replaced and deleted rows stay.
+    KeysBelongToOneSnapshot,
+    /// An upsert table that may have missed a tombstone stops. The row of its key would stay for ever.
+    MissedTombstonesStopTables,
+    /// A merge leaves out deleted rows. A position delete names the old file (Iceberg's specification), so they would return.
+    MergesLeaveOutDeadRows,
+    /// A rewrite replaces all delete files, and keeps the deletes of the data files that stay. Else their rows return.
+    RewritesKeepOtherDeletes,
+    /// The retention of a table keeps a file whose manifest has no timestamps. It may have new rows.
+    FilesWithoutTimesStay,
+    /// A snapshot ages from its replacement. Else a query that has just begun loses its files.
+    SnapshotsAgeFromReplacement,
+    /// The snapshot of a tag or a branch does not expire (Iceberg's specification). A sweep would delete its rows.
+    ReferencedSnapshotsStay,
+    /// A sweep spares the files of other programs, which may be about to commit them.
+    SweepsSpareForeignFiles,
     /// A planned handover waits until the next leader has the records that were acknowledged with acks=1. Else the old leader truncates them.
     HandoversWaitForAcknowledged,
     /// Meanwhile acks=1 waits for the followers. Else the records between the check and the election are lost.
@@ -659,6 +677,19 @@ impl Rule {
         Rule::TablesKeepTheirTopic,
         Rule::TruncationStopsTables,
         Rule::RetentionWaitsForTables,
+    ];
+
+    /// The rules of upserts, merges and expiry in tables, which are not in [`Rule::ALL`].
+    pub const TABLE_UPKEEP: [Rule; 9] = [
+        Rule::UpsertsAreNotCommittedAgain,
+        Rule::KeysBelongToOneSnapshot,
+        Rule::MissedTombstonesStopTables,
+        Rule::MergesLeaveOutDeadRows,
+        Rule::RewritesKeepOtherDeletes,
+        Rule::FilesWithoutTimesStay,
+        Rule::SnapshotsAgeFromReplacement,
+        Rule::ReferencedSnapshotsStay,
+        Rule::SweepsSpareForeignFiles,
     ];
 
     /// The rules of compaction, which are not in [`Rule::ALL`].

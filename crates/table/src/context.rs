@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use chronik_runtime::config::tables::{TablesConfig, TablesPlace};
+use chronik_state::table::are_keys_current;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::budget::Budget;
@@ -86,7 +87,7 @@ impl Context {
     /// Returns the kept keys of a table, unless another program or writer has committed since.
     pub(crate) fn take_keys(&self, name: &str, snapshot_id: Option<i64>) -> Option<Keys> {
         let (keys, kept_id) = self.keys.borrow_mut().get_mut(name)?.kept.take()?;
-        (snapshot_id == Some(kept_id)).then_some(keys)
+        are_keys_current(kept_id, snapshot_id).then_some(keys)
     }
 
     /// Keeps the keys for the next turn, or with `None` frees their memory.

@@ -6,7 +6,7 @@ use chronik_iceberg::{Content, DataFile, EntryStatus, ManifestContent, ManifestE
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TimestampMs;
-use chronik_state::table::{FILES_PER_MERGE, FileFacts, FilePolicy};
+use chronik_state::table::{FILES_PER_MERGE, FileFacts, FilePolicy, remaining_deletes, take_merged_deletes};
 use chronik_table_rows::{Merger, TIMESTAMP_FIELD_ID, write_deletes};
 
 use crate::commit::Draft;
@@ -77,15 +77,14 @@ impl OpenTable<'_> {
             deletes.positions.remove(&file.path);
             draft.keys.iter_mut().for_each(|keys| keys.remove_file(&file.path));
         }
-        if let Some(keys) = &mut draft.keys {
-            if !expired.is_empty() {
-                keys.forget_removed_files();
-            }
-            // Another program may have left the deletes of files that it has rewritten.
-            let paths = BTreeSet::from_iter(keys.files().map(|file| &file.path));
-            deletes.positions.retain(|path, _| paths.contains(path));
+        if let Some(keys) = draft.keys.as_mut().filter(|_| !expired.is_empty()) {
+            keys.forget_removed_files();
         }
-        self.merge_deletes(deletes.positions, &mut draft).await?;
+        // Another program may have left the deletes of files that it has rewritten.
+        let known = draft.keys.as_ref().map(|keys| BTreeSet::from_iter(keys.files().map(|file| &file.path)));
+        let remaining =
+            remaining_deletes(deletes.positions, move |path| known.as_ref().is_none_or(|known| known.contains(path)));
+        self.merge_deletes(remaining, &mut draft).await?;
         let removed = || expired.iter().chain(&merged);
         let paths = removed().map(|file| &file.path).chain(&deletes.files).collect();
         self.merge_manifests(&removed().map(|file| file.manifest).collect(), &paths, &mut draft).await?;
@@ -131,7 +130,7 @@ impl OpenTable<'_> {
         let mut merger = Merger::new(&self.mapping);
         for file in files {
             let (path, bytes) = (file.path.clone(), self.read(&file.path).await?);
-            let dead = deletes.positions.remove(&path).unwrap_or_default();
+            let dead = take_merged_deletes(&mut deletes.positions, &path);
             draft.keys.iter_mut().for_each(|keys| keys.remove_file(&path));
             merger =
                 compute(merger, move |merger| merger.append(bytes, &dead).map_err(|error| unreadable(&path, &error)))

@@ -114,7 +114,7 @@ impl Progress {
     /// Returns whether files that continue this progress may be committed to the table as it was loaded after a failed commit.
     /// Position deletes may not: another program may have rewritten their rows.
     pub fn may_commit_again(&self, reloaded: &Progress) -> bool {
-        !self.mode.is_upsert()
+        (!self.mode.is_upsert() || !upheld(Rule::UpsertsAreNotCommittedAgain))
             && (self.positions == reloaded.positions || !upheld(Rule::RetriesNeedTheSameOffsets))
             && (self.term == reloaded.term || !upheld(Rule::RetriesNeedTheSameTerm))
     }
@@ -141,7 +141,8 @@ impl Sweep {
 
     /// `term` is `None` for the file of another program. References are those of all snapshots of the committed version.
     pub fn deletes(self, term: Option<u64>, is_referenced: bool) -> bool {
-        term.is_some_and(|term| term < self.term || !upheld(Rule::SweepsSpareTheirTerm))
-            && (!is_referenced || !upheld(Rule::ReferencedFilesStay))
+        term.map_or(!upheld(Rule::SweepsSpareForeignFiles), |term| {
+            term < self.term || !upheld(Rule::SweepsSpareTheirTerm)
+        }) && (!is_referenced || !upheld(Rule::ReferencedFilesStay))
     }
 }

@@ -65,7 +65,11 @@ impl Progress {
             }
             Gap::Compacted { count, .. } => (count, false),
         };
-        if self.mode.is_upsert() && may_lack_tombstone && !reading.is_resuming {
+        if self.mode.is_upsert()
+            && may_lack_tombstone
+            && !reading.is_resuming
+            && upheld(Rule::MissedTombstonesStopTables)
+        {
             return Err(Stop::MissedTombstone { partition, offset });
         }
         self.missed_offsets = self.missed_offsets.saturating_add(missed);

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::ids::TimestampMs;
+use crate::rule::{Rule, upheld};
 
 /// So many files of one size class are merged. Each class has files ten times the size of the next.
 pub const FILES_PER_MERGE: usize = 10;
@@ -51,6 +52,7 @@ impl FileFacts {
 impl FilePolicy {
     /// Returns whether all rows of a file are beyond the retention time.
     pub fn has_expired(&self, newest_ms: Option<TimestampMs>, now_ms: TimestampMs) -> bool {
+        let newest_ms = if upheld(Rule::FilesWithoutTimesStay) { newest_ms } else { newest_ms.or(Some(0)) };
         let limits = newest_ms.filter(|newest_ms| *newest_ms >= 0).zip(self.retention_ms);
         limits.is_some_and(|(newest_ms, retention_ms)| now_ms.saturating_sub(newest_ms) > retention_ms)
     }
@@ -88,7 +90,11 @@ impl FilePolicy {
 /// from the replacement, because a query may have begun just then.
 pub fn expired_snapshots(snapshots: &[SnapshotFacts], before_ms: TimestampMs, count_max: usize) -> Vec<i64> {
     let excess = snapshots.len().saturating_sub(count_max);
+    let aged_from_ms = |pair: &[SnapshotFacts]| pair[usize::from(upheld(Rule::SnapshotsAgeFromReplacement))].created_ms;
     let expired =
-        snapshots.windows(2).enumerate().take_while(|(index, pair)| *index < excess || pair[1].created_ms < before_ms);
-    expired.filter(|(_, pair)| !pair[0].is_referenced).map(|(_, pair)| pair[0].id).collect()
+        snapshots.windows(2).enumerate().take_while(|(index, pair)| *index < excess || aged_from_ms(pair) < before_ms);
+    expired
+        .filter(|(_, pair)| !pair[0].is_referenced || !upheld(Rule::ReferencedSnapshotsStay))
+        .map(|(_, pair)| pair[0].id)
+        .collect()
 }
