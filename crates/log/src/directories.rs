@@ -46,6 +46,12 @@ pub enum DirectoryError {
     )]
     NoDataDir { path: PathBuf, store: PathBuf },
     #[error(
+        "{path} is a copy of {original}, which uses the directory {store}\n\n\
+         The command would change the replicas of the original. It has left them alone.\n\n\
+         Fix: copy all directories of the node, and list the copies in data_dirs (docs/operate/disks.md)"
+    )]
+    Copied { path: PathBuf, original: PathBuf, store: PathBuf },
+    #[error(
         "the files ledger.1 and ledger.2 in {path} cannot be used: {source}\n\n\
          They say which directory has which replica.\n\n\
          Fix: check that disk (df, dmesg). If both files are lost, replace the node (docs/operate/disks.md)"
@@ -129,10 +135,15 @@ impl Directories {
     }
 
     /// Chooses among the copies of each replica as a start would, and writes nothing. Returns whether the choice needs
-    /// [`Directories::save`].
+    /// [`Directories::save_choice`].
     pub fn choose_copies(&self, image: &Image, own: BrokerId) -> bool {
         let online = self.online(|_| false);
         self.ledger.as_ref().is_some_and(|ledger| self.adopt_copies(&mut ledger.lock(), image, own, &online))
+    }
+
+    /// Saves the ledger of a stopped node. It keeps the paths of the last start, because the command may work on copies.
+    pub fn save_choice(&self) -> Result<(), DirectoryError> {
+        self.ledger.as_ref().map_or(Ok(()), |ledger| self.open[0].write_ledger(&ledger.lock()))
     }
 
     fn adopt_copies(&self, ledger: &mut Ledger, image: &Image, own: BrokerId, online: &[OnlineStore]) -> bool {
@@ -237,7 +248,7 @@ impl Directories {
         if !change(&mut ledger) {
             return Ok(());
         }
-        for Directory { id, path, stamp, .. } in &self.open[1..] {
+        for Directory { id, path, stamp, .. } in &self.open {
             ledger.stores.insert(*id, KnownStore { path: path.to_string_lossy().into_owned(), stamp: *stamp.lock() });
         }
         self.note_awaited(&ledger);

@@ -222,7 +222,7 @@ fn is_same_directory(disk: &dyn Disk, locked: &Path, other: &Path, id: u64) -> b
     locked == other || (has_id(disk, other, id).unwrap_or(false) && is_locked(disk, other))
 }
 
-fn is_locked(disk: &dyn Disk, directory: &Path) -> bool {
+pub(crate) fn is_locked(disk: &dyn Disk, directory: &Path) -> bool {
     disk.lock(&directory.join(LOCK_FILE)).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
 }
 

@@ -307,6 +307,31 @@ def commands_on_a_stopped_node_cover_all_disks(cx):
     equal(values(cx, topic, 4), [b"a"] * 4)
 
 
+@breadth
+@case(nodes=3, only_chronik=True)
+def commands_on_a_copy_leave_the_disks_of_the_original_alone(cx):
+    cluster = ElasticCluster(cx)
+    first, second = give(cluster[1], "data", "second")
+    cluster.start()
+    write(cx, cx.topic(partitions=2, configs={"chronik.commit": "in-sync"}), range(2), b"a")
+    cluster.kill()
+    for path in (first, second):
+        shutil.copytree(path, path.with_suffix(".copy"), ignore=shutil.ignore_patterns("*.sock"))
+        path.with_suffix(".link").symlink_to(path)
+    copy, before, recovery = first.with_suffix(".copy"), contents(second), ["cluster", "recover", ACCEPT]
+    for command in (["repair", ACCEPT], ["compact"], recovery, [*recovery, "--store-dir", second.with_suffix(".link")]):
+        ended = commands.run(cx, *command, "--data-dir", copy, bootstrap=False, code=None)
+        assert ended.code and f"is a copy of {first}" in " ".join(ended.error.split()), ended
+    os.environ["CHRONIK_DATA_DIRS"] = f"{copy},{second.with_suffix('.copy')}"
+    commands.run(cx, "repair", "--data-dir", copy, bootstrap=False)
+    del os.environ["CHRONIK_DATA_DIRS"]
+    commands.run(cx, *recovery, "--data-dir", copy, "--store-dir", second.with_suffix(".copy"), bootstrap=False)
+    assert contents(second) == before, "the original was changed"
+    # Neither another name nor a move makes a copy.
+    commands.run(cx, "repair", "--data-dir", first.with_suffix(".link"), bootstrap=False)
+    commands.run(cx, "repair", "--data-dir", first.rename(first.with_suffix(".moved")), bootstrap=False)
+
+
 @case(fresh=True, only_chronik=True)
 def a_snapshot_of_a_running_data_dir_deletes_no_later_topic(cx):
     node = cx.new_broker("node")

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_consensus::{Payload, SavedSnapshot};
-use chronik_log::directories::{Directories, Opening};
+use chronik_log::directories::{Directories, DirectoryError, Opening};
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::vote::{self, Vote};
 use chronik_log::{
@@ -121,7 +121,7 @@ impl Directory {
             store.storage.sync_written().map_err(failed(&store.path))?;
         }
         if self.has_new_ledger {
-            self.stores.save().map_err(failed(&self.path))?;
+            self.stores.save_choice().map_err(failed(&self.path))?;
         }
         mark::RECOVERS.leave(self.storage.disk(), &self.path, snapshot.index as i64).map_err(failed(&self.path))
     }
@@ -183,7 +183,14 @@ fn open_stores(
     let owner = directory_id(&identity.directory_id);
     let opening =
         Opening { owner, paths: others.stores, prepare: &prepare, new_id: None, timeout: None, now_ms: now_ms() };
-    let stores = Directories::open(path.to_owned(), Arc::clone(first), &opening).map_err(failed(path))?;
+    let stores = match Directories::open(path.to_owned(), Arc::clone(first), &opening) {
+        Err(error @ DirectoryError::Copied { .. }) => {
+            let what = error.to_string().lines().next().unwrap_or_default().to_owned();
+            let fix = "copy all directories of the node, and give each further copy as --store-dir";
+            return Err(Refusal::new(what, "the command would change the replicas of the original", fix).into());
+        }
+        opened => opened.map_err(failed(path))?,
+    };
     let Some((missing, logs)) = stores.missing().pop().filter(|_| !others.may_miss_stores) else { return Ok(stores) };
     let reason =
         stores.offline.iter().find(|(path, _)| *path == missing).map_or("it was not given", |(_, reason)| reason);

@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use chronik_state::ids::TimestampMs;
-use chronik_state::stores::{Contents, Label, Ledger, Rejection, Stamp, StoreId, Verdict};
+use chronik_state::stores::{Contents, FIRST_STORE_ID, Label, Ledger, Rejection, Stamp, StoreId, Verdict};
 use parking_lot::Mutex;
 
 use super::{Directories, Directory, DirectoryError, LABEL, LEDGER, codec, read_label, twin, write_label};
@@ -14,6 +14,7 @@ use crate::disk::{Disk, create_durably, sync_ancestors};
 use crate::identity::Identity;
 use crate::options::StorageOptions;
 use crate::storage::Storage;
+use crate::wal_directory::is_locked;
 
 /// With this file in a directory, an operator lets the node use it although it is empty or old.
 const ACCEPT: &str = "accept-disk";
@@ -70,7 +71,8 @@ impl Directories {
     /// becomes offline.
     ///
     /// # Errors
-    /// The ledger is lost or older than a store, or a new directory cannot be used.
+    /// The ledger is lost or older than a store, a new directory cannot be used, or a command on a copy of `data_dir`
+    /// would open a store of the original.
     pub fn open(root: PathBuf, first: Arc<Storage>, opening: &Opening<'_>) -> Result<Self, DirectoryError> {
         let failed = |source| DirectoryError::Ledger { path: root.clone(), source };
         let mut directories = Directories::single(root.clone(), Arc::clone(&first));
@@ -97,6 +99,8 @@ impl Directories {
             directories.open[0].write_ledger(&ledger)?;
             first.disk().sync_directory(&root).map_err(failed)?;
             judged = each(judged, opening.timeout, claim);
+        } else {
+            check_copy(first.disk(), &root, &ledger, &judged)?;
         }
         let now_ms = opening.now_ms;
         for (path, opened) in each(judged, opening.timeout.map(|_| Duration::MAX), move |found| recover(found, now_ms))
@@ -110,7 +114,9 @@ impl Directories {
             }
         }
         directories.pass_on_torn_marks().map_err(failed)?;
-        ledger.paths = paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
+        if starts {
+            ledger.paths = paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
+        }
         directories.first_takes_replicas = opening.paths.is_empty() || opening.paths.contains(&root);
         directories.note_awaited(&ledger);
         directories.ledger = Some(Mutex::new(ledger));
@@ -152,6 +158,7 @@ impl Opening<'_> {
                 Err(reason) => offline.push((path, reason)),
             }
         }
+        ledger.stores.remove(&FIRST_STORE_ID);
         for (id, store) in ledger.stores {
             let path = PathBuf::from(store.path);
             if ledger.replicas.values().any(|at| *at == id) && offline.iter().all(|(named, _)| *named != path) {
@@ -193,6 +200,33 @@ impl Opening<'_> {
         }
         Ok((judged, has_torn))
     }
+}
+
+/// Fails if `root` is a copy of a `data_dir` that still exists, and one of the `judged` stores is no copy.
+///
+/// A lock shows whether two paths name one directory. The caller holds that of `root`, and an original that runs holds
+/// those of its stores.
+fn check_copy(
+    disk: &dyn Disk,
+    root: &Path,
+    ledger: &Ledger,
+    judged: &Progress<(Candidate, Label)>,
+) -> Result<(), DirectoryError> {
+    let last_path = |id: &StoreId| ledger.stores.get(id).map(|known| PathBuf::from(&known.path));
+    let node = |path: &Path| Identity::read_any(disk, path).ok().map(|found| found.map(|found| found.directory_id));
+    // A directory that cannot be read counts as the original.
+    let is_original = |path: &PathBuf| {
+        path != root && node(path).is_none_or(|found| Some(found) == node(root)) && !is_locked(disk, path)
+    };
+    let Some(original) = last_path(&FIRST_STORE_ID).filter(is_original) else { return Ok(()) };
+    for (path, found) in judged {
+        let Some(store) = found.as_ref().ok().and_then(|(_, label)| last_path(&label.id)) else { continue };
+        let _lock = disk.lock(&path.join("lock"));
+        if *path == store || matches!(read_label(disk, &store), Ok(Some(_))) && is_locked(disk, &store) {
+            return Err(DirectoryError::Copied { path: root.to_owned(), original, store });
+        }
+    }
+    Ok(())
 }
 
 /// A fault of a path that the last start did not have is an error of the configuration.

@@ -29,7 +29,7 @@ pub struct Ledger {
     pub generation: u32,
     /// The directories beside `data_dir` at the last start.
     pub paths: BTreeSet<String>,
-    /// The stores beside the first.
+    /// The first store is listed only for its path.
     pub stores: BTreeMap<StoreId, KnownStore>,
     /// The store of each replica. An entry is durable before its replica confirms a record.
     pub replicas: BTreeMap<LogId, StoreId>,
