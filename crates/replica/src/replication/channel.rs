@@ -463,6 +463,9 @@ impl Channel {
     }
 
     fn say(&self, hub: &Hub, id: LogId, out: &mut BytesMut) -> bool {
+        if hub.defer(id) {
+            return false;
+        }
         let message = match hub.partition(id).and_then(|partition| partition.says_to(self.peer)) {
             Some(Says::Ask(ask)) => Some(Message::Replicate(id, ask)),
             Some(Says::Ack(ack)) => Some(Message::Ack(id, ack)),

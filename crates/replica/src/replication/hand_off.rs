@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use chronik_log::disk::IoClass;
 use chronik_runtime::readers::on_reader_thread;
+use chronik_runtime::stores::FIRST_STORE;
 use chronik_runtime::task::spawn_local;
-use chronik_state::ids::BrokerId;
+use chronik_state::ids::{BrokerId, LogId};
 use tokio::task::JoinHandle;
 
 use super::thread::Hub;
@@ -16,7 +17,8 @@ use crate::partition::follow::{FollowError, Followed};
 impl Hub {
     /// Runs `step` on another thread, and applies its result here, also if the connection has ended by then.
     ///
-    /// The step holds the partition's role, so it does not wait for a turn of the disk's scheduler.
+    /// The step holds the partition's role, so it does not wait for a turn of the disk's scheduler. The task ends
+    /// without it when its store goes offline.
     pub(super) fn hand_off(
         self: &Rc<Self>,
         partition: Arc<Partition>,
@@ -24,10 +26,28 @@ impl Hub {
         step: impl FnOnce(&Arc<Partition>) -> Result<Followed, FollowError> + Send + 'static,
     ) -> JoinHandle<()> {
         let (hub, shared) = (Rc::clone(self), Arc::clone(&partition));
+        let may_fail_alone = partition.store != FIRST_STORE;
+        if may_fail_alone {
+            self.handed_off.borrow_mut().entry(partition.id).or_default();
+        }
         spawn_local(async move {
-            let followed = on_reader_thread(IoClass::Commit, move || step(&shared)).await;
-            hub.on_followed(&partition, leader, followed);
+            tokio::select! {
+                biased;
+                () = hub.stores.at(partition.store).shutdown.failed(), if may_fail_alone => {}
+                followed = on_reader_thread(IoClass::Commit, move || step(&shared)) => {
+                    hub.on_followed(&partition, leader, followed);
+                }
+            }
+            let is_deferred = hub.handed_off.borrow_mut().remove(&partition.id) == Some(true);
+            if is_deferred && let Some(current) = hub.partition(partition.id) {
+                hub.dispatch(&current);
+            }
         })
+    }
+
+    /// Returns whether a step may hold the partition's role while its disk hangs. The partition is dispatched after that step.
+    pub(super) fn defer(&self, id: LogId) -> bool {
+        self.handed_off.borrow_mut().get_mut(&id).map(|is_deferred| *is_deferred = true).is_some()
     }
 
     /// Applies the result of a follower's step. An error ends the partition's store, and the connection serves the others on.

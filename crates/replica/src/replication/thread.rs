@@ -94,6 +94,8 @@ pub(super) struct Hub {
     /// Who is to ask again, and when.
     waiting: RefCell<FxHashMap<LogId, Arc<Partition>>>,
     ask_again_at: Cell<Option<Instant>>,
+    /// The partitions of further stores with a step on another thread, and whether each is to be dispatched after it.
+    pub(super) handed_off: RefCell<FxHashMap<LogId, bool>>,
     /// Who is to ask again much later: their logs are damaged where they are to be cut.
     resting: RefCell<Vec<(Instant, Arc<Partition>)>>,
     /// The followers that the throttle holds back, and until when.
@@ -162,6 +164,7 @@ pub(super) async fn run(handles: ReplicationHandles, start: Start) {
         accepted: RefCell::default(),
         waiting: RefCell::default(),
         ask_again_at: Cell::new(None),
+        handed_off: RefCell::default(),
         resting: RefCell::default(),
         peers_version: Cell::new(0),
         timer_set: Notify::new(),
@@ -330,7 +333,10 @@ impl Hub {
         }
     }
 
-    fn dispatch(&self, partition: &Arc<Partition>) {
+    pub(super) fn dispatch(&self, partition: &Arc<Partition>) {
+        if self.defer(partition.id) {
+            return;
+        }
         self.dialled.borrow().values().filter(|channel| channel.feeds(partition.id)).for_each(|channel| channel.note_ready(partition.id));
         if let Some(channel) = self.channel_from_leader(partition) {
             partition.on_connected(channel.peer, false);
@@ -339,6 +345,9 @@ impl Hub {
     }
 
     fn channel_from_leader(&self, partition: &Partition) -> Option<Rc<Channel>> {
+        if self.stores.at(partition.store).is_offline() {
+            return None;
+        }
         self.accepted.borrow().get(&partition.follows()?).filter(|channel| channel.lane.carries(partition.id)).cloned()
     }
 
@@ -393,8 +402,9 @@ impl Hub {
         }
     }
 
+    /// Returns none for a replica on an offline store: a call to its disk may hold its role for ever.
     pub(super) fn partition(&self, id: LogId) -> Option<Arc<Partition>> {
-        self.replication.shard(id).read().get(&id).map(Arc::clone)
+        self.replication.shard(id).read().get(&id).filter(|partition| !self.stores.at(partition.store).is_offline()).map(Arc::clone)
     }
 
     pub(super) fn peers(&self) -> std::cell::Ref<'_, Peers> {
