@@ -165,6 +165,27 @@ def a_disk_that_hangs_stops_only_its_partitions(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True)
+def a_disk_with_io_errors_stops_only_its_partitions(cx):
+    if not frozen.available():
+        raise Skipped("needs root and loop devices")
+    node = cx.new_broker("node", storage={"disk_reserve": "32MiB"})
+    node.disk = frozen.HangingDisk(node.directory / "second")
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    node.disk.fail()
+    assert produce_error(node, topic, placed["second"][0]) in (NOT_LEADER, STORAGE_ERROR)
+    wait_for_status(cx, f"{second} of node 1 is offline")
+    write(cx, topic, placed["data"], b"b")
+    equal(node.stop(), 0)
+    wait_for_offline(node.start(), topic, placed["second"])
+    node.kill()
+    node.disk.cut_power()
+    wait_for_offline(node.start(), topic, [])
+    write(cx, topic, placed["second"], b"b")
+    equal(values(cx, topic, 4), [b"ab"] * 4)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
 def a_wrong_disk_stays_untouched_until_it_is_accepted(cx):
     other, node = cx.new_broker("other"), cx.new_broker("node")
     _, foreign = give(other, "data", "second")

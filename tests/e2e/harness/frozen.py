@@ -66,12 +66,16 @@ class HangingDisk:
             self.guard.wait()
             self.guard = None
 
-    def cut_power(self):
-        """Loses all that has not reached the image, and mounts it again. The node must have been killed."""
+    def fail(self):
+        """Every read, write and sync returns EIO from now on, until `cut_power`."""
         assert self.mounted.is_mount(), "the request would stop the file system of this machine"
         directory = os.open(self.mounted, os.O_RDONLY)
         fcntl.ioctl(directory, EXT4_IOC_SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
         os.close(directory)
+
+    def cut_power(self):
+        """Loses all that has not reached the image, and mounts it again. The node must have been killed."""
+        self.fail()
         self.let_go()
         # The mount namespace of another case may still hold the stopped file system, and the same file would lead to it.
         image, copy = self.mounted.with_suffix(".img"), self.mounted.with_suffix(".copy")

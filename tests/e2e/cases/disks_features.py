@@ -1,0 +1,142 @@
+"""`data_dirs` together with replication, recoveries, downgrades, backups and tables."""
+
+from harness import commands, frozen, released
+from harness.backups import records
+from harness.context import equal, eventually
+from harness.disks import give, layout
+from harness.journal import Journal
+from harness.members import ElasticCluster
+from harness.records import produce_all
+from harness.registry import Skipped, breadth, case
+from harness.store import Directory
+from harness.tables import TableTopic
+
+from cases.compaction import COMPACT, compact
+from cases.disks import start_with_records, values, wait_for_offline, write
+from cases.lost_files import throttle
+from cases.members_recover import ACCEPT, create, recover
+
+LARGE = [bytes([number]) * 300_000 for number in range(6)]
+
+
+def return_disk_during_rebuild(cx):
+    """Leaves node 1 stopped, with a whole copy of `orders` on one disk and a part on another. Returns the layout from before."""
+    cluster = ElasticCluster(cx)
+    node = cluster[1]
+    paths = give(node, "second", "third")
+    cluster.start()
+    create(cx, "orders", [2, 1], {"leader.replication.throttled.replicas": "*", "min.insync.replicas": "2"})
+    throttle(cx, 2, 1)
+    for value in LARGE:
+        write(cx, "orders", [0], value)
+    placed = layout(node, "orders")
+    target, failing = sorted(paths, key=lambda path: placed[path.name])
+    away = failing.rename(cx.directory / "away")
+    eventually(lambda: layout(node, "orders")[target.name], "the rebuild begins", timeout_s=60)
+    node.kill()
+    away.rename(failing)
+    return cluster, placed
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def a_start_keeps_a_returned_copy_for_an_unfinished_rebuild(cx):
+    cluster, placed = return_disk_during_rebuild(cx)
+    equal(layout(cluster[1].start(), "orders"), placed)
+    cluster.wait_in_sync("orders", of=cluster[1])
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def a_recovery_uses_a_returned_copy_for_an_unfinished_rebuild(cx):
+    cluster, _ = return_disk_during_rebuild(cx)
+    cluster.kill()
+    recover(cx, [cluster[1]], ACCEPT)
+    cluster[1].start()
+    assert values(cx, "orders", 1) == [b"".join(LARGE)], "records are missing"
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def a_lane_goes_on_without_a_disk_that_hangs(cx):
+    """The lane waits while a new follower saves the purged offset of a compacted log."""
+    if not frozen.available():
+        raise Skipped("needs root and loop devices")
+    cluster = ElasticCluster(cx, limits={"threads": 1})
+    node = cluster[1]
+    cluster.start()
+    create(cx, "healthy", [2, 1], {"min.insync.replicas": "2"})
+    create(cx, "compacted", [2], COMPACT)
+    produce_all(cx.producer(), "compacted", [(b"gone", b"a"), (b"gone", None), (b"kept", b"a")])
+    eventually(lambda: compact(cx, cluster[2]) and len(records(cx, "compacted")) == 1, "the tombstone is purged", timeout_s=90)
+    node.stop()
+    node.tables["storage"] = {"disk_timeout": "15s", "disk_reserve": "32MiB"}
+    node.disk = frozen.HangingDisk(*give(node, "second"))
+    cluster.wait_in_sync("healthy", of=node.start())
+    node.disk.freeze()
+    commands.run(cx, "cluster", "move", "--topic", "compacted", "--partition", "0", "--to", "2,1", "--no-wait")
+    eventually(lambda: layout(node, "healthy")["second"] is None, "the disk is offline", timeout_s=90)
+    write(cx, "healthy", [0], b"a")
+    node.kill()
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def the_steps_of_a_downgrade_bring_all_replicas_to_data_dir(cx):
+    (old,) = (released.program(one.commit) for one in released.releases() if one.name == "0.12")
+    cluster = ElasticCluster(cx)
+    for node in cluster.nodes:
+        give(node, "data", "second")
+    cluster.start()
+    topic = cx.topic(partitions=2)
+    write(cx, topic, range(2), b"a")
+    for node in cluster.nodes:
+        cluster.wait_in_sync(topic)
+        equal(len(layout(node, topic)["second"]), 1)
+        node.stop()
+        del node.settings["data_dirs"], node.tables["storage"]["disk_timeout"]
+        node.start()
+        eventually(lambda node=node: layout(node, topic) == {"data": [0, 1]}, "data_dir has all replicas", timeout_s=60)
+        cluster.wait_in_sync(topic, of=node)
+    cluster.command("downgrade", "--level", 10)
+    for node in cluster.nodes:
+        equal(node.stop(), 0)
+        node.binary = old
+        cluster.wait_in_sync(topic, of=node.start())
+    write(cx, topic, range(2), b"b")
+    equal(values(cx, topic, 2), [b"ab"] * 2)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_continuous_backup_covers_all_disks_and_one_that_returns(cx):
+    journal = Journal(cx, Directory(cx))
+    node = journal.owner
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    journal.wait()
+    away = second.rename(cx.directory / "away")
+    wait_for_offline(node, topic, placed["second"])
+    write(cx, topic, placed["data"], b"b")
+    equal(node.stop(), 0)
+    away.rename(second)
+    node.start()
+    write(cx, topic, placed["second"], b"b")
+    journal.wait()
+    journal.backups("restore", topic, "--rename", f"{topic}=copy")
+    equal(values(cx, "copy", 4), [b"ab"] * 4)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=400)
+def a_table_covers_all_disks_and_one_that_returns(cx):
+    node = cx.new_broker("node")
+    _, second = give(node, "data", "second")
+    topic = TableTopic(cx, cx.use(node.start()), "append", partitions=4)
+    topic.send().until_complete()
+    placed = layout(node, topic.send().name)
+    away = second.rename(cx.directory / "away")
+    wait_for_offline(node, topic.name, placed["second"])
+    equal(node.stop(), 0)
+    away.rename(second)
+    node.start()
+    equal(len(topic.send().check()), 90)
