@@ -36,6 +36,8 @@ pub(crate) struct Loaded {
     pub(crate) rows: FxHashMap<LogId, Row>,
     /// The producers of the updates since then, oldest first.
     pub(crate) producer_changes: FxHashMap<LogId, Vec<Vec<u8>>>,
+    /// Includes the updates that a later row has replaced.
+    has_updates: bool,
     /// Replay starts here.
     pub(crate) replay_lsn: Lsn,
     /// It was written by a clean stop.
@@ -52,6 +54,7 @@ pub(crate) struct CheckpointFile {
     /// Length after the last rewrite.
     base_length: u64,
     sequence: u64,
+    has_updates: bool,
 }
 
 /// What a group says beside its rows.
@@ -72,6 +75,7 @@ impl CheckpointFile {
             length: 0,
             base_length: 0,
             sequence: 0,
+            has_updates: false,
             path,
         };
         let names = disk.list(directory).map_err(StorageError::io("listing", directory))?;
@@ -95,10 +99,16 @@ impl CheckpointFile {
         self.handle.is_none() || self.length > 2 * self.base_length + REWRITE_SLACK_BYTES
     }
 
+    /// Returns whether the file may have a row with only the changed producers.
+    pub(crate) fn has_updates(&self) -> bool {
+        self.has_updates
+    }
+
     /// Adds a group, durably.
     pub(crate) fn append(&mut self, info: GroupInfo, rows: &[RowChange]) -> io::Result<()> {
         let handle = Arc::clone(self.handle.as_ref().expect("the first group is written by a rewrite"));
         let group = encode_group(self.sequence + 1, info, rows);
+        self.has_updates |= rows.iter().any(|change| matches!(change, RowChange::Set(row) if row.is_update));
         handle.write_at(&[IoSlice::new(&group)], self.length)?;
         handle.sync()?;
         self.sequence += 1;
@@ -120,6 +130,7 @@ impl CheckpointFile {
         self.sequence += 1;
         self.length = group.len() as u64;
         self.base_length = self.length;
+        self.has_updates = false;
         Ok(())
     }
 
@@ -150,6 +161,7 @@ impl CheckpointFile {
         // What was read may be in the page cache only, and files are about to be removed because of it.
         handle.sync().map_err(StorageError::io("syncing", &self.path))?;
         self.length = at as u64;
+        self.has_updates = loaded.has_updates;
         self.handle = Some(handle);
         Ok(loaded)
     }
@@ -211,6 +223,7 @@ impl<'a> Group<'a> {
                         let previous = loaded.rows.remove(&row.log).ok_or("a row updates a log that has none")?;
                         let changes = std::mem::replace(&mut row.producers, previous.producers);
                         loaded.producer_changes.entry(row.log).or_default().push(changes);
+                        loaded.has_updates = true;
                     } else {
                         loaded.producer_changes.remove(&row.log);
                     }

@@ -225,6 +225,37 @@ fn a_row_holds_only_the_changed_producers_once_that_is_allowed() {
 }
 
 #[test]
+fn a_stop_after_a_downgrade_leaves_no_row_of_changed_producers() {
+    for is_restarted in [false, true] {
+        let mut disk = SimDisk::new(Random::new(1));
+        let mut storage = open(&disk);
+        storage.allow_producer_changes(true);
+        for producer_id in 0..20 {
+            produce(&storage, id(1, 0), Some((producer_id, 0)), 1).unwrap();
+            storage.compact(1).unwrap();
+        }
+        if is_restarted {
+            drop(storage);
+            disk = disk.restart(Stop::PowerCut);
+            storage = open(&disk);
+        }
+        storage.allow_producer_changes(false);
+        // With so many changed logs, a stop otherwise writes no checkpoint.
+        (1..20).for_each(|partition| _ = produce(&storage, id(1, partition), None, 1).unwrap());
+        storage.close(1).unwrap();
+        let mut bytes = vec![0; 1 << 20];
+        disk.open(Path::new("/data/checkpoint"), OpenMode::Read).unwrap().read_at(&mut bytes, 0).unwrap();
+        assert_eq!(
+            bytes.chunks(512).filter(|sector| sector.starts_with(b"CHCP")).count(),
+            1,
+            "one group of whole rows"
+        );
+        drop(storage);
+        assert_eq!(open(&disk.restart(Stop::PowerCut)).producer_memory().producers, 20);
+    }
+}
+
+#[test]
 fn new_producers_wait_for_memory_and_only_long_idle_ones_expire_early() {
     const MINUTE_MS: i64 = 60_000;
     let storage = open_small(&SimDisk::new(Random::new(1)));

@@ -3,7 +3,8 @@
 import hashlib
 import os
 
-from harness import disk, released
+from harness import commands, disk, released, tables
+from harness.api import Api
 from harness.context import equal, eventually
 from harness.flow import verdict
 from harness.links import POLICY_VIOLATION, Site, wait_until_equal
@@ -31,6 +32,11 @@ def a_node_is_read_whole_and_goes_back(cx):
     node.start()
     check_all(cx, node)
     wait_for_level(node, LEVEL)
+    topic = cx.topic(configs={"chronik.table": "append"})
+    tables.until(node, topic, state="running")
+    Api(node).delete(f"/topics/{topic}")
+    Api(node).delete(f"/tables/{topic}")
+    eventually(lambda: not tables.status(node, topic), "the table is gone")
     go_back(node, old)
     check_all(cx, node)
 
@@ -87,6 +93,10 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
         load.progress(f"at level {level}")
         if level == LEVEL:
             check_all(cx, cluster[1])
+            # The second checkpoint of a node has rows of the new level.
+            for node in 2 * cluster.nodes:
+                commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
+                load.progress("after a checkpoint")
             check_apis_metrics_and_documents(cluster, V0_11)
     for node in cluster.nodes:
         replace(node, released.program(V0_11))

@@ -20,6 +20,11 @@ impl Storage {
         self.shared.allows_producer_changes.store(are_allowed, Ordering::Relaxed);
     }
 
+    /// Returns whether the checkpoint file has to be written anew for an earlier version.
+    pub(super) fn has_forbidden_rows(&self, checkpointer: &Checkpointer) -> bool {
+        checkpointer.file.has_updates() && !self.shared.allows_producer_changes.load(Ordering::Relaxed)
+    }
+
     /// Moves everything to segments, syncs them, and writes down that replay may start behind it.
     pub(super) fn checkpoint(&self, now_ms: TimestampMs, clean: bool) -> Result<(), UpkeepError> {
         let shared = &self.shared;
@@ -43,7 +48,7 @@ impl Storage {
         // A truncation lists its log again.
         dirty.sort_unstable();
         dirty.dedup();
-        let all = checkpointer.file.wants_rewrite();
+        let all = checkpointer.file.wants_rewrite() || self.has_forbidden_rows(&checkpointer);
         let logs = self.log_list(if all { self.log_ids() } else { dirty });
         let info = GroupInfo { replay_lsn, clean };
         let mut captured = Vec::with_capacity(logs.len());

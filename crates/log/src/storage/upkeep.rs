@@ -177,7 +177,8 @@ impl Storage {
         self.release_space(Lsn::MAX);
         let changed = self.shared.lists.lock().dirty.len();
         let is_short = self.replay_bytes() <= URGENT_CHECKPOINT * self.shared.options.checkpoint_distance_bytes;
-        if changed > self.shared.options.logs_at_stop_max && is_short && !self.shared.wal.needs_downgrade() {
+        let is_too_new = self.shared.wal.needs_downgrade() || self.has_forbidden_rows(&self.shared.checkpointer.lock());
+        if changed > self.shared.options.logs_at_stop_max && is_short && !is_too_new {
             return Ok(());
         }
         self.checkpoint(now_ms, true)?;
