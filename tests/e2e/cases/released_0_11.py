@@ -3,7 +3,7 @@
 import hashlib
 import os
 
-from harness import commands, disk, released, tables
+from harness import disk, released, tables
 from harness.api import Api
 from harness.context import equal, eventually
 from harness.flow import verdict
@@ -93,10 +93,9 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
         load.progress(f"at level {level}")
         if level == LEVEL:
             check_all(cx, cluster[1])
-            # The second checkpoint of a node has rows of the new level.
-            for node in 2 * cluster.nodes:
-                commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
-                load.progress("after a checkpoint")
+            # A stop writes a checkpoint with rows of the new level.
+            install(cx, load, cluster[1], os.environ["E2E_SERVER"])
+            healthy_status(cluster)
             check_apis_metrics_and_documents(cluster, V0_11)
     for node in cluster.nodes:
         replace(node, released.program(V0_11))
