@@ -59,8 +59,9 @@ impl<'a> OpenTable<'a> {
             }
             None => {
                 let last = &record.head.metadata_location;
-                return Err(Trouble::invalid(format_args!(
-                    "the table is missing in its catalog, which last had it as {last}"
+                return Err(Trouble::Stop(format!(
+                    "the table is missing in its catalog. If it was renamed there, rename it back; if it was dropped, register \
+                     {last} under its name. Then run `table resume`. Or replace all rows with `table rebuild`"
                 )));
             }
         };

@@ -195,6 +195,7 @@ def an_external_catalog_gets_each_row_once_despite_lost_and_late_commits(cx):
 
     table(cx, "rebuild", "orders", "--yes")
     topic.write(1).check(catalog.readers)
+    recover_from_a_late_drop(cx, catalog, topic)
     directory = topic.directory()
     topic.client.delete("/topics/orders")
     table(cx, "delete", "orders", "--yes")
@@ -310,6 +311,16 @@ class Topic:
         equal([(row["n"], row["tags"]) for row in rows], [(n, [f"tag-{n}"]) for n in range(self.count)])
         equal(in_order(readers.duckdb(self.name)), rows)
         return rows
+
+
+def recover_from_a_late_drop(cx, catalog, topic):
+    """A delayed request of `table rebuild` drops the new table. The steps in the status bring all its rows back."""
+    catalog.readers.catalog().drop_table(("topics", topic.name))
+    status = topic.send(1).wait(state="stopped")
+    assert f"register {status['metadata_location']} " in status["reason"], status
+    catalog.readers.catalog().register_table(("topics", topic.name), status["metadata_location"])
+    table(cx, "resume", topic.name)
+    topic.write(1).check(catalog.readers)
 
 
 def table(cx, *arguments, **options):
