@@ -48,7 +48,7 @@ def cpu(cx, node, options):
     size_gb = send(producer, topic, options.records) / 1e9
     began_s = cpu_seconds(node.pid)
     switch_on(node, topic, 1000 * options.interval_s)
-    wait(lambda: tables.status(node, topic)["rows"] == options.records)
+    wait(lambda: checked(tables.status(node, topic))["rows"] == options.records)
     ours_s = cpu_seconds(node.pid) - began_s
     print(f"{options.records} JSON records, {size_gb * 1000:.0f} MB")
     print(f"Chronik:      {ours_s / size_gb:.1f} CPU-s per GB, {memory_mib(node.pid, 'VmHWM')} MiB at most for the whole node")
@@ -72,7 +72,7 @@ def memory(cx, node, options):
     before_mib = memory_mib(node.start().pid, "VmRSS")
     for index, topic in enumerate(topics):
         switch_on(node, topic, 1000 * options.interval_s, ("append", "upsert")[index % 2])
-    wait(lambda: all(table["behind_offsets"] == 0 for table in Api(node).items("/tables", limit=len(topics))))
+    wait(lambda: all(checked(table)["behind_offsets"] == 0 for table in Api(node).items("/tables", limit=len(topics))))
     print(f"{len(topics)} tables: the node grows by at most {memory_mib(node.pid, 'VmHWM') - before_mib} MiB; their share of 1 GiB is 204 MiB")
 
 
@@ -90,7 +90,7 @@ def delay(cx, node, options):
 
     threading.Thread(target=keep_sending, daemon=True).start()
     while len(delays) < count:
-        rows = tables.status(node, topic)["rows"]
+        rows = checked(tables.status(node, topic))["rows"]
         delays += [time.monotonic() - at for at in sent[len(delays) : rows]]
         time.sleep(0.05)
     print(f"from a record to its row, p99: {sorted(delays)[count * 99 // 100]:.2f} s at an interval of {options.interval_s} s")
@@ -101,7 +101,7 @@ def files(cx, node, options):
     switch_on(node, topic, 10)
     for commit in range(1, options.commits + 1):
         send(producer, topic, 500)
-        most = max(most, tables.until(node, topic, rows=500 * commit)["files"])
+        most = max(most, checked(tables.until(node, topic, rows=500 * commit))["files"])
     table = Readers.of(node).table(topic)
     print(
         f"after at least {options.commits} commits on 100 partitions: {len(table.scan().plan_files())} files, and never more than {most}; {len(table.snapshots())} snapshots"
@@ -171,6 +171,12 @@ def send(producer, topic, count):
             producer.flush()
     producer.flush()
     return size
+
+
+def checked(status):
+    """A stopped table would be waited for in vain, and bad rows cost less than converted ones."""
+    assert status["state"] != "stopped" and status["bad_rows"] == 0, status
+    return status
 
 
 def wait(condition):

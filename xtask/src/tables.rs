@@ -4,10 +4,11 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::prepare;
 use crate::process::{root, run as step};
+use crate::{prepare, toolchain};
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
+    toolchain::require()?;
     let (server, mut script) = (prepare::shipped_server()?, Command::new(prepare::python()?));
     script.arg(root().join("tests/e2e/table_figures.py")).args(arguments);
     script.envs(prepare::tool("iceberg", &server)?).env("E2E_KAFKA_JARS", prepare::kafka_jars()?);
