@@ -18,12 +18,14 @@ class PostgreSql:
     def __init__(self, cx):
         if "E2E_POSTGRESQL" not in os.environ:
             raise Skipped("PostgreSQL: install micromamba, or set E2E_POSTGRESQL to a directory with its programs")
-        self.programs, self.port, self.process = Path(os.environ["E2E_POSTGRESQL"]), free_port(), None
+        self.programs, self.port, self.process = Path(os.environ["E2E_POSTGRESQL"]).resolve(), free_port(), None
         # PostgreSQL refuses to run as root, and another user cannot enter the directory of the case.
         self.directory, user = tempfile.mkdtemp(prefix="chronik-postgresql-"), "nobody" if os.geteuid() == 0 else None
         cx.end_with_case(self)
         if user:
             shutil.chown(self.directory, user)
+            if self.programs.is_dir() and subprocess.run(["test", "-x", self.programs], user=user, check=False).returncode:
+                raise Skipped(f"PostgreSQL runs as `{user}`, which cannot enter {self.programs}: set E2E_POSTGRESQL to a directory that it can")
         settings = [f"--port={self.port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--wal_level=logical", "--fsync=off"]
         with open(cx.directory / "postgresql.log", "wb") as log:
             options = {"user": user, "cwd": self.directory, "stdout": log, "stderr": log}
