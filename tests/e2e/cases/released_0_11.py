@@ -3,7 +3,7 @@
 import hashlib
 import os
 
-from harness import disk, released, tables
+from harness import commands, disk, released, tables
 from harness.api import Api
 from harness.context import equal, eventually
 from harness.flow import verdict
@@ -34,6 +34,12 @@ def a_node_is_read_whole_and_goes_back(cx):
     wait_for_level(node, LEVEL)
     topic = cx.topic(configs={"chronik.table": "append"})
     tables.until(node, topic, state="running")
+    # The second checkpoint has a row with only the changed producers.
+    producer = cx.producer(enable_idempotence=True)
+    for _ in range(2):
+        producer.produce(topic, b"value", partition=0)
+        equal(producer.flush(60), 0)
+        commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
     Api(node).delete(f"/topics/{topic}")
     Api(node).delete(f"/tables/{topic}")
     eventually(lambda: not tables.status(node, topic), "the table is gone")
@@ -93,9 +99,6 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
         load.progress(f"at level {level}")
         if level == LEVEL:
             check_all(cx, cluster[1])
-            # A stop writes a checkpoint with rows of the new level.
-            install(cx, load, cluster[1], os.environ["E2E_SERVER"])
-            healthy_status(cluster)
             check_apis_metrics_and_documents(cluster, V0_11)
     for node in cluster.nodes:
         replace(node, released.program(V0_11))
