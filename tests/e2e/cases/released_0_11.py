@@ -34,9 +34,8 @@ def a_node_is_read_whole_and_goes_back(cx):
     wait_for_level(node, LEVEL)
     topic = cx.topic(configs={"chronik.table": "append"})
     tables.until(node, topic, state="running")
-    # The second checkpoint has a row with only the changed producers.
-    producer = cx.producer(enable_idempotence=True)
-    for _ in range(2):
+    # A checkpoint has a row of the new level if only a few of the partition's producers have changed.
+    for producer in [cx.producer(enable_idempotence=True) for _ in range(12)]:
         producer.produce(topic, b"value", partition=0)
         equal(producer.flush(60), 0)
         commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
