@@ -19,8 +19,9 @@ pub async fn run(repository: &Repository, ids: &[String], observer: &dyn Observe
 pub async fn named(repository: &Repository, wanted: &[String]) -> Result<Vec<String>, Error> {
     let ids = repository.ids().await?;
     for id in wanted {
-        if let Ok(Summary { journal_number: Some(number), .. }) = repository.summary(id).await
+        if let Ok(Summary { journal_number: Some(number), journal_id, .. }) = repository.summary(id).await
             && let (1.., last) = Chain::new(repository).last_readable().await?
+            && last.entry.head.owns_base(journal_id)
             && last.entry.head.needs_base(number)
         {
             let fix = "lower `backup.keep`, or switch the continuous backup off and delete backups/journal in the store first";

@@ -35,6 +35,7 @@ pub struct CreateOptions {
     pub hold_ms: Option<i64>,
     /// Makes the backup a base that follows this entry of the journal.
     pub journal_number: Option<u64>,
+    pub journal_id: Option<u64>,
     pub transfer: TransferOptions,
 }
 

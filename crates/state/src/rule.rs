@@ -568,6 +568,8 @@ pub enum Rule {
     UnreachableIsNotEmpty,
     /// Expiry keeps the base of the oldest kept point, and all entries after it (Litestream 1270).
     ExpiryKeepsTheBase,
+    /// A journal expires only the bases that name it. Else it deletes the last backups of a journal that was there before it.
+    ExpirySparesOtherBases,
     /// Each entry names the checksum of its predecessor (Litestream 224). Else a restore skips a missing one.
     EntriesFormAChain,
     /// The lag is the age of the last stored point that is exact and has a base. Else it hides a loss.
@@ -810,7 +812,7 @@ impl Rule {
 
 impl Rule {
     /// The rules of exact points and of the journal, which are not in [`Rule::ALL`].
-    pub const BACKUP: [Rule; 24] = [
+    pub const BACKUP: [Rule; 25] = [
         Rule::EntriesFollowTheirParts,
         Rule::FailedEntriesAreReadBack,
         Rule::OneWriterOfTheJournal,
@@ -833,6 +835,7 @@ impl Rule {
         Rule::JournalsNeedATakeover,
         Rule::UnreachableIsNotEmpty,
         Rule::ExpiryKeepsTheBase,
+        Rule::ExpirySparesOtherBases,
         Rule::EntriesFormAChain,
         Rule::LagCountsRestorablePoints,
     ];

@@ -76,8 +76,9 @@ def the_bases_of_a_deleted_journal_do_not_expire(cx):
     [old] = journal.backups("list")
     journal.attach(cx.broker, base_interval="1s", keep="1s")
     journal.start().wait()
+    take_over(cx, journal)
     own, topic = journal.store.keys("backups/manifests/")[-1], cx.topic()
-    eventually(lambda: produce(cx, topic, "a") or own not in journal.store.keys("backups/"), "the new cluster's first base expires", 90)
+    eventually(lambda: produce(cx, topic, "a") or own not in journal.store.keys("backups/"), "a base of the new cluster expires", 90)
     journal.backups("restore", "--backup", old["id"])
     equal(values(cx, "orders"), ["base"])
 

@@ -58,6 +58,7 @@ pub(super) async fn take(create: &CreateOptions, cluster: &Cluster) -> Result<(M
         lacks,
         inexact: exact.as_ref().err().cloned(),
         journal_number: create.journal_number,
+        journal_id: create.journal_id,
         topics: 0,
         size_bytes: 0,
     };

@@ -110,6 +110,7 @@ async fn create(context: &Context<'_>, mut head: Head) -> Result<Base, Error> {
         verify_reused: Some(false),
         hold_ms: Some(options.hold_ms),
         journal_number: Some(head.number),
+        journal_id: Some(head.journal_id),
         transfer,
     };
     let (Outcome::Created { manifest, .. } | Outcome::Planned { manifest, .. }) =
@@ -127,11 +128,7 @@ async fn create(context: &Context<'_>, mut head: Head) -> Result<Base, Error> {
     };
     oldest_point.iter().for_each(|oldest| head.expire(oldest));
     let mut bases = Catalogue::load(repository).await?.summaries;
-    // Another cluster's base belongs to this journal only by a seal. Otherwise it has outlived a deleted journal.
-    let is_sealed = |number| head.seals.last().is_some_and(|seal| number < *seal);
-    bases.retain(|base| {
-        base.journal_number.is_some_and(|number| base.cluster_id == head.cluster_id || is_sealed(number))
-    });
+    bases.retain(|base| head.owns_base(base.journal_id));
     // The last base before the kept time is the state at its beginning.
     let old = bases.iter().filter(|base| base.point_ms < now_ms() - options.keep_ms).count().saturating_sub(1);
     let is_needless = |base: &mut Summary| base.journal_number.is_some_and(|number| !head.needs_base(number));

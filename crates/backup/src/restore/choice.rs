@@ -100,7 +100,7 @@ pub(super) async fn make(
         found = Some(chain.read(earlier).await?.entry.head);
     }
     observer.remark("note: the journal has no point at that time, so the restore takes a backup");
-    let base = summaries.iter().rfind(|summary| summary.journal_number.is_some() && summary.point_ms <= until_ms);
+    let base = summaries.iter().rfind(|summary| last.owns_base(summary.journal_id) && summary.point_ms <= until_ms);
     // The newest base lacks a deleted topic.
     let base = base.filter(|_| options.until_ms.is_some() || options.transfer.topics.is_empty());
     Ok(base.map_or(Choice::Backups, |base| Choice::Base(base.id.clone())))

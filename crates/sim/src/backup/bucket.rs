@@ -28,8 +28,8 @@ pub(super) struct Entry {
 pub(super) struct Bucket {
     pub(super) entries: BTreeMap<u64, Entry>,
     pub(super) parts: BTreeSet<u64>,
-    /// The entry after which each base began, and its records.
-    pub(super) bases: BTreeMap<String, (u64, Vec<Record>)>,
+    /// The entry after which each base began, its records, and its journal.
+    pub(super) bases: BTreeMap<String, (u64, Vec<Record>, u64)>,
     /// For the checks: the writers that a successor has followed.
     succeeded: BTreeSet<u64>,
 }
@@ -61,7 +61,7 @@ impl Bucket {
 
     pub(super) fn expire(&mut self, head: &Head) {
         self.entries.retain(|number, _| !head.is_expired(*number));
-        self.bases.retain(|_, (number, _)| head.needs_base(*number));
+        self.bases.retain(|_, (number, _, journal_id)| !head.owns_base(Some(*journal_id)) || head.needs_base(*number));
     }
 
     /// Returns the records of a point, or none if its chain is broken. The entry `hidden` counts as lost.

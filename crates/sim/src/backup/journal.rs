@@ -11,6 +11,8 @@ use crate::random::Random;
 const EVENTS: u32 = 4_000;
 const KEYS: u64 = 12;
 const PROCESSES_MAX: usize = 3;
+/// The base of a deleted journal.
+const OTHER_BASE: &str = "other";
 
 #[derive(Default)]
 struct World {
@@ -29,11 +31,13 @@ struct World {
 pub fn run(seed: u64) -> Result<Counts, &'static str> {
     let (mut world, random, mut counts) =
         (World { logs: vec![Log::default()], ..World::default() }, &mut Random::new(seed), Counts::new());
+    world.bucket.bases.insert(OTHER_BASE.into(), (1, Vec::new(), 1));
     world.start_writer(random);
     for value in 1..EVENTS {
         world.now_ms += 1 + random.below(400) as i64;
         *counts.entry(world.step(value, random)?).or_default() += 1;
     }
+    ensure(world.bucket.bases.contains_key(OTHER_BASE), "the base of another journal has expired")?;
     Ok(counts)
 }
 

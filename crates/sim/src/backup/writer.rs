@@ -97,7 +97,7 @@ impl Process {
             }
             Some(Base { number, stored: stored @ None, .. }) => {
                 let id = random.number().to_string();
-                bucket.bases.insert(id.clone(), (*number, log.records.clone()));
+                bucket.bases.insert(id.clone(), (*number, log.records.clone(), self.last.head.journal_id));
                 *stored = Some((id, log.records.len()));
             }
             _ => {}

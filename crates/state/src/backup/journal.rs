@@ -21,6 +21,8 @@ pub const POINTS_KEPT_MS: i64 = 86_400_000;
 /// The state of the chain after an entry. Each entry stores it. The default is that of an empty journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Head {
+    /// Random, and the same in all entries, also after a seal. Its bases name it.
+    pub journal_id: u64,
     /// From 1 on.
     pub number: u64,
     /// The entry has no change from after this time.
@@ -132,6 +134,11 @@ impl Head {
     /// Returns whether an entry and its parts may be deleted.
     pub fn is_expired(&self, number: u64) -> bool {
         number <= self.expired_number && !(self.seals.contains(&number) && upheld(Rule::SealsStay))
+    }
+
+    /// Returns whether a backup is a base of this journal. Numbers and cluster IDs repeat after the deletion of a journal.
+    pub fn owns_base(&self, journal_id: Option<u64>) -> bool {
+        journal_id.is_some_and(|id| id == self.journal_id || !upheld(Rule::ExpirySparesOtherBases))
     }
 
     /// Returns whether a kept point may need the base that began after entry `base_number`.

@@ -53,7 +53,15 @@ impl Writer {
 
     /// Returns the head of this writer's next entry.
     pub fn next(&self, head: &Head, time_ms: TimestampMs) -> Head {
-        Head { cluster_id: self.cluster_id.clone(), term: self.term, writer_id: self.id, ..head.next(time_ms) }
+        // One writer begins a second journal if its first is deleted.
+        let journal_id = if head.journal_id == 0 { self.id ^ time_ms as u64 } else { head.journal_id };
+        Head {
+            journal_id,
+            cluster_id: self.cluster_id.clone(),
+            term: self.term,
+            writer_id: self.id,
+            ..head.next(time_ms)
+        }
     }
 
     pub fn on_part_sent(&mut self) {

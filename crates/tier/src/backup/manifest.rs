@@ -37,6 +37,9 @@ pub struct Summary {
     /// Marks a base: the last entry of the journal before it began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journal_number: Option<u64>,
+    /// The journal that has made this base, and expires it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journal_id: Option<u64>,
     pub topics: usize,
     /// Of all chunks, including those that other backups share.
     pub size_bytes: u64,

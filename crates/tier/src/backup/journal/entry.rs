@@ -77,6 +77,7 @@ type LogFields = (i32, i64, i64, i64, Option<Fingerprint>, Vec<(i64, i64, bool)>
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Head")]
 struct HeadFields {
+    journal_id: u64,
     number: u64,
     time_ms: i64,
     cluster_id: String,
