@@ -1,5 +1,6 @@
 //! Finds backups in a store.
 
+use chronik_tier::backup::journal::Entry;
 use chronik_tier::backup::{BackupError, Manifest, Repository, Summary};
 use futures_util::{StreamExt, stream};
 
@@ -42,6 +43,14 @@ impl Catalogue {
 pub async fn manifest(repository: &Repository, id: Option<&str>) -> Result<Manifest, Error> {
     let found = repository.ids().await?.into_iter().rfind(|found| id.is_none_or(|id| id == found));
     Ok(repository.manifest(&found.ok_or_else(|| no_backup(repository, id.unwrap_or_default()))?).await?)
+}
+
+/// Returns the summary of the point that `entry` has with this base.
+pub(crate) fn summary_of_point(mut base: Summary, entry: &Entry) -> Summary {
+    // A topic whose restore has ended since the base comes through the journal.
+    base.lacks.retain(|line| !line.ends_with(UNFINISHED) && !entry.lacks.contains(line));
+    base.lacks.extend_from_slice(&entry.lacks);
+    Summary { point_ms: entry.head.time_ms, inexact: entry.inexact.clone(), ..base }
 }
 
 /// `which` completes "has no backup".

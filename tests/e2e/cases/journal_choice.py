@@ -90,16 +90,19 @@ def a_journal_with_hidden_topics_is_incomplete(cx):
     security.add_user("alice")
     for topic in "orders", "payroll":
         cx.topic(name=topic)
-    for rule in "All --topic *", "All --topic payroll --deny", "Describe --cluster":
+    for rule in "All --topic *", "Describe --cluster":
         commands.run(cx, "acl", "add", "--user", "alice", "--operation", *rule.split())
     lines = "".join(f"{name}={value}\n" for name, value in security.librdkafka("alice").items())
     backups, properties = Backups(cx, Directory(cx)), write_private(cx.directory / "alice.properties", lines.encode())
     process = backups.start("follow", "--skip", "settings,users,acls,quotas", "--client-config", properties)
     eventually(lambda: backups.store.keys("backups/manifests/"), "the base is stored", 90)
+    commands.run(cx, "acl", "add", "--user", "alice", "--operation", "All", "--topic", "payroll", "--deny")
+    eventually(lambda: backups("verify", code=None)["result"] == "intact, incomplete", "a point lacks the topic", 90)
     process.send_signal(signal.SIGINT)
-    equal(process.wait(90), 0)
-    printed = backups.run("restore", "--prefix", "copy.", code=INCOMPLETE).out
-    assert "`payroll`" in printed and "ClusterAction" in printed, printed
+    equal(process.wait(90), INCOMPLETE)
+    for words in ["verify"], ["restore", "--prefix", "copy."]:
+        printed = backups.run(*words, code=INCOMPLETE).out
+        assert "`payroll`" in printed and "ClusterAction" in printed, printed
 
 
 @breadth

@@ -16,7 +16,7 @@ const PREFIXED: i8 = 4;
 const ANY_SUFFIX: &str = "chronik-backup-probe";
 
 /// Returns a line for each part of the selection that the user cannot be shown to see.
-pub(super) async fn find(options: &TransferOptions, cluster: &Cluster) -> Result<Vec<String>, Error> {
+pub(crate) async fn find(options: &TransferOptions, cluster: &Cluster) -> Result<Vec<String>, Error> {
     let lists_topics = !Patterns::new(&options.topics).are_names();
     let listed = [(lists_topics, "topics"), (!options.skip.contains(&Part::Groups), "groups")];
     let listed: Vec<_> = listed.into_iter().filter(|(is_listed, _)| *is_listed).map(|(_, kind)| kind).collect();

@@ -38,6 +38,8 @@ pub struct State {
     pub is_stopped: bool,
     /// The reason why its point is not exact, or cannot be restored yet.
     pub shortfall: Option<String>,
+    /// The topics and groups that ACLs may hide from the writer, in words.
+    pub lacks: Vec<String>,
     pub base_failure: Option<String>,
     /// The time and the description of the last gap.
     pub gap: Option<(i64, String)>,

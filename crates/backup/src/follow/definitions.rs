@@ -11,8 +11,9 @@ use chronik_tier::backup::Contents;
 use tokio::time::Instant;
 
 use super::context::Context;
+use crate::create::find_hidden;
 use crate::error::Error;
-use crate::options::Part;
+use crate::options::{Part, TransferOptions};
 use crate::point::{Point, id_of};
 use crate::{access, configs};
 
@@ -24,6 +25,8 @@ const POLL_EVERY: Duration = Duration::from_secs(10);
 pub(super) struct Definitions {
     /// Without groups and partitions. Each topic is in the metadata of the last point.
     pub(super) contents: Contents,
+    /// The topics and groups that ACLs may hide, in words.
+    pub(super) lacks: Vec<String>,
     /// That of each compacted topic, by its ID.
     pub(super) delete_retention_ms: BTreeMap<u128, i64>,
     /// The time, the metadata indexes and the topics of the last complete reading.
@@ -83,6 +86,8 @@ impl Definitions {
                 result => result.map_err(|error| Error::InPart(part, Box::new(error)))?,
             }
         }
+        let everything = TransferOptions { skip: context.options.skip.clone(), ..TransferOptions::default() };
+        new.lacks = Box::pin(find_hidden(&everything, cluster)).await?;
         *self = new;
         Ok(())
     }

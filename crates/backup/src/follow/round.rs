@@ -288,7 +288,9 @@ impl<'a> Rounds<'a> {
         let (number, time_ms, is_exact) = (entry.head.number, entry.head.time_ms, entry.inexact.is_none());
         let (options, definitions) = (self.context.options, &self.definitions.contents);
         entry.head.mark(is_exact, time_ms);
-        let has_changes = changes::exist(&self.snapshot, definitions, &groups, copies);
+        entry.lacks.clone_from(&self.definitions.lacks);
+        let has_changes =
+            changes::exist(&self.snapshot, definitions, &groups, copies) || entry.lacks != self.last.entry.lacks;
         let must_be_full = [entry.head.history_number, entry.head.adoption_number].contains(&number);
         if !has_changes && !must_be_full && (self.last.entry.head.is_exact() || !entry.head.is_exact()) {
             self.last.entry.caught_up_ms = entry.caught_up_ms;
@@ -333,7 +335,7 @@ impl<'a> Rounds<'a> {
 
     /// `is_best`: the cluster takes no exact points, and this one is complete.
     fn report(&self, inexact: Option<String>, is_best: bool) {
-        let Entry { head, oldest_base_ms, .. } = &self.last.entry;
+        let Entry { head, oldest_base_ms, lacks, .. } = &self.last.entry;
         if self.context.monitor.state().failure.is_some() {
             self.context.observer.remark("the continuous backup goes on");
         }
@@ -343,6 +345,7 @@ impl<'a> Rounds<'a> {
             state.is_settled = head.base_id.is_some() && (inexact.is_none() || is_best);
             state.shortfall = inexact.or_else(|| head.base_id.is_none().then(|| "its base is not complete".to_owned()));
             (state.failure, state.is_stopped) = (None, false);
+            state.lacks.clone_from(lacks);
             state.rounds_total += 1;
         });
     }

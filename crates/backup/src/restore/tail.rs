@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use chronik_state::backup::Markers;
 use chronik_tier::backup::journal::{Journal, PartPlace, StoredEntry};
-use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
+use chronik_tier::backup::{BackupError, Manifest, Repository, Topic};
 
-use crate::catalogue::UNFINISHED;
+use crate::catalogue::summary_of_point;
 use crate::chain::Chain;
 use crate::error::Error;
 use crate::point::{LogKey, parse_id};
@@ -69,9 +69,7 @@ pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64
             partition.chunks.retain(|chunk| chunk.end_offset > partition.start_offset);
         }
     }
-    let mut summary = Summary { point_ms: head.time_ms, inexact: point.entry.inexact.clone(), ..base.summary };
-    // Such a topic comes through the journal. One that ACLs have hidden from the base is hidden from the journal too.
-    summary.lacks.retain(|line| !line.ends_with(UNFINISHED));
+    let summary = summary_of_point(base.summary, &point.entry);
     Ok((Manifest { summary, contents }, tail))
 }
 

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::journal::Head;
 use chronik_tier::backup::journal::{Journal, StoredEntry};
-use chronik_tier::backup::{BackupError, Repository};
+use chronik_tier::backup::{BackupError, Repository, Summary};
 use futures_util::{StreamExt, stream};
 
 use crate::budget::Budget;
+use crate::catalogue::summary_of_point;
 use crate::chain::{Chain, check_link, is_damage};
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
@@ -16,8 +17,8 @@ use crate::progress::{Observer, Progress};
 pub struct Verdict {
     pub entries: u64,
     pub backups: usize,
-    /// The time of the last point that a restore chooses, and whose base and entries are all intact.
-    pub last_good_ms: Option<i64>,
+    /// The last point that a restore chooses, and whose base and entries are all intact.
+    pub last_good: Option<Summary>,
     pub damage: Vec<BackupError>,
     /// The gaps that the writer has recorded, with their times.
     pub gaps: Vec<(i64, String)>,
@@ -31,9 +32,9 @@ struct Verification<'a> {
     progress: &'a Progress,
     dry_run: bool,
     verdict: Verdict,
-    /// Whether each backup is intact, by its ID.
-    backups: BTreeMap<String, bool>,
-    /// The same for chunks, which backups share, by their keys.
+    /// The summary of each backup by its ID, or none if the backup is damaged.
+    backups: BTreeMap<String, Option<Summary>>,
+    /// Whether each chunk is intact, by its key. Backups share chunks.
     chunks: BTreeMap<String, bool>,
 }
 
@@ -59,7 +60,7 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
 impl Verification<'_> {
     async fn check_backup(&mut self, id: &str) -> Result<(), Error> {
         let mut damage = Vec::new();
-        let mut is_intact = true;
+        let (mut is_intact, mut summary) = (true, None);
         match self.repository.manifest(id).await {
             Err(error) if is_damage(&error) => damage.push(error),
             read => {
@@ -84,10 +85,11 @@ impl Verification<'_> {
                 }
                 self.chunks.extend(found.iter().map(|found| (found.key.clone(), false)));
                 damage.extend(found.into_iter().map(|found| found.error));
+                summary = Some(manifest.summary);
             }
         }
         if damage.is_empty() || !self.has_vanished(id).await {
-            self.backups.insert(id.to_owned(), is_intact && damage.is_empty());
+            self.backups.insert(id.to_owned(), summary.filter(|_| is_intact && damage.is_empty()));
             self.verdict.damage.extend(damage);
         }
         Ok(())
@@ -123,8 +125,8 @@ impl Verification<'_> {
                 let is_whole = damage.range(head.base_number + 1..).next().is_none();
                 match self.backups.get(id) {
                     None => _ = unlisted.insert((head.base_number, id.clone())),
-                    Some(true) if is_whole && head.choose(false) == Some(number) => {
-                        self.verdict.last_good_ms = Some(head.time_ms)
+                    Some(Some(base)) if is_whole && head.choose(false) == Some(number) => {
+                        self.verdict.last_good = Some(summary_of_point(base.clone(), &stored.entry));
                     }
                     Some(_) => {}
                 }

@@ -1,7 +1,7 @@
 //! `backup follow` and `take-over`, and the journal in `verify` and `list`.
 
 use chronik_backup::chain::Chain;
-use chronik_backup::follow::{self, Monitor};
+use chronik_backup::follow::{self, Monitor, State};
 use chronik_backup::verify::journal::Verdict;
 use chronik_backup::{Error, FollowOptions, Observer, takeover};
 use chronik_client::{Cluster, Topics};
@@ -59,7 +59,10 @@ pub(super) async fn follow(
         Err(error) = Box::pin(follow::run(&options, cluster, repository, &monitor, &Terminal)) => Err(error.into()),
         reason = monitor.stopped() => failed(reason, "choose another --store, or run: chronik-server backup take-over"),
         flushed = last_point => match flushed {
-            Ok(()) => Ok(Report::new("stopped").with_exactness(monitor.state().shortfall).conclude(arguments.common.output.output)),
+            Ok(()) => {
+                let State { shortfall, lacks, .. } = monitor.state();
+                Ok(Report::new("stopped").with_exactness(shortfall).with_lacks(lacks).conclude(arguments.common.output.output))
+            }
             Err(reason) => failed(format!("the last point is not stored: {reason}"), "repeat the command"),
         },
     }
@@ -86,7 +89,8 @@ pub(super) async fn take_over(
 }
 
 pub(super) fn report_verdict(arguments: &VerifyArguments, verdict: Verdict) -> Exit {
-    let Verdict { entries, backups, last_good_ms, damage, gaps, unread_bytes } = verdict;
+    let Verdict { entries, backups, last_good, damage, gaps, unread_bytes } = verdict;
+    let last_good_ms = last_good.as_ref().map(|point| point.point_ms);
     let result = match last_good_ms {
         _ if !damage.is_empty() => "damaged",
         _ if arguments.dry_run => "would be verified",
@@ -94,18 +98,21 @@ pub(super) fn report_verdict(arguments: &VerifyArguments, verdict: Verdict) -> E
         None => "without a point",
     };
     let gaps = gaps.iter().rev().take(SHOWN_MAX).map(|(time_ms, gap)| format!("{} {gap}", rfc3339(*time_ms)));
-    Report::new(result)
-        .with("point", last_good_ms.map(rfc3339))
+    let mut report = Report::new(result).with("point", last_good_ms.map(rfc3339));
+    if let Some(point) = last_good {
+        report = report.with_scope(&point).with_exactness(point.inexact);
+    }
+    let exit = report
         .with("entries", entries)
         .with("backups", backups)
         .with("gaps", Vec::from_iter(gaps))
         .with("damaged", Vec::from_iter(damage.iter().filter_map(key_of).take(SHOWN_MAX)))
         .planning(Operation::Get, unread_bytes.len() as u64, unread_bytes.iter().sum())
-        .print(arguments.offline.common.output.output);
+        .conclude(arguments.offline.common.output.output);
     match damage.into_iter().next() {
         Some(cause) => Failure::from(Error::BrokenJournal { cause, last_good_ms }).print(),
         None if last_good_ms.is_none() => Exit::Incomplete,
-        None => Exit::Done,
+        None => exit,
     }
 }
 

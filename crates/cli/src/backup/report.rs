@@ -34,8 +34,11 @@ impl Report {
 
     /// Names the parts of the cluster that the backup was not asked for, and those that it lacks.
     pub(super) fn with_scope(self, summary: &Summary) -> Report {
-        let report = Report { is_incomplete: !summary.lacks.is_empty(), ..self };
-        report.with("scope", scope(summary)).with("lacks", summary.lacks.clone())
+        self.with("scope", scope(summary)).with_lacks(summary.lacks.clone())
+    }
+
+    pub(super) fn with_lacks(self, lacks: Vec<String>) -> Report {
+        Report { is_incomplete: !lacks.is_empty(), ..self }.with("lacks", lacks)
     }
 
     /// Says whether transactions are whole, or else why not.

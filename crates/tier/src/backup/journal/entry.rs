@@ -30,6 +30,8 @@ pub struct Entry {
     pub newest_base_ms: Option<i64>,
     /// The reason why the point is not exact.
     pub inexact: Option<String>,
+    /// The topics and groups that ACLs may hide from the writer, in words.
+    pub lacks: Vec<String>,
     /// The records that were truncated, or deleted before they were copied, in words.
     pub gaps: Vec<String>,
     /// All topics, settings, users, ACLs and quotas, without partitions and groups.
