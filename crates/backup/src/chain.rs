@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use chronik_state::backup::journal::{Head, follows};
 use chronik_tier::backup::journal::{Journal, Snapshot, StoredEntry};
-use chronik_tier::backup::{BackupError, Repository};
+use chronik_tier::backup::{BackupError, Repository, Topic};
 use futures_util::{StreamExt, stream};
 
 use crate::error::Error;
@@ -12,12 +12,12 @@ use crate::error::Error;
 /// The journal of a repository.
 pub struct Chain<'a> {
     pub(crate) journal: Journal<'a>,
-    parallel: usize,
+    repository: &'a Repository,
 }
 
 impl<'a> Chain<'a> {
     pub fn new(repository: &'a Repository) -> Chain<'a> {
-        Chain { journal: Journal::new(&repository.store), parallel: repository.store.concurrency() }
+        Chain { journal: Journal::new(&repository.store), repository }
     }
 
     /// Returns the last entry; the default, with the number 0, if there is no journal.
@@ -67,7 +67,7 @@ impl<'a> Chain<'a> {
         let (full_number, mut snapshot, mut previous) = (last.entry.full_number, Snapshot::default(), None::<String>);
         let reads = stream::iter(first_number..=last.entry.head.number)
             .map(|number| async move { (number, self.journal.read(number).await) });
-        let mut reads = Box::pin(reads.buffered(self.parallel));
+        let mut reads = Box::pin(reads.buffered(self.repository.store.concurrency()));
         while let Some((number, read)) = reads.next().await {
             let checked = read.and_then(|stored| {
                 check_link(&stored, previous.as_deref())?;
@@ -94,12 +94,25 @@ impl<'a> Chain<'a> {
         if !is_damage(&cause) {
             return cause.into();
         }
-        let last_good = async {
-            let before = self.readable_up_to(number.saturating_sub(1)).await?.entry.head;
-            let point = self.try_read(before.choose(false).unwrap_or(0)).await?;
-            Ok(point.map(|point| point.entry.head.time_ms))
-        };
-        last_good.await.map_or_else(|error: Error| error, |last_good_ms| Error::BrokenJournal { cause, last_good_ms })
+        let last_good = Box::pin(self.last_good_ms(number, key_of(&cause).unwrap_or_default())).await;
+        last_good.map_or_else(|error| error, |last_good_ms| Error::BrokenJournal { cause, last_good_ms })
+    }
+
+    /// Returns the time of the last kept point before `number` that does not need the object. Bases share chunks.
+    async fn last_good_ms(&self, mut number: u64, damaged_key: &str) -> Result<Option<i64>, Error> {
+        let first_number = self.last_readable().await?.1.entry.head.first_point_number;
+        let has_chunk = |topic: &Topic| topic.chunks().any(|(index, chunk)| chunk.key(&topic.id, index) == damaged_key);
+        loop {
+            let chosen = self.readable_up_to(number.saturating_sub(1)).await?.entry.head.choose(false);
+            let Some(chosen) = chosen.filter(|chosen| (first_number..number).contains(chosen)) else { return Ok(None) };
+            number = chosen;
+            let Some(head) = self.try_read(chosen).await?.map(|point| point.entry.head) else { continue };
+            match self.repository.manifest(head.base_id.as_deref().unwrap_or_default()).await {
+                Ok(base) if !base.contents.topics.iter().any(has_chunk) => return Ok(Some(head.time_ms)),
+                Err(error) if !is_damage(&error) => return Err(error.into()),
+                _ => number = head.adoption_number,
+            }
+        }
     }
 
     async fn readable_up_to(&self, mut number: u64) -> Result<StoredEntry, Error> {
@@ -132,7 +145,15 @@ impl<'a> Chain<'a> {
 }
 
 pub(crate) fn is_damage(error: &BackupError) -> bool {
-    matches!(error, BackupError::Missing(_) | BackupError::Damaged { .. })
+    key_of(error).is_some()
+}
+
+/// Returns the key of the missing or damaged object.
+pub fn key_of(error: &BackupError) -> Option<&str> {
+    match error {
+        BackupError::Missing(key) | BackupError::Damaged { key, .. } => Some(key),
+        _ => None,
+    }
 }
 
 /// `previous` is the checksum of the entry before it, if that was read.

@@ -6,7 +6,7 @@ import signal
 
 from harness import commands
 from harness.backups import Backups, destroy
-from harness.commands import REFUSED
+from harness.commands import FAILED, REFUSED
 from harness.context import equal, eventually
 from harness.identities import write_private
 from harness.journal import Journal
@@ -15,7 +15,7 @@ from harness.security import start_secured
 from harness.store import Directory
 
 from cases.backup_access import INCOMPLETE
-from cases.journal import produce, says, values
+from cases.journal import produce, restored, says, values
 
 
 def take_over(cx, journal):
@@ -114,3 +114,21 @@ def an_abandoned_restore_keeps_no_node_closed(cx):
     for node in journal.nodes:
         node.stop()
     journal.start().wait()
+
+
+@case(fresh=True, only_chronik=True)
+def the_last_good_point_does_not_share_the_damaged_chunk(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    journal.wait()
+    produce(cx, cx.topic(name="orders"), "a")
+    journal.wait()
+    for _ in range(2):
+        take_over(cx, journal)
+    [chunk] = journal.backups.chunks()
+    journal.store.write(chunk, journal.store.read(chunk)[::-1])
+    errors = [journal.backups.run(*words, code=FAILED).error for words in (["verify"], ["restore", "--prefix", "failed."])]
+    [last_good] = {re.search(r"the last good point is (\S+)", error)[1] for error in errors}
+    equal(restored(cx, journal, "orders", "--until", last_good), ["a"])
+    journal.backups("create", "--full")
+    take_over(cx, journal)
+    equal(restored(cx, journal, "orders"), ["a"])

@@ -40,7 +40,8 @@ impl From<Error> for Failure {
                     last_good_ms.map_or("--backup ID".to_owned(), |time_ms| format!("--until {}", rfc3339(time_ms)));
                 let fix = format!(
                     "delete the topics of an unfinished restore, and restore with {choice}\n\
-                     if the cluster still runs, this begins a new base: chronik-server backup take-over"
+                     if the cluster still runs, this replaces damaged chunks: chronik-server backup create --full\n\
+                     and this begins a new base: chronik-server backup take-over"
                 );
                 unreadable_backup(Exit::Failed, &what, &fix)
             }

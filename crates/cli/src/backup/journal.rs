@@ -1,6 +1,6 @@
 //! `backup follow` and `take-over`, and the journal in `verify` and `list`.
 
-use chronik_backup::chain::Chain;
+use chronik_backup::chain::{Chain, key_of};
 use chronik_backup::follow::{self, Monitor, State};
 use chronik_backup::verify::journal::Verdict;
 use chronik_backup::{Error, FollowOptions, Observer, takeover};
@@ -8,7 +8,7 @@ use chronik_client::{Cluster, Topics};
 use chronik_operations::backup_query::journal_status;
 use chronik_state::backup::hold::HOLD_MS_MAX;
 use chronik_tier::Operation;
-use chronik_tier::backup::{BackupError, Repository};
+use chronik_tier::backup::Repository;
 use chronik_units::time::rfc3339;
 
 use super::arguments::{FollowArguments, TakeOverArguments, VerifyArguments};
@@ -129,11 +129,4 @@ pub(super) async fn remark_on_points(repository: &Repository) -> Result<(), Erro
         print::remark(&format!("the journal of cluster {owner} has points from {first} to {newest}"));
     }
     Ok(())
-}
-
-fn key_of(error: &BackupError) -> Option<&str> {
-    match error {
-        BackupError::Missing(key) | BackupError::Damaged { key, .. } => Some(key),
-        _ => None,
-    }
 }
