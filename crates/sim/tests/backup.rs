@@ -20,6 +20,7 @@ fn exact_points_are_whole_and_kept_points_are_restored() {
     for event in [
         "exact points",
         "held commits",
+        "held responses",
         "inherited commits",
         "failed entries",
         "histories",

@@ -536,6 +536,10 @@ pub enum Rule {
     InheritedMarkersCount,
     /// A hold counts only if no commit began during it. Else one that has expired passes for unbroken.
     HoldsAreConfirmed,
+    /// The response to a commit waits for a hold, or breaks it. Else a point has the deletion of an input without its output.
+    ResponsesWaitForTheHold,
+    /// A hold waits for an acknowledged commit that an earlier hold has delayed. Else the point lacks that commit.
+    HoldsWaitForAcknowledgedCommits,
     /// A point has the offsets of groups from before the ends of the logs. Else a group skips records without output.
     OffsetsPrecedeTheEnds,
     /// Holds and ends count if their leader confirms the same epoch afterwards. Else a successor has written more.
@@ -812,13 +816,15 @@ impl Rule {
 
 impl Rule {
     /// The rules of exact points and of the journal, which are not in [`Rule::ALL`].
-    pub const BACKUP: [Rule; 25] = [
+    pub const BACKUP: [Rule; 27] = [
         Rule::EntriesFollowTheirParts,
         Rule::FailedEntriesAreReadBack,
         Rule::OneWriterOfTheJournal,
         Rule::HoldsWaitForMarkers,
         Rule::InheritedMarkersCount,
         Rule::HoldsAreConfirmed,
+        Rule::ResponsesWaitForTheHold,
+        Rule::HoldsWaitForAcknowledgedCommits,
         Rule::OffsetsPrecedeTheEnds,
         Rule::PointsNeedConfirmedLeaders,
         Rule::HoldsEndByThemselves,

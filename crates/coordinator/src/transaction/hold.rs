@@ -42,8 +42,9 @@ impl Holds {
 
     /// Returns when a commit may be acknowledged. Its producer may then commit an offset or delete its input, and no exact
     /// point may have that without the commit. So the response passes the gate like the markers.
-    pub async fn pass_response(self: &Arc<Self>) {
-        Passage::begin(self, false).started().await;
+    pub async fn pass_response(&self) {
+        let arrival = self.gate.lock().place();
+        self.pass(|gate| gate.acknowledge(arrival, steady_ms())).await;
     }
 
     /// See [`MarkerGate::release`].
@@ -51,6 +52,16 @@ impl Holds {
         let is_unbroken = self.gate.lock().release(token);
         self.released.notify_waiters();
         is_unbroken
+    }
+
+    /// Repeats `attempt` after each release, and at the time that it returns.
+    async fn pass(&self, attempt: impl Fn(&mut MarkerGate) -> Result<(), i64>) {
+        loop {
+            let released = self.released.notified();
+            let passed = attempt(&mut self.gate.lock());
+            let Err(until_ms) = passed else { return };
+            let _ = timeout(time_until(until_ms), released).await;
+        }
     }
 }
 
@@ -64,13 +75,9 @@ impl Passage {
 
     /// Returns when the markers may be written.
     pub(super) async fn started(&mut self) {
-        while !self.has_started {
-            let released = self.holds.released.notified();
-            let started = self.holds.gate.lock().start(self.arrival, steady_ms());
-            match started {
-                Ok(()) => self.has_started = true,
-                Err(until_ms) => _ = timeout(time_until(until_ms), released).await,
-            }
+        if !self.has_started {
+            self.holds.pass(|gate| gate.start(self.arrival, steady_ms())).await;
+            self.has_started = true;
         }
     }
 }
@@ -79,8 +86,10 @@ impl Drop for Passage {
     fn drop(&mut self) {
         if self.has_started {
             self.holds.gate.lock().finish();
-            self.holds.finished.notify_waiters();
+        } else {
+            self.holds.gate.lock().stop_waiting(self.arrival);
         }
+        self.holds.finished.notify_waiters();
     }
 }
 

@@ -1,5 +1,6 @@
 //! Takes points while transactions commit. Each transaction writes to every topic and commits an offset, so an exact point has the
 //! same transactions everywhere. Another consumer commits its offset after its output, without a transaction.
+//! A producer deletes its input when its commit is acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,7 @@ const NODES: usize = 3;
 const PARTITIONS: [Step; 5] = [Step::Hold, Step::Hold, Step::Offsets, Step::Ends, Step::Ends];
 const OFFSETS: usize = 2;
 const OUTPUT: usize = 3;
+const INPUT: usize = 4;
 const EVENTS: usize = 4_000;
 
 #[derive(Clone, Default)]
@@ -24,6 +26,8 @@ struct Partition {
     markers: BTreeSet<u64>,
     /// The outputs, or the offset, of the other consumer.
     plain: u64,
+    /// The transactions whose input is deleted.
+    deleted: BTreeSet<u64>,
 }
 
 struct Commit {
@@ -32,6 +36,14 @@ struct Commit {
     arrival: Arrival,
     arrived_ms: i64,
     has_started: bool,
+}
+
+/// The response to EndTxn. It may leave before the markers, and after its node has lost the coordinator.
+struct Response {
+    id: u64,
+    node: usize,
+    /// Its place and its time, once it is ready.
+    arrival: Option<(Arrival, i64)>,
 }
 
 #[derive(Default)]
@@ -55,6 +67,7 @@ struct World {
     /// The state with which a replaced leader still answers, by its partition.
     replaced: BTreeMap<usize, Partition>,
     commits: Vec<Commit>,
+    responses: Vec<Response>,
     point: Point,
     backoff: HoldBackoff,
     /// The points in a row that have held and failed.
@@ -78,6 +91,9 @@ pub fn run(seed: u64) -> Result<Counts, &'static str> {
             58 if random.chance(20) => world.begin_point(random),
             _ => world.answer(random)?,
         }
+        if random.chance(30) {
+            world.respond(random)?;
+        }
     }
     Ok(world.counts)
 }
@@ -89,6 +105,21 @@ impl World {
         let has_started = gate.start(arrival, self.now_ms).is_ok();
         *self.counts.entry("held commits").or_default() += u64::from(!has_started);
         self.commits.push(Commit { id, coordinator, arrival, arrived_ms: self.now_ms, has_started });
+        // The producer may repeat its request to a new coordinator.
+        self.responses.push(Response { id, node: self.partitions[coordinator].leader, arrival: None });
+    }
+
+    fn respond(&mut self, random: &mut Random) -> Result<(), &'static str> {
+        let position = random.below(self.responses.len().max(1) as u64) as usize;
+        let Some(response) = self.responses.get_mut(position) else { return Ok(()) };
+        let gate = &mut self.gates[response.node];
+        let (arrival, arrived_ms) = *response.arrival.get_or_insert((gate.place(), self.now_ms));
+        if gate.acknowledge(arrival, self.now_ms).is_err() {
+            *self.counts.entry("held responses").or_default() += 1;
+            return ensure(self.now_ms < arrived_ms + HOLD_MS, "a response waits for longer than a hold");
+        }
+        self.partitions[INPUT].deleted.insert(self.responses.swap_remove(position).id);
+        Ok(())
     }
 
     fn write_marker(&mut self, random: &mut Random) -> Result<(), &'static str> {
@@ -96,6 +127,10 @@ impl World {
         let Some(commit) = self.commits.get_mut(position) else { return Ok(()) };
         let gate = &mut self.gates[self.partitions[commit.coordinator].leader];
         if !commit.has_started {
+            // The tasks of some commits wake late.
+            if commit.id.is_multiple_of(16) && self.now_ms < commit.arrived_ms + HOLD_MS {
+                return Ok(());
+            }
             commit.has_started = gate.start(commit.arrival, self.now_ms).is_ok();
             return ensure(
                 commit.has_started || self.now_ms < commit.arrived_ms + HOLD_MS,
@@ -121,6 +156,8 @@ impl World {
         for commit in self.commits.extract_if(.., |commit| commit.coordinator == index).collect::<Vec<_>>() {
             if commit.has_started {
                 self.gates[old.leader].finish();
+            } else {
+                self.gates[old.leader].stop_waiting(commit.arrival);
             }
             *self.counts.entry("inherited commits").or_default() += 1;
             self.decide(commit.id, index, true);
@@ -195,6 +232,10 @@ impl World {
                 "an exact point has a part of a transaction",
             )?;
             ensure(read[&OFFSETS].plain <= read[&OUTPUT].plain, "an exact point has an offset without its output")?;
+            ensure(
+                read[&INPUT].deleted.is_subset(&read[&OUTPUT].markers),
+                "an exact point lacks an acknowledged commit",
+            )?;
         }
         Ok(())
     }

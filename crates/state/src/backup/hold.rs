@@ -7,6 +7,7 @@
 //! a restore treats an open transaction as aborted. The time only bounds the delay of commits, and proves nothing.
 
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 
 use crate::ids::TimestampMs;
 use crate::rule::{Rule, upheld};
@@ -25,13 +26,17 @@ const DOUBLINGS_MAX: u32 = 4;
 pub struct MarkerGate {
     holds: VecDeque<Hold>,
     holds_total: u64,
+    /// The commits that have not started.
+    waiting: Vec<Arrival>,
+    /// The commits up to this place may be acknowledged. No hold delays them any more.
+    acknowledged: Arrival,
     /// The commits whose markers are being written.
     writing: usize,
     started_total: u64,
 }
 
 /// The place of a commit among the holds. It waits for no later hold, so overlapping holds cannot starve it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Arrival(u64);
 
 #[derive(Debug)]
@@ -65,6 +70,10 @@ impl MarkerGate {
 
     /// Grants a hold if no commit is writing. The driver has loaded all coordinators for which it is to count.
     pub fn grant(&mut self, token: u64) -> bool {
+        let owes_markers = self.waiting.iter().any(|arrival| *arrival <= self.acknowledged);
+        if owes_markers && upheld(Rule::HoldsWaitForAcknowledgedCommits) {
+            return false;
+        }
         let is_quiet = self.writing == 0 || !upheld(Rule::HoldsWaitForMarkers);
         let Some(hold) = self.holds.iter_mut().find(|hold| hold.token == token && is_quiet) else { return false };
         hold.granted_at.get_or_insert(self.started_total);
@@ -79,24 +88,54 @@ impl MarkerGate {
     }
 
     /// A commit is decided. One that `is_inherited` from an earlier coordinator may have markers already, and waits for no hold.
-    pub fn arrive(&self, is_inherited: bool) -> Arrival {
-        Arrival(if is_inherited && upheld(Rule::InheritedMarkersCount) { 0 } else { self.holds_total })
+    pub fn arrive(&mut self, is_inherited: bool) -> Arrival {
+        let arrival = if is_inherited && upheld(Rule::InheritedMarkersCount) { Arrival(0) } else { self.place() };
+        self.waiting.push(arrival);
+        arrival
+    }
+
+    /// Returns the place of a response that is ready now.
+    pub fn place(&self) -> Arrival {
+        Arrival(self.holds_total)
     }
 
     /// Lets a commit write its markers, or returns the time until which it waits at most.
     pub fn start(&mut self, arrival: Arrival, now_ms: TimestampMs) -> Result<(), TimestampMs> {
-        let until_ms = self.holds.iter().filter(|hold| hold.number < arrival.0).map(|hold| hold.until_ms).max();
-        if let Some(until_ms) = until_ms.filter(|until_ms| now_ms < *until_ms || !upheld(Rule::HoldsEndByThemselves)) {
-            return Err(until_ms);
-        }
+        self.pass(arrival, now_ms)?;
+        self.stop_waiting(arrival);
         self.writing += 1;
-        self.started_total += 1;
+        Ok(())
+    }
+
+    /// The same for the response to a commit, after which its producer may commit an offset or delete its input.
+    pub fn acknowledge(&mut self, arrival: Arrival, now_ms: TimestampMs) -> Result<(), TimestampMs> {
+        if upheld(Rule::ResponsesWaitForTheHold) {
+            self.pass(arrival, now_ms)?;
+        }
+        self.acknowledged = self.acknowledged.max(arrival);
         Ok(())
     }
 
     /// The markers of a started commit are committed, or its coordinator has resigned.
     pub fn finish(&mut self) {
         self.writing -= 1;
+    }
+
+    /// Forgets a commit that has not started. The driver calls it when the coordinator resigns.
+    pub fn stop_waiting(&mut self, arrival: Arrival) {
+        if let Some(position) = self.waiting.iter().rposition(|other| *other == arrival) {
+            self.waiting.swap_remove(position);
+        }
+    }
+
+    /// Breaks the granted holds, unless an earlier hold still lasts.
+    fn pass(&mut self, arrival: Arrival, now_ms: TimestampMs) -> Result<(), TimestampMs> {
+        let until_ms = self.holds.iter().filter(|hold| hold.number < arrival.0).map(|hold| hold.until_ms).max();
+        if let Some(until_ms) = until_ms.filter(|until_ms| now_ms < *until_ms || !upheld(Rule::HoldsEndByThemselves)) {
+            return Err(until_ms);
+        }
+        self.started_total += 1;
+        Ok(())
     }
 }
 

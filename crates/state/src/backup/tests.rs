@@ -98,6 +98,6 @@ fn a_commit_waits_only_for_the_holds_before_it() {
     gate.hold(2, i64::MAX, 50);
     assert!(gate.grant(1) && gate.grant(2));
     assert_eq!([gate.start(arrival, 99), gate.start(arrival, 100)], [Err(100), Ok(())]);
-    assert_eq!(gate.start(gate.arrive(false), 100), Err(50 + hold::HOLD_MS_MAX));
+    assert_eq!(gate.acknowledge(gate.place(), 100), Err(50 + hold::HOLD_MS_MAX));
     assert!(!gate.release(1) && !gate.release(2) && !gate.release(3));
 }
