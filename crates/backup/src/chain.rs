@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use chronik_state::backup::journal::{Head, follows};
-use chronik_tier::backup::journal::{Journal, Snapshot, StoredEntry};
+use chronik_tier::backup::journal::{Entry, Journal, Snapshot, StoredEntry};
 use chronik_tier::backup::{BackupError, Repository, Topic};
 use futures_util::{StreamExt, stream};
 
@@ -58,6 +58,8 @@ impl<'a> Chain<'a> {
     }
 
     /// Shows the entries from `first_number` up to `last` to `visit`, and returns the cluster at the last one.
+    ///
+    /// After the adoption of the base, it skips the entries that a digest covers. Only then `visit` sees that digest.
     pub(crate) async fn walk(
         &self,
         first_number: u64,
@@ -65,12 +67,24 @@ impl<'a> Chain<'a> {
         visit: &mut dyn FnMut(&StoredEntry),
     ) -> Result<Snapshot, Error> {
         let (full_number, mut snapshot, mut previous) = (last.entry.full_number, Snapshot::default(), None::<String>);
-        let reads = stream::iter(first_number..=last.entry.head.number)
+        let digested = first_number.max(last.entry.head.adoption_number)..full_number;
+        let is_skipped =
+            |number: u64| digested.contains(&number) && !(full_number - number).is_multiple_of(Entry::FULL_EVERY);
+        let reads = stream::iter((first_number..=last.entry.head.number).filter(|number| !is_skipped(*number)))
             .map(|number| async move { (number, self.journal.read(number).await) });
         let mut reads = Box::pin(reads.buffered(self.repository.store.concurrency()));
         while let Some((number, read)) = reads.next().await {
-            let checked = read.and_then(|stored| {
-                check_link(&stored, previous.as_deref())?;
+            let checked = read.and_then(|mut stored| {
+                if !is_skipped(number.saturating_sub(1)) {
+                    check_link(&stored, previous.as_deref())?;
+                    stored.entry.digest = None;
+                } else if stored.entry.digest.as_ref().is_none_or(|digest| Some(&digest.previous) != previous.as_ref())
+                {
+                    return Err(BackupError::damaged(
+                        &Journal::key(number),
+                        "it does not continue the full entry before it",
+                    ));
+                }
                 if number >= full_number {
                     snapshot.apply(&stored.entry).map_err(|why| BackupError::damaged(&Journal::key(number), why))?;
                 }

@@ -235,6 +235,35 @@ def interrupted_restores_continue_at_their_point(cx):
 
 
 @breadth
+@case(fresh=True, only_chronik=True, timeout_s=600)
+def a_long_journal_is_read_once(cx):
+    """Two digests have commits, aborts and a quiet topic. A restarted writer completes the first."""
+    journal = Journal(cx, Directory(cx), interval="10ms").start()
+    journal.wait()
+    topic, quiet, first = cx.topic(2), cx.topic(), len(journal.keys())
+    produce(cx, quiet, "once")
+    for entries in 100, 512:
+        producer, count = cx.producer(transactional_id="teller"), 0
+        producer.init_transactions(60)
+        while len(journal.keys()) < first + entries:
+            count += 1
+            producer.begin_transaction()
+            for index in range(3):
+                producer.produce(topic, f"{entries} {count}", partition=index % 2)
+                producer.flush(60)
+            (producer.commit_transaction if count % 3 else producer.abort_transaction)(60)
+        journal.wait()
+        cx.broker.stop()
+        journal.start()
+    last = journal.entry(journal.keys()[-1])
+    planned = journal.backups("restore", "--prefix", "copy.", "--dry-run")["requests"]["get"]
+    assert planned < 2 * last["head"]["number"] - 400, (planned, last)
+    for name, partitions in (topic, 2), (quiet, 1):
+        journal.backups("restore", name, "--prefix", "copy.")
+        equal(records(cx, f"copy.{name}", partitions), records(cx, name, partitions))
+
+
+@breadth
 @case(fresh=True, only_chronik=True)
 def histories_stay_apart(cx):
     journal = Journal(cx, Directory(cx)).start()

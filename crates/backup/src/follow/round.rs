@@ -10,7 +10,7 @@ use chronik_state::backup::copy::{base_is_doubtful, base_serves};
 use chronik_state::backup::hold::HoldBackoff;
 use chronik_state::backup::writer::{Refusal, Writer};
 use chronik_state::metadata::topic_name::SHARE_GROUP_STATE;
-use chronik_tier::backup::journal::{Entry, Journal, Snapshot, StoredEntry};
+use chronik_tier::backup::journal::{Digest, Entry, Journal, Snapshot, StoredEntry};
 use chronik_tier::backup::{BackupError, Group};
 use chronik_units::text::harmless;
 use chronik_units::time::{now_ms, rfc3339};
@@ -25,8 +25,6 @@ use super::parts::Parts;
 use crate::error::Error;
 use crate::point::{self, LogKey, Point, id_of};
 
-/// A new writer reads at most so many entries.
-const FULL_EVERY: u64 = 256;
 /// The writer looks for a seal and for deleted objects after so many intervals.
 const CHECK_EVERY: u64 = 10;
 /// Clients may delete records between two points, as Kafka Streams does. After so many intervals a point is missing, and so are they.
@@ -40,6 +38,7 @@ pub(super) struct Rounds<'a> {
     bases: &'a Bases,
     last: StoredEntry,
     snapshot: Snapshot,
+    digest: Digest,
     /// The reason why the stored entries cannot be continued.
     damage: Option<String>,
     definitions: Definitions,
@@ -65,6 +64,7 @@ impl<'a> Rounds<'a> {
             bases,
             last,
             snapshot,
+            digest: Digest::default(),
             damage: None,
             definitions,
             backoff,
@@ -187,14 +187,15 @@ impl<'a> Rounds<'a> {
             self.is_base_unwatched = true;
             self.checked_epochs.clear();
         }
-        self.snapshot = match chain.walk(last.entry.full_number.max(1), &last, &mut |_| ()).await {
+        let mut digest = Digest::default();
+        self.snapshot = match chain.walk(last.entry.full_number.max(1), &last, &mut |stored| digest.add(stored)).await {
             Err(Error::BrokenJournal { cause, .. }) => {
                 self.damage = Some(cause.to_string());
                 Snapshot::default()
             }
             read => read?,
         };
-        self.last = last;
+        (self.last, self.digest) = (last, digest);
         Ok(())
     }
 
@@ -299,13 +300,15 @@ impl<'a> Rounds<'a> {
             }
             return Ok(());
         }
-        if must_be_full || number - entry.full_number >= FULL_EVERY {
+        if must_be_full || number - entry.full_number >= Entry::FULL_EVERY {
+            entry.digest = (!must_be_full).then(|| self.digest.clone());
             entry.full_number = number;
         }
         entry.interval_ms = options.interval_ms;
         changes::enter(&mut entry, &self.snapshot, definitions, groups, copies);
         let stored = self.context.chain.journal.append(entry, last_part).await?;
         self.snapshot.apply(&stored.entry).map_err(|why| BackupError::damaged(&Journal::key(number), why))?;
+        self.digest.add(&stored);
         let is_base_old = stored
             .entry
             .newest_base_ms

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use chronik_state::backup::Markers;
-use chronik_tier::backup::journal::{Journal, PartPlace, StoredEntry};
+use chronik_tier::backup::journal::{Digest, Journal, PartPlace, StoredEntry};
 use chronik_tier::backup::{BackupError, Manifest, Repository, Topic};
 
 use crate::catalogue::summary_of_point;
@@ -35,7 +35,7 @@ pub(super) struct TailLog {
     covered: std::ops::Range<i64>,
 }
 
-/// Reads all entries that a point needs, without their records. The manifest has the point's state and the base's chunks.
+/// Reads the entries and digests of a point, without their records. The manifest has the point's state and the base's chunks.
 pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64) -> Result<(Manifest, Tail), Error> {
     let point = chain.read(number).await?;
     let head = &point.entry.head;
@@ -82,16 +82,14 @@ impl Tail {
     }
 
     fn add(&mut self, stored: &StoredEntry) {
+        stored.entry.digest.iter().for_each(|digest| self.add_digest(digest));
         self.parts.extend(stored.part_places());
         for (id, changes) in &stored.entry.logs {
             let (topic_id, mut has_records) = (parse_id(id), false);
             for change in changes {
                 let log = self.logs.entry((topic_id, change.index)).or_default();
                 has_records |= change.end_offset > change.from_offset.max(log.first_offset);
-                if change.from_offset > log.covered.end {
-                    log.covered.start = change.from_offset;
-                }
-                log.covered.end = log.covered.end.max(change.end_offset);
+                log.cover(change.from_offset, change.end_offset);
                 change
                     .markers
                     .iter()
@@ -101,5 +99,28 @@ impl Tail {
                 self.entries.entry(id.clone()).or_default().push(stored.entry.head.number);
             }
         }
+    }
+
+    fn add_digest(&mut self, digest: &Digest) {
+        self.parts.extend(digest.part_places());
+        for (id, topic) in &digest.topics {
+            self.entries.entry(id.clone()).or_default().extend(&topic.numbers);
+            for (index, change) in &topic.logs {
+                let log = self.logs.entry((parse_id(id), *index)).or_default();
+                log.cover(change.from_offset, change.end_offset);
+                for (producer_id, markers) in &change.markers {
+                    markers.iter().for_each(|(offset, is_commit)| log.markers.push(*producer_id, *offset, *is_commit));
+                }
+            }
+        }
+    }
+}
+
+impl TailLog {
+    fn cover(&mut self, from_offset: i64, end_offset: i64) {
+        if from_offset > self.covered.end {
+            self.covered.start = from_offset;
+        }
+        self.covered.end = self.covered.end.max(end_offset);
     }
 }

@@ -6,6 +6,7 @@ use chronik_state::backup::copy::Fingerprint;
 use chronik_state::backup::journal::Head;
 use serde::{Deserialize, Serialize};
 
+use super::Digest;
 use crate::backup::manifest::decode_line;
 use crate::backup::{BackupError, Contents, Group, checksum};
 
@@ -42,6 +43,8 @@ pub struct Entry {
     pub logs: BTreeMap<String, Vec<LogChange>>,
     /// The last entry that has each deleted topic, by its name.
     pub deleted: BTreeMap<String, u64>,
+    /// In a full entry that begins no history and adopts no base.
+    pub digest: Option<Digest>,
     /// The last one follows the line.
     pub parts: Vec<PartName>,
 }
@@ -101,6 +104,8 @@ struct HeadFields {
 
 impl Entry {
     pub const VERSION: u64 = 1;
+    /// The distance between the full entries that follow the adoption of a base. Readers rely on it.
+    pub const FULL_EVERY: u64 = 256;
 
     pub fn is_full(&self) -> bool {
         self.full_number == self.head.number

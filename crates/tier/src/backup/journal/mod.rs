@@ -1,5 +1,6 @@
 //! The journal of a continuous backup in a store (docs/format.md). Its rules are in [`chronik_state::backup::journal`].
 
+mod digest;
 mod entry;
 mod objects;
 mod part;
@@ -7,6 +8,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+pub use digest::{Digest, LogDigest, TopicDigest};
 pub use entry::{Entry, LogChange, PartName, StoredEntry};
 pub use objects::{Journal, PartPlace};
 pub use part::{Slice, push_slice, slices};

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use bytes::Bytes;
 use chronik_state::backup::journal::Head;
 
-use super::{Entry, PartName, StoredEntry};
+use super::{Digest, Entry, PartName, StoredEntry};
 use crate::backup::repository::missing;
 use crate::backup::{BackupError, checksum};
 use crate::{ErrorKind, Store, StoreError};
@@ -158,13 +158,23 @@ impl<'a> Journal<'a> {
 impl StoredEntry {
     /// Returns its parts that have records, in their order.
     pub fn part_places(&self) -> impl Iterator<Item = PartPlace> {
-        let (number, count) = (self.entry.head.number, self.entry.parts.len());
-        self.entry.parts.iter().enumerate().filter(|(_, name)| name.size_bytes > 0).map(move |(index, name)| {
-            let (key, position) =
-                if index + 1 == count { (Journal::key(number), self.line_bytes) } else { (part_key(number, name), 0) };
-            PartPlace { number, key, position, name: name.clone() }
-        })
+        places(self.entry.head.number, self.line_bytes, &self.entry.parts)
     }
+}
+
+impl Digest {
+    /// Returns the parts of its entries that have records, in their order.
+    pub fn part_places(&self) -> impl Iterator<Item = PartPlace> {
+        self.parts.iter().flat_map(|(number, line_bytes, parts)| places(*number, *line_bytes, parts))
+    }
+}
+
+fn places(number: u64, line_bytes: u64, parts: &[PartName]) -> impl Iterator<Item = PartPlace> {
+    parts.iter().enumerate().filter(|(_, name)| name.size_bytes > 0).map(move |(index, name)| {
+        let (key, position) =
+            if index + 1 == parts.len() { (Journal::key(number), line_bytes) } else { (part_key(number, name), 0) };
+        PartPlace { number, key, position, name: name.clone() }
+    })
 }
 
 fn part_key(number: u64, name: &PartName) -> String {

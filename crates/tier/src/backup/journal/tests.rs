@@ -49,7 +49,9 @@ fn changed_bytes_are_refused_or_harmless() {
     let slice = Slice { topic_id: 7, partition: 1, batches: b"batches" };
     (0..3).for_each(|_| push_slice(&mut part, slice));
     assert_eq!(slices(&part).unwrap(), [slice; 3]);
-    let (stored, object) = entry(4, 3).encode(&part);
+    let mut digest = Digest::default();
+    digest.add(&entry(3, 2).encode(&part).0);
+    let (stored, object) = Entry { digest: Some(digest), ..entry(4, 3) }.encode(&part);
     let line_bytes = stored.line_bytes as usize;
     let mut random = |bound: usize| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -63,6 +65,7 @@ fn changed_bytes_are_refused_or_harmless() {
         let json = &changed[33..line_bytes - 1];
         if let Ok(forged) = StoredEntry::decode("key", 4, &[checksum(json).as_bytes(), b" ", json, b"\n"].concat()) {
             let _ = Snapshot::default().apply(&forged.entry);
+            forged.entry.digest.clone().unwrap_or_default().add(&forged);
         }
     }
     assert!(StoredEntry::decode("key", 5, &object).is_err());
