@@ -107,7 +107,7 @@ impl StorageOptions {
             producer_bytes_max: u64::MAX,
             disk_reserve_bytes: 64 << 20,
             cached_commits: 64,
-            reference_bytes_min: 256 << 10,
+            reference_bytes_min: chronik_state::disk::commits::WRITE_ONCE_BYTES,
             round_bytes: 8 << 20,
             segment_space_bytes: 64 << 20,
             direct_write_bytes: 256 << 10,

@@ -233,6 +233,15 @@ fn only_a_busy_disk_writes_smaller_batches_once() {
 }
 
 #[test]
+fn a_fast_disk_writes_small_batches_twice_also_after_a_slow_moment() {
+    let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
+    assert_eq!(commit(&mut policy, now_us, 100, 3_000, 1_000_000, 3_000).write_once_bytes, Some(256 * KIB));
+    assert_eq!(commit(&mut policy, now_us, 30, 10_000, 1_000_000, 10_000).write_once_bytes, Some(32 * KIB));
+    (1..50).for_each(|round| policy.on_round(1_000_000, 5_000, *now_us + round * 5_000));
+    assert_eq!(policy.plan().write_once_bytes, Some(256 * KIB));
+}
+
+#[test]
 fn rounds_keep_the_disk_busy() {
     let mut policy = CommitPolicy::default();
     (1..20).for_each(|round| policy.on_round(2_000_000, 16_000, round * 16_000));

@@ -17,6 +17,10 @@ pub const OVERLAPPING_COMMITS_MAX: usize = 2;
 const PERIOD_US: u64 = 100_000;
 /// A busy disk has no bandwidth for a second write, which from this size on costs more than the sync of a segment.
 const BUSY_WRITE_ONCE_BYTES: u64 = 32 << 10;
+/// From this rate of commits and rounds on, a second write is the cheaper one up to the size for an idle disk.
+const FAST_BYTES_PER_US: u64 = 150;
+/// The bytes of a partition in one commit from which they are written once on an idle or a fast disk.
+pub const WRITE_ONCE_BYTES: u64 = 256 << 10;
 
 /// The choices for the next commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +41,7 @@ pub struct CommitPolicy {
     is_inline: bool,
     period: Period,
     is_busy: bool,
+    is_fast: bool,
 }
 
 #[derive(Debug, Default)]
@@ -72,7 +77,11 @@ impl CommitPolicy {
             is_inline: self.is_inline,
             // A second short commit would only halve the groups, and hold up a second reactor.
             depth: if self.is_inline { 1 } else { OVERLAPPING_COMMITS_MAX },
-            write_once_bytes: self.is_busy.then_some(BUSY_WRITE_ONCE_BYTES),
+            write_once_bytes: self.is_busy.then_some(if self.is_fast {
+                WRITE_ONCE_BYTES
+            } else {
+                BUSY_WRITE_ONCE_BYTES
+            }),
         }
     }
 
@@ -91,6 +100,7 @@ impl CommitPolicy {
         if length_us >= PERIOD_US {
             let percent_min = if self.is_busy { 50 } else { 70 };
             self.is_busy = period.large_bytes > period.small_bytes && period.busy_us * 100 >= length_us * percent_min;
+            self.is_fast = period.large_bytes + period.small_bytes >= period.busy_us * FAST_BYTES_PER_US;
             *period = Period { began_us: now_us, busy_until_us: now_us, ..Period::default() };
         }
     }
