@@ -88,6 +88,10 @@ impl Definitions {
         }
         let everything = TransferOptions { skip: context.options.skip.clone(), ..TransferOptions::default() };
         new.lacks = Box::pin(find_hidden(&everything, cluster)).await?;
+        if self.lacks.iter().any(|lack| !new.lacks.contains(lack)) {
+            // The point may have listed the topics and groups while an ACL still hid some.
+            point.inexact.get_or_insert_with(|| "the rights of the user have changed".to_owned());
+        }
         *self = new;
         Ok(())
     }
