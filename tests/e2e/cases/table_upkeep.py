@@ -45,7 +45,9 @@ def files_are_merged_and_only_unused_ones_of_the_writer_are_deleted(cx):
         eventually(lambda topic=topic, used=used: stored(topic) == used, lambda topic=topic, used=used: f"no difference: {stored(topic) ^ used}")
         assert table.snapshot_by_name("early") and len(table.snapshots()) <= 12, table.snapshots()
         assert len(table.scan().plan_files()) < 20 and len(list(topic.directory().glob("metadata/*.json"))) <= 20
-        equal(http.scrape(node)("chronik_table_rows", topic=topic.name), len(topic.check()))
+        rows, metric = topic.check(), http.scrape(node)
+        equal([metric(f"chronik_table_{name}", topic=topic.name) for name in ("rows", "bad_rows")], [len(rows), sum(row[-1] is not None for row in rows)])
+        assert metric("chronik_table_lag_seconds", topic=topic.name) is not None
 
 
 @breadth
