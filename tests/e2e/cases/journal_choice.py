@@ -129,6 +129,7 @@ def the_last_good_point_does_not_share_the_damaged_chunk(cx):
     errors = [journal.backups.run(*words, code=FAILED).error for words in (["verify"], ["restore", "--prefix", "failed."])]
     [last_good] = {re.search(r"the last good point is (\S+)", error)[1] for error in errors}
     equal(restored(cx, journal, "orders", "--until", last_good), ["a"])
+    commands.run(cx, "topic", "delete", "failed.orders", "--yes")
     journal.backups("create", "--full")
     take_over(cx, journal)
     equal(restored(cx, journal, "orders"), ["a"])
