@@ -66,6 +66,8 @@ def a_lane_goes_on_without_a_disk_that_hangs(cx):
     node = cluster[1]
     cluster.start()
     create(cx, "healthy", [2, 1], {"min.insync.replicas": "2"})
+    # A replica without records has no files, and would be placed anew.
+    write(cx, "healthy", [0], b"a")
     create(cx, "compacted", [2], COMPACT)
     produce_all(cx.producer(), "compacted", [(b"gone", b"a"), (b"gone", None), (b"kept", b"a")])
     eventually(lambda: compact(cx, cluster[2]) and len(records(cx, "compacted")) == 1, "the tombstone is purged", timeout_s=90)
@@ -73,10 +75,11 @@ def a_lane_goes_on_without_a_disk_that_hangs(cx):
     node.tables["storage"] = {"disk_timeout": "15s", "disk_reserve": "32MiB"}
     node.disk = frozen.HangingDisk(*give(node, "second"))
     cluster.wait_in_sync("healthy", of=node.start())
+    equal(layout(node, "healthy"), {"data": [0], "second": []})
     node.disk.freeze()
     commands.run(cx, "cluster", "move", "--topic", "compacted", "--partition", "0", "--to", "2,1", "--no-wait")
     eventually(lambda: layout(node, "healthy")["second"] is None, "the disk is offline", timeout_s=90)
-    write(cx, "healthy", [0], b"a")
+    write(cx, "healthy", [0], b"b")
     node.kill()
 
 
