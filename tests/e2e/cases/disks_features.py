@@ -86,7 +86,7 @@ def a_lane_goes_on_without_a_disk_that_hangs(cx):
 @breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def the_steps_of_a_downgrade_bring_all_replicas_to_data_dir(cx):
-    (old,) = (released.program(one.commit) for one in released.releases() if one.name == "0.12")
+    old = released.program(released.V0_11)
     cluster = ElasticCluster(cx)
     for node in cluster.nodes:
         give(node, "data", "second")
@@ -101,7 +101,7 @@ def the_steps_of_a_downgrade_bring_all_replicas_to_data_dir(cx):
         node.start()
         eventually(lambda node=node: layout(node, topic) == {"data": [0, 1]}, "data_dir has all replicas", timeout_s=60)
         cluster.wait_in_sync(topic, of=node)
-    cluster.command("downgrade", "--level", 10)
+    cluster.command("downgrade", "--level", 9)
     for node in cluster.nodes:
         equal(node.stop(), 0)
         node.binary = old
