@@ -165,7 +165,9 @@ class Broker(Process):
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def wait_until_ready(self):
-        deadline = time.monotonic() + READY_TIMEOUT_S
+        # Beside other JVMs on two cores, that of Kafka needs a minute to start.
+        timeout_s = READY_TIMEOUT_S * (4 if self.kind == "kafka" else 1)
+        deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
             if not self.running():
                 raise BrokerFailed(f"the broker ended with {self.process.returncode}:\n{self.log_tail()}")
@@ -173,7 +175,7 @@ class Broker(Process):
                 return
             time.sleep(0.02)
         self.kill()
-        raise BrokerFailed(f"the broker is not ready after {READY_TIMEOUT_S} s:\n{self.log_tail()}")
+        raise BrokerFailed(f"the broker is not ready after {timeout_s} s:\n{self.log_tail()}")
 
     def log_tail(self, lines=30):
         text = self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
