@@ -76,7 +76,7 @@ class Readers:
         return java_rows(topic, properties)
 
     def attached(self):
-        connection = shared_connection()
+        connection = shared_connection(self.catalog_url)
         options = f"ENDPOINT '{self.catalog_url}', AUTHORIZATION_TYPE 'none'"
         if self.login:
             options += f", EXTRA_HTTP_HEADERS MAP {basic(*self.login)}"
@@ -98,7 +98,10 @@ def duckdb_connection():
     return connection.execute("SET TimeZone = 'UTC'; SET enable_progress_bar = false")
 
 
-shared_connection = cache(duckdb_connection)
+@cache
+def shared_connection(_catalog_url):
+    """Returns one database for each catalog: DuckDB keeps the HTTP client of a detached catalog, and may use it for another."""
+    return duckdb_connection()
 
 
 def java_rows(topic, properties):
