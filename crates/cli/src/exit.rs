@@ -119,7 +119,7 @@ const CODES: &[(&str, &[&[Exit]])] = &[
     ("backup verify", &[REMOTE, &[Denied, NotFound, Incomplete]]),
     ("backup restore", &[REMOTE, &[Denied, NotFound, Refused, Unhealthy, Incomplete]]),
     ("backup delete", &[REMOTE, &[Denied, NotFound, Refused]]),
-    ("backup follow", &[REMOTE, &[Denied, NotFound, Refused, Unhealthy]]),
+    ("backup follow", &[REMOTE, &[Denied, NotFound, Refused, Unhealthy, Incomplete]]),
     ("backup take-over", &[REMOTE, &[Denied, NotFound, Refused]]),
     ("link status", &[REMOTE, &[NotFound, Unhealthy]]),
     ("link pause", &[REMOTE, MIRROR_CHANGE]),
