@@ -41,6 +41,8 @@ pub struct ReplicationQueue {
 pub(crate) struct ThreadQueue {
     /// The partitions that have something to send.
     pub(crate) ready: PartitionList,
+    /// The replicas that this node no longer has. They wake the task of `ready`.
+    pub(crate) closed: Mutex<Vec<LogId>>,
     /// The leaders that have only a new high watermark to send.
     pub(crate) advanced: PartitionList,
     /// The partitions that get the next tick.
@@ -121,14 +123,29 @@ impl ReplicationQueue {
     /// Lists a partition with each thread that has a lane for it: one thread, if all nodes have as many. `listed` has a bit for
     /// each thread that lists it already.
     pub(super) fn note_ready(&self, partition: &Arc<Partition>, listed: &AtomicU32) {
-        let mut counts = self.lane_counts.load(Ordering::SeqCst);
-        while counts != 0 {
-            let index = Lane::of(partition.id, counts.trailing_zeros() as u8).index;
+        for index in self.lanes_of(partition.id) {
             if listed.fetch_or(1 << index, Ordering::AcqRel) & 1 << index == 0 {
                 self.thread(index).ready.push(partition);
             }
-            counts &= counts - 1;
         }
+    }
+
+    /// Has the same threads end the sessions of a replica that is gone. No follower may confirm its records in flight, which
+    /// would otherwise take room in the window of their connection for ever.
+    pub(crate) fn note_closed(&self, id: LogId) {
+        for thread in self.lanes_of(id).map(|index| self.thread(index)) {
+            thread.closed.lock().push(id);
+            thread.ready.wake.notify_one();
+        }
+    }
+
+    fn lanes_of(&self, id: LogId) -> impl Iterator<Item = u8> {
+        let mut counts = self.lane_counts.load(Ordering::SeqCst);
+        std::iter::from_fn(move || {
+            let count = NonZeroU32::new(counts)?.trailing_zeros();
+            counts &= counts - 1;
+            Some(Lane::of(id, count as u8).index)
+        })
     }
 
     pub(super) fn propose(&self, id: LogId, proposal: Proposal) {

@@ -210,7 +210,9 @@ impl Replication {
 
     /// It is gone.
     pub fn remove(&self, id: LogId) {
-        self.shard(id).write().remove(&id);
+        if self.shard(id).write().remove(&id).is_some() {
+            self.queue.note_closed(id);
+        }
     }
 
     /// The leader throttles followers at the rate in this broker's config, else at the cluster default. While members change, it

@@ -244,6 +244,11 @@ impl Hub {
                 partition.is_looked_at(self.index);
                 self.dispatch(&partition);
             }
+            let closed = std::mem::take(&mut *self.replication.queue.thread(self.index).closed.lock());
+            for id in closed {
+                let (dialled, accepted) = (self.dialled.borrow(), self.accepted.borrow());
+                dialled.values().chain(accepted.values()).filter(|channel| channel.lane.carries(id)).for_each(|channel| channel.note_ready(id));
+            }
             // Other threads may fill the list as fast as this one empties it.
             tokio::task::consume_budget().await;
         }

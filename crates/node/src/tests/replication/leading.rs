@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use chronik_state::ids::LogId;
-use chronik_state::metadata::record::Record;
+use chronik_state::metadata::record::{Record, RemoveTopicRecord};
 use chronik_wire::ErrorCode;
 use chronik_wire::messages::ProduceResponse;
 
@@ -127,6 +127,24 @@ fn a_follower_that_lags_leaves_the_set_and_comes_back() {
     cluster.proxy(2).hold_there(false);
     cluster.wait("it comes back", |cluster| cluster.in_sync(log) == [1, 2]);
     assert_eq!(cluster.ends(2, log).0, 2);
+}
+
+/// Together they are twice the window of the connection.
+#[test]
+fn unconfirmed_records_of_deleted_topics_do_not_stop_replication() {
+    let mut cluster = Cluster::of(2);
+    for _ in 0..32 {
+        let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
+        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        // The follower is the first to learn of the deletion.
+        cluster.node(2).replica.replication.remove(log);
+        let sent_bytes = cluster.proxy(2).bytes_there();
+        for _ in 0..4 {
+            assert_eq!(cluster.produce(1, log, Produce { bytes: 1_000_000, ..ONE }).error_code, 0);
+        }
+        cluster.wait("the records are sent", |cluster| cluster.proxy(2).bytes_there() >= sent_bytes + 4_000_000);
+        cluster.decide(vec![Record::RemoveTopic(RemoveTopicRecord { topic_id: log.topic })]);
+    }
 }
 
 /// A leadership ends with every replica that goes. The same node leads on, and knows what it was given; also where it was alone before.
