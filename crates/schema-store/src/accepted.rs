@@ -51,7 +51,9 @@ impl Accepted {
     pub(crate) fn update(&self, image: &Image, registry: Option<&Registry>, has_changed: bool) {
         let due: Vec<Demand> = {
             let topics = self.0.read();
-            topics.iter().filter(|(_, ids)| has_changed || ids.is_none()).map(|(demand, _)| *demand).collect()
+            let is_deleted = |demand: &Demand| image.topic_by_id(demand.0).is_none();
+            let due = topics.iter().filter(|(demand, ids)| has_changed || ids.is_none() || is_deleted(demand));
+            due.map(|(demand, _)| *demand).collect()
         };
         for demand @ Demand(topic, keys, values) in due {
             let Some(topic) = image.topic_by_id(topic) else {

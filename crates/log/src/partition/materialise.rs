@@ -112,9 +112,14 @@ impl PartitionLog {
 
     /// Lets go of the oldest `count` batches that are in segments anyway.
     pub(crate) fn forget_recent(&self, count: usize) {
-        let mut state = self.state.lock();
+        let state = &mut *self.state.lock();
         let count = count.min(state.recent.len());
         state.recent.drain(..count);
+        // Otherwise each partition keeps room for the largest burst that it ever had.
+        let batches = state.recent.len() + state.tail.len();
+        for queue in [&mut state.recent, &mut state.tail].into_iter().filter(|queue| queue.capacity() > 4 * batches) {
+            queue.shrink_to(2 * batches);
+        }
     }
 
     /// The next batches, about `bytes_max` of them and at least one.
@@ -415,4 +420,33 @@ impl TailBatch {
 pub(super) fn is_late(batch: (TimestampMs, TimestampMs), first: (TimestampMs, TimestampMs), segment_ms: i64) -> bool {
     let (newest, first) = if first.0 < 0 { (batch.1, first.1) } else { (batch.0, first.0) };
     newest.saturating_sub(first) > segment_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use chronik_state::ids::{LogId, TopicId};
+
+    use crate::disk::RealDisk;
+    use crate::records::BatchBuilder;
+    use crate::{Append, LogConfig, Storage, StorageOptions, SyncClass};
+
+    #[test]
+    fn a_partition_keeps_no_room_for_a_burst_that_has_left_the_memory() {
+        let directory = tempfile::tempdir().unwrap();
+        let (storage, _) = Storage::open(Arc::new(RealDisk), StorageOptions::new(directory.path()), 0).unwrap();
+        let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
+        let append = Append { leader_epoch: 1, now_ms: 0, sync: SyncClass::Commit, privileged: false };
+        for _ in 0..5000 {
+            let mut builder = BatchBuilder::new();
+            builder.record(1, None, None, &[]);
+            log.append(builder.build().as_valid(), append).unwrap();
+        }
+        storage.upkeep(0, true).unwrap();
+        log.forget_recent(4990);
+        let state = log.state.lock();
+        assert_eq!(state.recent.len(), 10);
+        assert!(state.recent.capacity() <= 40 && state.tail.capacity() <= 40);
+    }
 }

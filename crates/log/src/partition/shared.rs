@@ -134,7 +134,7 @@ impl Shared {
 
     /// A log has open files now, which an idle node closes.
     pub(crate) fn note_opened(&self, id: LogId) {
-        self.lists.lock().opened.push(id);
+        self.lists.lock().opened.insert(id);
         self.rested.store(false, Ordering::Relaxed);
     }
 
@@ -203,7 +203,7 @@ pub(crate) struct Lists {
     /// With a tail.
     pub(crate) ripe: Vec<LogId>,
     /// With open files.
-    pub(crate) opened: Vec<LogId>,
+    pub(crate) opened: FxHashSet<LogId>,
     /// With segments to be removed.
     pub(crate) prunes: Vec<Prune>,
     /// Deleted, with files to be removed when that is durable. Topic by topic.

@@ -63,8 +63,10 @@ impl Storage {
         Ok(self.shared.has_removable())
     }
 
+    /// `ids` are sorted.
     fn remove_deleted(&self, ids: &[LogId]) -> Result<(), UpkeepError> {
         let shared = &self.shared;
+        shared.recent.lock().retain(|(id, _)| ids.binary_search(id).is_err());
         for id in ids {
             let mut lists = shared.lists.lock();
             // Another thread may have been faster. A new log with this id must not begin before that one is done.
@@ -84,6 +86,7 @@ impl Storage {
                 // Before another log of this name can be made, whose row is to come after this. As much is unsettled as before.
                 Ok(()) => {
                     lists.removed.push(*id);
+                    lists.opened.remove(id);
                     shared.leaving.fetch_sub(1, Ordering::Relaxed);
                 }
                 Err(_) => drop(lists.deleted.insert(*id, leaving)),
@@ -103,9 +106,30 @@ impl Storage {
 mod tests {
     use std::sync::Arc;
 
+    use chronik_state::ids::TopicId;
+
     use super::*;
-    use crate::StorageOptions;
     use crate::disk::RealDisk;
+    use crate::records::BatchBuilder;
+    use crate::{Append, LogConfig, StorageOptions, SyncClass};
+
+    #[test]
+    fn a_node_that_never_rests_forgets_its_deleted_logs() {
+        let directory = tempfile::tempdir().unwrap();
+        let (storage, _) = Storage::open(Arc::new(RealDisk), StorageOptions::new(directory.path()), 0).unwrap();
+        let append = Append { leader_epoch: 1, now_ms: 0, sync: SyncClass::Commit, privileged: false };
+        for partition in 0..3 {
+            let log = storage.create(LogId { topic: TopicId([7; 16]), partition }, LogConfig::default()).unwrap();
+            let mut builder = BatchBuilder::new();
+            builder.record(1, None, None, &[]);
+            log.append(builder.build().as_valid(), append).unwrap();
+            storage.upkeep(0, true).unwrap();
+            assert_eq!(storage.shared.lists.lock().opened.len(), 1);
+            assert_eq!(storage.shared.recent.lock().len(), 1);
+            storage.delete(log.id()).unwrap();
+            storage.finish_deleting(log.id()).unwrap();
+        }
+    }
 
     #[test]
     fn a_removal_waits_for_the_thread_that_has_begun_it() {

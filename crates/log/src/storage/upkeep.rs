@@ -281,7 +281,7 @@ impl Storage {
         // Before the list is taken: a log that is opened meanwhile says otherwise afterwards, and must not be overruled.
         shared.rested.store(true, Ordering::Relaxed);
         let opened = std::mem::take(&mut shared.lists.lock().opened);
-        let mut logs = self.log_list(opened);
+        let mut logs = self.log_list(opened.into_iter().collect());
         logs.retain(|log| !log.close_if_idle(forced_ms));
         for log in logs {
             shared.note_opened(log.id());

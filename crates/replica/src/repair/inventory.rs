@@ -35,6 +35,7 @@ impl Inventory {
         }
         if self.logs.is_empty() {
             (self.logs, self.files) = (storage.log_ids(), 0);
+            self.failing.retain(|id| storage.log(*id).is_some());
         }
         let files_max = self.files + STEP_FILES;
         while self.files < files_max
