@@ -5,12 +5,13 @@ import struct
 import warnings
 
 from confluent_kafka.admin import ConfigResource, ConfigSource
-from harness import commands
+from harness import commands, wire
 from harness.api import Api
 from harness.backups import commit, committed
 from harness.commands import FAILED, PARTLY, REFUSED
 from harness.context import equal, eventually
 from harness.links import POLICY_VIOLATION, READ_ONLY, UNHEALTHY, Site, linked, start, wait_for_round, wait_until_equal
+from harness.logins import Relay
 from harness.records import deliver
 from harness.registry import breadth, case
 from harness.schema_registry import Registry
@@ -99,6 +100,21 @@ def a_check_of_only_the_first_records_is_incomplete(cx):
         east.write(topic, "x" * 300_000)
     assert "--all-records" in west.link("check", code=INCOMPLETE).out
     west.link("check", "--all-records")
+
+
+@case(**OWN)
+def a_check_continues_behind_records_that_are_deleted_meanwhile(cx):
+    east, starts = Site(cx, "east"), [2]
+
+    def delete_before_the_first_fetch(api):
+        if api == wire.FETCH and starts:
+            delete_before(east, "orders", starts.pop())
+
+    relay = Relay(east.broker.port, delete_before_the_first_fetch)
+    east.broker.tables["node.advertise"] = {"kafka": f"127.0.0.1:{relay.port}"}
+    east.start().write(east.topic(name="orders"), "a", "b", "c")
+    checked = east.link("check", "--source", east.bootstrap, code=None).out
+    assert not starts and "orders-0" not in checked, checked
 
 
 @case({"log.retention.check.interval.ms": "100"}, **OWN)

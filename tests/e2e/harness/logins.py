@@ -75,10 +75,13 @@ class Login:
 
 
 class Relay:
-    """Forwards connections without TLS. `renewed` has the ids of the clients that logged in twice on one connection."""
+    """Forwards connections without TLS. `renewed` has the ids of the clients that logged in twice on one connection.
 
-    def __init__(self, broker_port):
-        self.broker_port, self.renewed = broker_port, set()
+    `before_request` gets the API key of each request before the broker does.
+    """
+
+    def __init__(self, broker_port, before_request=lambda api: None):
+        self.broker_port, self.before_request, self.renewed = broker_port, before_request, set()
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -98,6 +101,7 @@ class Relay:
                 frame = frames.read(int.from_bytes(length, "big"))
                 if has_requests:
                     api, id_bytes = struct.unpack_from(">h6xh", frame)
+                    self.before_request(api)
                     handshakes += api == SASL_HANDSHAKE
                     if handshakes > 1:
                         self.renewed.add(frame[10 : 10 + id_bytes].decode())

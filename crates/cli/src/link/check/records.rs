@@ -5,7 +5,7 @@ use std::ops::Range;
 use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_client::messages::{FetchRequest, FetchResponse};
 use chronik_client::records::{BatchError, Batches, modernize};
-use chronik_client::{Cluster, OffsetQuery, To, Topic, Versions, message};
+use chronik_client::{Cluster, ErrorCode, OffsetQuery, To, Topic, Versions, message};
 use chronik_operations::{OperationError, offsets};
 use futures_util::{StreamExt, stream};
 
@@ -89,6 +89,13 @@ async fn read(
             response.responses.iter().flat_map(|topic| &topic.partitions).next().map_or(0, |answer| answer.error_code)
         };
         let response = source.ask(To::Leader { topic, partition }, &request, Versions::new(4, 12), code).await?;
+        if code(&response) == ErrorCode::OffsetOutOfRange.code()
+            && let Some(start) = log_start(source, topic, partition).await.filter(|start| *start > left.start)
+        {
+            // Retention or a client has deleted records meanwhile, and no link has to copy those.
+            left.start = start;
+            continue;
+        }
         chronik_operations::check("read the records", code(&response), None)?;
         let answer = response.responses.iter().flat_map(|topic| &topic.partitions).next();
         let records = answer.and_then(|answer| answer.records.clone()).unwrap_or_default();
@@ -99,6 +106,11 @@ async fn read(
         }
     }
     Ok(if left.is_empty() { Reading::Whole } else { Reading::Start })
+}
+
+async fn log_start(source: &Cluster, topic: &str, partition: i32) -> Option<i64> {
+    let found = source.offsets([((topic.to_owned(), partition), OffsetQuery::EARLIEST)].into()).await;
+    found.into_values().next()?.ok()?.offset
 }
 
 /// Checks the whole batches of a response, and returns the offset after the last; 0 without one.
