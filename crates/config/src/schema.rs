@@ -263,7 +263,7 @@ pub(crate) const SNAPSHOT_LOG_SIZE: Key = Key {
 pub(crate) const SNAPSHOT_INTERVAL: Key = Key {
     kind: Kind::Integer { min: 1, max: 1_000_000_000, unit: NO_UNIT },
     default: Some("10000"),
-    about: "Minimum number of entries between two snapshots of the metadata, whatever their size.",
+    about: "Minimum number of entries between two snapshots of the metadata, unless they fill their part of the memory budget.",
     ..cluster_key("raft", "snapshot_min_interval_entries")
 };
 pub(crate) const SNAPSHOT_COMPRESSION: Key = Key {

@@ -78,7 +78,9 @@ impl Store {
             self.last()
         );
         self.entries.truncate((first.index - self.first()) as usize);
-        self.entries.extend(entries);
+        // A received entry is a slice of its connection's buffer, and would keep all of that until the next snapshot.
+        self.entries
+            .extend(entries.into_iter().map(|entry| Entry { data: Bytes::copy_from_slice(&entry.data), ..entry }));
     }
 
     /// A snapshot from the leader takes the place of everything.
@@ -188,6 +190,18 @@ mod tests {
         store.append((1..=3).map(entry).collect());
         let read = store.entries(1, 4, None, GetEntriesContext::empty(false)).unwrap();
         assert_eq!(read.len(), 3);
-        assert!(read.iter().all(|entry| entry.data.as_ptr() == data.as_ptr()));
+        assert!(read.iter().zip(&store.entries).all(|(read, kept)| read.data.as_ptr() == kept.data.as_ptr()));
+    }
+
+    #[test]
+    fn an_entry_does_not_keep_the_buffer_in_which_it_arrived() {
+        let mut store = Store::new(HardState::default(), SavedSnapshot::default());
+        let sent = Entry { index: 1, term: 1, data: Bytes::from(vec![7; 50]), ..Entry::default() };
+        let buffer = Bytes::from(prost::Message::encode_to_vec(&sent));
+        let received: Entry = prost::Message::decode(buffer.clone()).unwrap();
+        assert!(!buffer.is_unique());
+        store.append(vec![received]);
+        assert!(buffer.is_unique());
+        assert_eq!(store.entries, [sent]);
     }
 }

@@ -126,6 +126,7 @@ impl MetadataRaft {
             applied: image,
             applied_index,
             applied_bytes: 0,
+            unwritten_snapshot: None,
             snapshot_bytes: 0,
             proposed: VecDeque::new(),
             waiting: Vec::new(),

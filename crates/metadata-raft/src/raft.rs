@@ -56,6 +56,8 @@ pub struct MetadataRaft {
     pub(crate) applied_bytes: u64,
     /// Of the last snapshot that it took.
     pub(crate) snapshot_bytes: u64,
+    /// The member's newest snapshot, if its file could not be written.
+    pub(crate) unwritten_snapshot: Option<SavedSnapshot>,
     /// Proposed by this leader, and in `controller` already.
     pub(crate) proposed: VecDeque<(u64, u64)>,
     /// Who waits for an entry.
@@ -372,6 +374,7 @@ impl MetadataRaft {
         }
         // No disk call in the sense of `disk_calls`: it compresses, and may wait behind much that others have written.
         snapshot::write(self.disk.as_ref(), &self.data_directory, snapshot, self.compress_snapshots)?;
+        self.unwritten_snapshot = None;
         Ok(())
     }
 
@@ -445,11 +448,11 @@ impl MetadataRaft {
     /// are a little behind. The last entry that it holds, or nothing if there is nothing new.
     ///
     /// # Errors
-    /// The log is still whole then.
+    /// The log is still whole then, and the next call tries again.
     pub fn snapshot(&mut self, keep: u64) -> Result<Option<u64>, MetadataRaftError> {
         let data = Bytes::from(decision::encode(&self.applied.to_records()));
-        let Some(snapshot) = self.member.compact(data, keep) else { return Ok(None) };
-        self.write_snapshot(&snapshot)?;
+        let Some(snapshot) = self.member.compact(data, keep).or(self.unwritten_snapshot.take()) else { return Ok(None) };
+        self.write_snapshot(&snapshot).inspect_err(|_| self.unwritten_snapshot = Some(snapshot.clone()))?;
         self.snapshot_bytes = snapshot.data.len() as u64;
         if let Err(error) = self.journal.log().advance_log_start(offset_of(snapshot.index) + 1) {
             tracing::warn!("the metadata log before entry {} could not be deleted: {error}", snapshot.index + 1);

@@ -202,7 +202,7 @@ impl Metadata {
             published: watch::Sender::default(),
             is_published: AtomicBool::new(alone),
             is_current: AtomicBool::new(alone && !config.follows()),
-            snapshots: Snapshots::new(snapshot_index, entries_between, bytes_between),
+            snapshots: Snapshots::new(snapshot_index, entries_between, bytes_between, config.memory.shares().metadata_log_bytes as u64),
             producer_ids: super::producer_ids::ProducerIds::default(),
             commit_timeout: Duration::from_millis(commit_timeout),
         })
@@ -429,6 +429,20 @@ mod tests {
         let told = member_settings(7, Some(&cluster));
         assert_eq!((told.election_ticks as u64 * TICK_MS, told.heartbeat_ticks as u64 * TICK_MS), (3000, 200));
         assert_eq!((told.id, told.message_bytes_max, told.in_flight_max), (7, 4096, 12));
+    }
+
+    #[test]
+    fn a_snapshot_that_could_not_be_written_is_written_without_a_further_entry() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let fixture = bring_up(data_dir.path()).unwrap();
+        let (counted, obstacle) = (&fixture.metrics.snapshots, data_dir.path().join("metadata/snapshot.tmp"));
+        std::fs::create_dir(&obstacle).unwrap();
+        fixture.metadata.snapshots.want();
+        (0..2).for_each(|_| fixture.metadata.snapshot_if_due(counted));
+        assert_eq!(counted.taken.value(), 0);
+        std::fs::remove_dir(&obstacle).unwrap();
+        (0..2).for_each(|_| fixture.metadata.snapshot_if_due(counted));
+        assert_eq!(counted.taken.value(), 1);
     }
 
     #[test]

@@ -46,6 +46,8 @@ pub struct MemoryShares {
     pub search_bytes: usize,
     /// Large metadata of the members of classic groups, which lives in the rest.
     pub member_bytes: usize,
+    /// Entries of the metadata log, which live in the rest too.
+    pub metadata_log_bytes: usize,
     /// The journal; 0 if it is off.
     pub journal_bytes: usize,
     /// Tables; 0 if they are off.
@@ -81,6 +83,7 @@ impl MemoryConfig {
             producer_bytes: producers * unit,
             search_bytes: searches * unit,
             member_bytes: rest * unit,
+            metadata_log_bytes: rest * unit / 2,
             journal_bytes: journal * unit,
             table_bytes: tables * unit,
         }
