@@ -332,7 +332,8 @@ fn halves_of_requests_take_no_more_memory_than_they_may() {
 
 #[test]
 fn requests_that_swell_take_their_turns() {
-    let workplace = Workplace::with_file("[limits]\nrequest_memory = \"16MiB\"\n");
+    // In a slow run, the refusals would fill the pipe of standard error, which this test does not read.
+    let workplace = Workplace::with_file("[limits]\nrequest_memory = \"16MiB\"\n[audit]\nfile = \"audit.log\"\n");
     let server = Server::start(&workplace, &["-c", "chronik.toml"], &[]);
     // CreateTopics version 2: as many topics without a name as there is room for.
     const TOPICS: i32 = 60_000;
@@ -342,6 +343,8 @@ fn requests_that_swell_take_their_turns() {
     let senders: Vec<_> = (0..40)
         .map(|_| {
             let (mut stream, request) = (connect(&server), request.clone());
+            // The last one waits for the turns of all others.
+            stream.set_read_timeout(Some(40 * LONG)).expect("a timeout");
             std::thread::spawn(move || stream.write_all(&request).and_then(|()| stream.read(&mut [0; 1])))
         })
         .collect();
