@@ -146,7 +146,8 @@ impl Log<'_> {
         Ok(Some(answer(&response).cloned().unwrap_or_default()))
     }
 
-    async fn offset(self, query: OffsetQuery) -> Result<i64, OperationError> {
+    /// Asks the leader for one offset.
+    pub async fn offset(self, query: OffsetQuery) -> Result<i64, OperationError> {
         let wanted = [((self.topic.to_owned(), self.partition), query)];
         let listed = self.cluster.offsets(wanted.into()).await.into_values().next().transpose()?;
         listed.and_then(|listed| listed.offset).ok_or_else(|| not_yet("a leader reports no offset"))

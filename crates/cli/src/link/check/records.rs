@@ -6,6 +6,7 @@ use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_client::messages::{FetchRequest, FetchResponse};
 use chronik_client::records::{BatchError, Batches, modernize};
 use chronik_client::{Cluster, ErrorCode, OffsetQuery, To, Topic, Versions, message};
+use chronik_operations::samples::Log;
 use chronik_operations::{OperationError, offsets};
 use futures_util::{StreamExt, stream};
 
@@ -90,7 +91,8 @@ async fn read(
         };
         let response = source.ask(To::Leader { topic, partition }, &request, Versions::new(4, 12), code).await?;
         if code(&response) == ErrorCode::OffsetOutOfRange.code()
-            && let Some(start) = log_start(source, topic, partition).await.filter(|start| *start > left.start)
+            && let Ok(start) = (Log { cluster: source, topic, partition }).offset(OffsetQuery::EARLIEST).await
+            && start > left.start
         {
             // Retention or a client has deleted records meanwhile, and no link has to copy those.
             left.start = start;
@@ -106,11 +108,6 @@ async fn read(
         }
     }
     Ok(if left.is_empty() { Reading::Whole } else { Reading::Start })
-}
-
-async fn log_start(source: &Cluster, topic: &str, partition: i32) -> Option<i64> {
-    let found = source.offsets([((topic.to_owned(), partition), OffsetQuery::EARLIEST)].into()).await;
-    found.into_values().next()?.ok()?.offset
 }
 
 /// Checks the whole batches of a response, and returns the offset after the last; 0 without one.
