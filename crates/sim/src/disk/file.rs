@@ -1,10 +1,15 @@
 //! One file: what a reader sees, what would survive, and what lies between.
 
+use std::sync::Arc;
+
 use super::Device;
 use crate::random::Random;
 
 /// What a disk writes at once or not at all.
 pub(super) const SECTOR_BYTES: usize = 512;
+
+/// The bytes of a file. Every restart copies the whole disk, so copies share them until one is changed.
+type Content = Arc<Vec<u8>>;
 
 /// A change that is not durable yet.
 #[derive(Debug, Clone)]
@@ -38,7 +43,8 @@ impl Change {
         parts.into_iter().filter(|part| part.start < part.end).map(part).collect()
     }
 
-    fn apply_to(&self, content: &mut Vec<u8>) {
+    fn apply_to(&self, content: &mut Content) {
+        let content = Arc::make_mut(content);
         match self {
             Change::Length(length) => content.resize(*length, 0),
             Change::Write { position, bytes } => {
@@ -56,8 +62,8 @@ impl Change {
 #[derive(Debug, Clone, Default)]
 pub(super) struct FileImage {
     pub(super) device: Device,
-    current: Vec<u8>,
-    durable: Vec<u8>,
+    current: Content,
+    durable: Content,
     pending: Vec<Change>,
     /// Up to here it has space of its own, however long it is.
     space: usize,
@@ -146,17 +152,18 @@ impl FileImage {
 
     /// The bytes of a range are durable, and the length as far as they need it; other changes are not.
     pub(super) fn settle_range(&mut self, start: usize, end: usize) {
-        if self.durable.len() < end {
-            self.durable.resize(end, 0);
+        let durable = Arc::make_mut(&mut self.durable);
+        if durable.len() < end {
+            durable.resize(end, 0);
         }
-        self.durable[start..end].copy_from_slice(&self.current[start..end]);
+        durable[start..end].copy_from_slice(&self.current[start..end]);
         // An older write of the same bytes cannot come after the one that is durable.
         self.pending = std::mem::take(&mut self.pending).into_iter().flat_map(|change| change.outside(start, end)).collect();
     }
 
     pub(super) fn rot(&mut self, byte: usize, bit: u8) {
         for content in [&mut self.current, &mut self.durable] {
-            if let Some(byte) = content.get_mut(byte) {
+            if let Some(byte) = Arc::make_mut(content).get_mut(byte) {
                 *byte ^= 1 << bit;
             }
         }
@@ -177,7 +184,7 @@ impl FileImage {
 }
 
 /// Keeps some of the sectors of a write: none, all, a beginning, or any; one that was just being written may be wrong.
-fn keep_sectors(content: &mut Vec<u8>, position: usize, bytes: &[u8], mood: u64, random: &mut Random) {
+fn keep_sectors(content: &mut Content, position: usize, bytes: &[u8], mood: u64, random: &mut Random) {
     let grows = random.chance(50);
     let kept_until = random.below(bytes.len() as u64 + 1) as usize;
     let mut at = 0;
@@ -196,7 +203,7 @@ fn keep_sectors(content: &mut Vec<u8>, position: usize, bytes: &[u8], mood: u64,
             change.apply_to(content);
             if random.chance(3) {
                 let byte = position + at + random.below((end - at) as u64) as usize;
-                content[byte] ^= 1 << random.below(8);
+                Arc::make_mut(content)[byte] ^= 1 << random.below(8);
             }
         }
         at = end;
