@@ -132,6 +132,19 @@ impl Partition {
         }
     }
 
+    /// Marks the partition as stalled until the records before `end_offset`, appended in `leader_epoch`, are decided.
+    pub fn stall(&self, end_offset: Offset, leader_epoch: LeaderEpoch) {
+        if let Some(link) = self.link.get() {
+            *link.stalled_batch.lock() = Some((end_offset, leader_epoch));
+        }
+    }
+
+    /// Returns whether the records of the last [`Partition::stall`] are still undecided.
+    pub fn is_stalled(&self) -> bool {
+        let batch = self.link.get().and_then(|link| *link.stalled_batch.lock());
+        batch.is_some_and(|(end_offset, leader_epoch)| self.committed(end_offset, leader_epoch).is_none())
+    }
+
     /// Returns whether records wait for other replicas.
     pub fn is_replicated(&self) -> bool {
         self.link.get().is_some()

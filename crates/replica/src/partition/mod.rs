@@ -115,6 +115,8 @@ struct Link {
     moving: ArcSwapOption<Move>,
     /// Locked after the role, where both are.
     drain: Mutex<Drain>,
+    /// The end offset and the leader epoch of the last batch whose producer was sent to another node.
+    stalled_batch: Mutex<Option<(Offset, LeaderEpoch)>>,
 }
 
 /// See [`Link::sent_away`].

@@ -248,6 +248,7 @@ impl Link {
             throttled_move: Default::default(),
             moving: Default::default(),
             drain: Default::default(),
+            stalled_batch: Default::default(),
             cut_lsn: AtomicU64::new(0),
             lost_proposal: AtomicI32::new(NO_PROPOSAL),
             told_log_start: AtomicI64::new(0),

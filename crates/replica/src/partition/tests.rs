@@ -224,6 +224,24 @@ fn nothing_is_appended_in_a_role_that_is_over() {
     });
 }
 
+#[test]
+fn a_partition_is_stalled_until_its_batch_is_decided() {
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
+        assign(fixture, &partition, SELF, 0);
+        let mut batch = BatchBuilder::new();
+        batch.record(1, None, Some(b"x"), &[]);
+        let taken = partition.append_internal(batch.build().as_valid(), 1, false, 0).unwrap();
+        assert!(!partition.is_stalled());
+        partition.stall(taken.end_offset, taken.leader_epoch);
+        assert!(partition.is_stalled());
+        assign(fixture, &partition, LEADER, 1);
+        assert!(!partition.is_stalled());
+        assign(fixture, &partition, SELF, 2);
+        assert!(!partition.is_stalled(), "the batch belongs to an earlier leadership");
+    });
+}
+
 /// Ten thousand partitions with one replica pay next to nothing for those that have several.
 #[test]
 fn a_role_is_hardly_larger_than_a_leader() {

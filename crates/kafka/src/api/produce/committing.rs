@@ -12,7 +12,7 @@ use chronik_replica::partition::lead::NotCommitted;
 use chronik_replica::partition::{Partition, Waiter};
 use chronik_runtime::reactor::Position;
 use chronik_runtime::stores::Store;
-use chronik_state::ids::{LeaderEpoch, LogId, Offset};
+use chronik_state::ids::{LeaderEpoch, Offset};
 use chronik_wire::produce::{PartitionResponse, ProduceResponse};
 use chronik_wire::{EncodeError, ErrorCode, RequestHeader};
 use tokio::time::Instant;
@@ -30,7 +30,6 @@ const LEADERS_VERSION: i16 = 10;
 pub(crate) struct Open {
     /// The index among the response's partitions.
     pub index: usize,
-    pub(crate) id: LogId,
     pub partition: Arc<Partition>,
     pub(crate) end_offset: Offset,
     pub leader_epoch: LeaderEpoch,
@@ -87,7 +86,7 @@ impl Committing {
         self.decide(|open| match open.outcome() {
             Some(became) => Some(became.map_err(Failure::from)),
             None if is_overdue => {
-                stalled.add(open.id, open.end_offset, open.leader_epoch);
+                open.partition.stall(open.end_offset, open.leader_epoch);
                 Some(Err(stalled::failure()))
             }
             None => is_late.then(|| Err(NotCommitted::TimedOut.into())),

@@ -440,7 +440,7 @@ impl Work<'_> {
             return Err(errors::Failure::from(SubmitError::ReadOnly).into());
         }
         let partition = self.apis.partitions.partition(id).ok_or_else(|| self.not_held(id))?;
-        if self.origin.all_replicas && self.apis.stalled.contains(id, &partition) {
+        if self.origin.all_replicas && self.apis.stalled.contains(&partition) {
             return Err(stalled::failure().into());
         }
         let records = records.ok_or_else(|| ProduceError::Invalid("a produce request must have records".to_owned()))?;
@@ -462,7 +462,7 @@ impl Work<'_> {
             self.wait_for(taken.position);
         }
         if needs_commit || !partition.acknowledge_alone(end_offset) {
-            self.open.push(Open { index: self.partitions.len(), id, partition, end_offset, leader_epoch, needs_commit });
+            self.open.push(Open { index: self.partitions.len(), partition, end_offset, leader_epoch, needs_commit });
         }
         Ok(Some((taken, log_start_offset)))
     }

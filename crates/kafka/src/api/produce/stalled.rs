@@ -3,7 +3,6 @@
 //!
 //! Isolation alone fails no record: a leader that reaches enough followers commits without a metadata leader.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,8 +10,6 @@ use std::time::Duration;
 use chronik_controller::cluster::Cluster;
 use chronik_replica::partition::Partition;
 use chronik_runtime::config::Config;
-use chronik_state::ids::{LeaderEpoch, LogId, Offset};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::errors::Failure;
@@ -20,20 +17,18 @@ use crate::errors::Failure;
 /// The interval at which a waiting request checks for isolation.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Tracks the partitions with a batch that has waited for a session timeout on an isolated node.
+/// Tells which partitions have a batch that has waited for a session timeout on an isolated node.
 #[derive(Default)]
 pub struct StalledPartitions {
     cluster: Option<Arc<Cluster>>,
     session_timeout: Duration,
-    /// The end offset and the leader epoch of that batch. Locked only while the node is isolated.
-    batches: Mutex<BTreeMap<LogId, (Offset, LeaderEpoch)>>,
 }
 
 impl StalledPartitions {
-    /// Creates the tracker. Without `cluster`, no partition stalls.
+    /// Without `cluster`, no partition stalls.
     pub fn new(config: &Config, cluster: Option<Arc<Cluster>>) -> Self {
         let timeout_ms = config.cluster.as_ref().map_or(0, |cluster| cluster.session_timeout_ms);
-        StalledPartitions { cluster, session_timeout: Duration::from_millis(timeout_ms), batches: Mutex::default() }
+        StalledPartitions { cluster, session_timeout: Duration::from_millis(timeout_ms) }
     }
 
     /// Returns whether a batch that has waited since `since` is to fail.
@@ -46,19 +41,10 @@ impl StalledPartitions {
         time.elapsed() < self.session_timeout
     }
 
-    /// Records an overdue batch. Its partition is stalled until the batch is committed.
-    pub(super) fn add(&self, id: LogId, end_offset: Offset, leader_epoch: LeaderEpoch) {
-        self.batches.lock().insert(id, (end_offset, leader_epoch));
-    }
-
     /// Returns whether the partition is stalled. It then appends no batch with acks=all: each retry of a producer without
     /// idempotence would add a duplicate, which is committed if the followers return.
-    pub(super) fn contains(&self, id: LogId, partition: &Partition) -> bool {
-        if !self.is_isolated() {
-            return false;
-        }
-        let batch = self.batches.lock().get(&id).copied();
-        batch.is_some_and(|(end_offset, leader_epoch)| partition.committed(end_offset, leader_epoch).is_none())
+    pub(super) fn contains(&self, partition: &Partition) -> bool {
+        self.is_isolated() && partition.is_stalled()
     }
 
     fn is_isolated(&self) -> bool {
