@@ -9,6 +9,8 @@ pub(crate) mod server;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use tokio::signal::unix::{SignalKind, signal};
+
 pub(crate) struct Run {
     pub(crate) exit: Option<i32>,
     pub(crate) stdout: String,
@@ -22,6 +24,7 @@ pub(crate) struct Workplace {
 
 impl Workplace {
     pub(crate) fn new() -> Workplace {
+        handle_ignored_hangup();
         Workplace { directory: tempfile::tempdir().expect("a temporary directory can be made") }
     }
 
@@ -73,5 +76,15 @@ impl Run {
     pub(crate) fn says_together(&self, texts: &[&str]) {
         let has_all = |problem: &str| texts.iter().all(|text| problem.contains(text));
         assert!(self.stderr.split("\n\n").any(has_all), "not said of one thing: {texts:#?}\n---\n{}", self.stderr);
+    }
+}
+
+/// Under `nohup` the programs of a test would inherit an ignored SIGHUP, and the tests that send one would hang. A
+/// handler is not inherited, and tokio never removes its own.
+fn handle_ignored_hangup() {
+    if chronik_platform::platform().is_hangup_ignored() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().expect("a runtime starts");
+        let _context = runtime.enter();
+        drop(signal(SignalKind::hangup()).expect("SIGHUP can have a handler"));
     }
 }
