@@ -3,6 +3,7 @@
 //! Any number of disks may be away at once, because all of them return. A disk is destroyed only while all replicas are
 //! in sync, and the cluster then has to heal before the node restarts.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use chronik_log::disk::{Disk, OpenMode, create_durably};
@@ -73,27 +74,48 @@ impl World {
 
     /// A disk fails for good. Later an operator replaces it with an empty one, or with an old copy.
     fn destroy_disk(&mut self) -> Result<(), String> {
-        let ((id, bay), deadline_ms) = (self.draw_bay(), self.now_ms + 3 * HEALING_MS);
+        let (id, bay) = self.draw_bay();
         let old_copy = self.nodes[&id].bays[bay].disk.duplicate().restart(Stop::PowerCut);
         self.note(|| format!("--- {} of node {id} is destroyed", PATHS[bay]));
         self.statistics.store_faults += 1;
         self.fail_disk(id, bay);
-        let is_rebuilt = |world: &World| {
-            let stores = world.nodes[&id].running.as_ref().and_then(|running| running.stores.as_ref());
-            stores.is_some_and(|stores| !stores.failed.is_empty() && stores.changes.is_empty())
-                && world.everybody_is_in_sync()
-        };
-        while !is_rebuilt(self) {
-            if self.now_ms >= deadline_ms {
-                return Err(format!("the replicas of a lost disk are rebuilt: {}", self.what_has_not_healed()));
-            }
-            self.run_until(self.now_ms + TICK_MS)?;
-        }
+        self.run_until_rebuilt(id)?;
         let disk = if self.random.chance(50) { old_copy } else { SimDisk::new(self.random.fork()) };
         let root = Path::new(ROOT);
         let created = create_durably(&disk, root).and_then(|()| disk.open(&root.join(ACCEPT), OpenMode::Write));
         created.and_then(|_| disk.sync_directory(root)).expect("the disk is new");
         self.restart_with(id, |bays| bays[bay] = Bay::of(disk));
+        Ok(())
+    }
+
+    /// Runs until a store of the node has failed, and all replicas are in sync again.
+    ///
+    /// With `lag_max_records`, delayed messages may keep some follower out of sync at all times. Each replica of the node
+    /// then has to return in spite of the delays, and all have to be in sync together once the delays end.
+    fn run_until_rebuilt(&mut self, id: BrokerId) -> Result<(), String> {
+        let (deadline_ms, mut returned) = (self.now_ms + 3 * HEALING_MS, BTreeSet::new());
+        loop {
+            let stores = self.nodes[&id].running.as_ref().and_then(|running| running.stores.as_ref());
+            if stores.is_some_and(|stores| !stores.failed.is_empty() && stores.changes.is_empty()) {
+                if self.everybody_is_in_sync() {
+                    return Ok(());
+                }
+                let in_sync = self.agreed.image().partitions().filter(|(_, held)| held.in_sync.contains(&id));
+                returned.extend(in_sync.map(|(log, _)| log));
+            }
+            if self.now_ms >= deadline_ms {
+                break;
+            }
+            self.run_until(self.now_ms + TICK_MS)?;
+        }
+        let have_returned =
+            self.agreed.image().partitions().all(|(log, held)| !held.replicas.contains(&id) || returned.contains(&log));
+        if !have_returned || self.rules.lag_max_records.is_none() {
+            return Err(format!("the replicas of a lost disk are rebuilt: {}", self.what_has_not_healed()));
+        }
+        self.peaceful = true;
+        self.run_until_in_sync()?;
+        self.peaceful = false;
         Ok(())
     }
 
