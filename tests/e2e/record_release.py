@@ -15,7 +15,10 @@ from cases.released_data import check_content
 from cases.released_version import DIGEST, digest
 from harness import commands, http, released, released_content
 from harness.context import Context, equal, eventually
+from harness.disks import give
+from harness.journal import Journal
 from harness.links import Site, wait_until_equal
+from harness.store import Directory
 
 SETTINGS = {"log.retention.check.interval.ms": "1000", "log.cleaner.backoff.ms": "1000"}
 
@@ -60,6 +63,9 @@ def record(cx, held):
     equal(one.broker.stop(), 0)
     keep(one.broker, data / "one")
 
+    if level >= released.DISKS_LEVEL:
+        record_disks(cx, data, level)
+
     three, _ = filled(cx, data, "three", nodes=3)
     check_content(three, level)
     if not held:
@@ -97,6 +103,23 @@ def filled(cx, data, name, nodes=1):
     return site, level
 
 
+def record_disks(cx, data, level):
+    """Keeps both directories of a killed node, and its store with the continuous backup."""
+    print("writing `disks`", flush=True)
+    site = Site(cx, "disks")
+    journal = Journal(site, Directory(site))
+    site.members = journal.nodes
+    adopt(journal.owner, None, journal.store.path)
+    _, second = give(journal.owner, "data", "second")
+    journal.start()
+    released_content.write(site, level)
+    journal.wait()
+    site.kill()
+    keep(journal.owner, data / "disks" / "data")
+    copy_sparse(second, data / "disks" / "second")
+    copy_sparse(journal.store.path, data / "disks.store")
+
+
 def mirror_of(cx, source):
     """Returns a stopped node that has copied the source through the link `east`."""
     source.site = "east"
@@ -109,10 +132,14 @@ def mirror_of(cx, source):
 
 
 def keep(node, directory):
-    """Copies the data directory with holes, since the files of the write-ahead log are mostly zeros."""
-    directory.parent.mkdir(exist_ok=True)
     (node.data_dir / "node.sock").unlink(missing_ok=True)
-    subprocess.run(["cp", "-a", "--sparse=always", node.data_dir, directory], check=True)
+    copy_sparse(node.data_dir, directory)
+
+
+def copy_sparse(source, target):
+    """Copies a directory with holes, since the files of the write-ahead log are mostly zeros."""
+    target.parent.mkdir(exist_ok=True)
+    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
 
 
 def interfaces(site):

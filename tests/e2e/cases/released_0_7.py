@@ -83,13 +83,13 @@ def its_cluster_is_upgraded_under_load_and_goes_back(cx):
     verdict(disk.stopped(cx, load.topics[0], load.partitions))
 
 
-def restore(cx, node, found):
-    """Starts a new node, and restores the backup of the unpacked data into it."""
+def restore(cx, node, found, store="backup"):
+    """Starts a new node, and restores the backup in this store of the unpacked data into it."""
     (cx.directory / "store").mkdir()
     adopt(node, None, cx.directory / "store")
     node.start()
     file = cx.directory / "backup.toml"
-    file.write_text(f'tier.url = "file://{(found / "backup").resolve()}"\n')
+    file.write_text(f'tier.url = "file://{(found / store).resolve()}"\n')
     commands.run(cx, "backup", "verify", "-c", file, bootstrap=False)
     commands.run(cx, "backup", "restore", "-c", file, timeout_s=150)
 

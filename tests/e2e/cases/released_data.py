@@ -7,9 +7,10 @@ import shutil
 
 from harness import commands, http, released
 from harness.context import equal, eventually
+from harness.disks import give, layout
 from harness.links import POLICY_VIOLATION, Site
 from harness.registry import breadth, case
-from harness.released import LINKS_LEVEL, MESSAGE_INDEXES_LEVEL, SCHEMAS_LEVEL, TRANSACTIONS_LEVEL
+from harness.released import DISKS_LEVEL, LINKS_LEVEL, MESSAGE_INDEXES_LEVEL, SCHEMAS_LEVEL, TRANSACTIONS_LEVEL
 from harness.schema_registry import Registry
 
 from cases.released_0_7 import LEVEL_5_DIGEST, adopt, check_apis_metrics_and_documents, level_5_digest, paths, restore
@@ -47,6 +48,20 @@ def mirrors_are_read_while_their_source_is_down(cx):
         west.start()
         equal((digest(west), west.offer("orders")), (DIGEST, POLICY_VIOLATION), f"the mirror of {release.name}")
         discard(west)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=400)
+def nodes_with_two_disks_are_read_whole_and_their_journals_restored(cx):
+    for release, found in unpacked(cx, DISKS_LEVEL):
+        check_backup(cx, release, found, "disks.store")
+        site = Site(cx, "disks")
+        install(site.broker, release, found / "disks" / "data", found / "disks.store")
+        _, second = give(site.broker, "data", "second")
+        shutil.copytree(found / "disks" / "second", second)
+        check_content(site.start(), release.level)
+        placed = layout(site.broker, "orders")
+        assert placed["data"] and placed["second"], placed
+        discard(site)
 
 
 @breadth
@@ -105,9 +120,9 @@ def check_cluster(cx, release, found):
     discard(site)
 
 
-def check_backup(cx, release, found):
+def check_backup(cx, release, found, store="backup"):
     site = Site(cx, "restored")
-    restore(site, site.broker, found)
+    restore(site, site.broker, found, store)
     check_content(site, release.level)
     discard(site)
 
