@@ -17,6 +17,7 @@ const RELEASES: &[(&str, i16)] = &[
     ("0.14", 12),
     ("0.15", 13),
     ("0.16", 13),
+    ("0.17", 13),
     (THIS_VERSION, LevelRange::OURS.max),
 ];
 
@@ -58,6 +59,7 @@ mod tests {
         assert_eq!(level_of("0.14"), Ok(12));
         assert_eq!(level_of("0.15"), Ok(13));
         assert_eq!(level_of("0.16"), Ok(13));
+        assert_eq!(level_of("0.17"), Ok(13));
     }
 
     #[test]
