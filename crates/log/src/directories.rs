@@ -103,11 +103,6 @@ impl Directories {
         }
     }
 
-    /// Notes that a repair has given up the end of the write-ahead log of the store with this index ([`set_back`]).
-    pub fn note_set_back(&self, index: usize) -> io::Result<()> {
-        set_back::mark(self.open[0].storage.disk(), &self.open[0].path, self.open[index].id)
-    }
-
     /// Returns whether the node has, or has had, several directories.
     pub fn has_ledger(&self) -> bool {
         self.ledger.is_some()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_controller::metadata::{note_possible_loss, read_stored};
-use chronik_log::directories::{Directories, Directory, Opening, check_new_node};
+use chronik_log::directories::{Directories, Directory, Opening, check_new_node, set_back};
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
@@ -88,28 +88,20 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
 /// [`CompactError`]; all intact records of segments are there in any case.
 pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, CompactError> {
     let (disk, identity) = identify(config)?;
-    let accepted_loss = if discards { AcceptedLoss::LastCommit } else { AcceptedLoss::Nothing };
-    let (storage, recovered) = match open_stopped(Arc::clone(&disk), config, accepted_loss) {
-        Err(CompactError::Open(StartError::Storage(error))) if discards && error.is_damaged_entry() => {
-            // First, because the next opening hides the damage.
+    let open = |accepted_loss| open_stopped(Arc::clone(&disk), config, accepted_loss);
+    let mut opened = open(AcceptedLoss::Nothing);
+    // Each note comes first, because the next opening hides the damage.
+    if discards && opened.as_ref().is_err_and(is_damaged_entry) {
+        set_back::mark_first(disk.as_ref(), &config.data_dir).map_err(StartError::Mark)?;
+        opened = open(AcceptedLoss::LastCommit);
+        if opened.as_ref().is_err_and(is_damaged_entry) {
             note_possible_loss(disk.as_ref(), &config.data_dir).map_err(|error| StartError::Metadata(error.into()))?;
-            chronik_log::directories::set_back::mark_first(disk.as_ref(), &config.data_dir)
-                .map_err(StartError::Mark)?;
-            open_stopped(disk, config, AcceptedLoss::AllAfterDamage)?
-        }
-        opened => opened?,
-    };
-    let mut stores = open_stores(config, &identity, &storage, AcceptedLoss::Nothing)?;
-    if discards && !stores.offline.is_empty() {
-        drop(stores);
-        chronik_log::torn::mark(storage.disk(), &config.data_dir).map_err(StartError::Mark)?;
-        stores = open_stores(config, &identity, &storage, AcceptedLoss::AllAfterDamage)?;
-    }
-    for (index, store) in stores.open.iter().enumerate() {
-        if discards && (store.recovered.wal_loss.is_some() || (index == 0 && recovered.wal_loss.is_some())) {
-            stores.note_set_back(index).map_err(StartError::Mark)?;
+            opened = open(AcceptedLoss::AllAfterDamage);
         }
     }
+    let (storage, recovered) = opened?;
+    let accepted_loss = if discards { AcceptedLoss::AllAfterDamage } else { AcceptedLoss::Nothing };
+    let stores = open_stores(config, &identity, &storage, accepted_loss)?;
     let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards);
     let mut wal_losses = Vec::from_iter(recovered.wal_loss);
     for Directory { path, storage, recovered, .. } in &stores.open[1..] {
@@ -146,6 +138,10 @@ pub fn unusable_directories(config: &Config) -> Vec<String> {
             error.to_string().lines().take(1).map(|line| format!("the node would not start: {line}")).collect()
         }
     }
+}
+
+fn is_damaged_entry(error: &CompactError) -> bool {
+    matches!(error, CompactError::Open(StartError::Storage(error)) if error.is_damaged_entry())
 }
 
 /// Returns the disk of the data directory, and its identity.

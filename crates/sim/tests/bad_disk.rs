@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_log::committed::CommittedIndex;
+use chronik_log::directories::{Directories, DirectoryError, Opening, set_back};
 use chronik_log::disk::{BLOCK_BYTES, Disk};
 use chronik_log::records::BatchBuilder;
 use chronik_log::snapshot::{self, Snapshot};
@@ -15,6 +16,7 @@ use chronik_log::{
 use chronik_sim::disk::{Faults, SimDisk, Stop};
 use chronik_sim::random::Random;
 use chronik_state::ids::{LogId, TopicId};
+use chronik_state::stores::StoreId;
 
 const LOG: LogId = LogId { topic: TopicId([5; 16]), partition: 0 };
 const NOW_MS: i64 = 1_000;
@@ -22,6 +24,7 @@ const VOTE: Vote = Vote { term: 3, voted_for: 9 };
 /// The batches of each log that the checkpoint of [`filled`] covers.
 const COVERED: i64 = 12;
 const LARGE_BYTES: usize = 9_000;
+const SECOND: &str = "/second";
 
 #[test]
 fn a_running_node_outlasts_a_bad_sector_anywhere() {
@@ -66,6 +69,31 @@ fn after_a_crash_only_entries_to_replay_are_lost_and_never_silently() {
     }
     // The first two commits; the last one, and the place of the next.
     assert_eq!((refusals, doubts), (2, 2));
+}
+
+#[test]
+fn an_interrupted_repair_of_a_further_disk_leaves_the_damage_or_the_mark() {
+    let (damaged, first) = filled();
+    let started = open_stores(&damaged, first, AcceptedLoss::Nothing, Some(&|| [2; 16])).unwrap();
+    (0..3).for_each(|_| append(&started.open[1].storage, LOG, 700));
+    let is_wal = |(path, _): &(PathBuf, u64)| path.extension().is_some_and(|own| own == "wal");
+    let (wal, _) = damaged.files_below(Path::new(SECOND)).into_iter().find(is_wal).unwrap();
+    damaged.rot(&wal, BLOCK_BYTES as u64 + 400, 0);
+    for operations in 1..u64::MAX {
+        let repaired = damaged.restart(Stop::PowerCut);
+        let (first, _) = open(&repaired, AcceptedLoss::Nothing).unwrap();
+        repaired.set_faults(Faults { cut_at: Some(repaired.operations() + operations), ..Faults::default() });
+        let stores = open_stores(&repaired, first, AcceptedLoss::AllAfterDamage, None);
+        let disk = repaired.restart(Stop::PowerCut);
+        let (first, _) = open(&disk, AcceptedLoss::Nothing).unwrap();
+        let is_marked = set_back::logs(&first, root()).unwrap().is_some();
+        if repaired.is_powered() {
+            assert!(is_marked && stores.unwrap().open[1].recovered.wal_loss.is_some());
+            break;
+        }
+        let is_refused = open_stores(&disk, first, AcceptedLoss::Nothing, None).unwrap().open.len() == 1;
+        assert!(is_marked || is_refused, "power cut after {operations} operations");
+    }
 }
 
 #[test]
@@ -181,6 +209,21 @@ fn copying(disk: &SimDisk) -> Arc<dyn Disk> {
 
 fn open(disk: &SimDisk, accepted_loss: AcceptedLoss) -> Result<(Arc<Storage>, Recovered), StorageError> {
     Storage::open(copying(disk), StorageOptions { accepted_loss, seed: disk.operations(), ..options() }, NOW_MS)
+}
+
+fn open_stores(
+    disk: &SimDisk,
+    first: Arc<Storage>,
+    accepted_loss: AcceptedLoss,
+    new_id: Option<&dyn Fn() -> StoreId>,
+) -> Result<Directories, DirectoryError> {
+    let (paths, seed) = ([PathBuf::from(SECOND)], disk.operations());
+    let prepare = |path: &Path| {
+        let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+        (disk, StorageOptions { data_directory: path.to_owned(), accepted_loss, seed, ..options() })
+    };
+    let opening = Opening { owner: [1; 16], paths: &paths, prepare: &prepare, new_id, timeout: None, now_ms: NOW_MS };
+    Directories::open(root().to_owned(), first, &opening)
 }
 
 fn append(storage: &Storage, id: LogId, bytes: usize) {

@@ -15,6 +15,7 @@ use crate::disk::{Disk, create_durably, sync_ancestors};
 use crate::identity::Identity;
 use crate::options::StorageOptions;
 use crate::storage::Storage;
+use crate::wal::recover::AcceptedLoss;
 use crate::wal_directory::is_locked;
 
 /// With this file in a directory, an operator lets the node use it although it is empty, or does not fit the ledger.
@@ -116,8 +117,10 @@ impl Directories {
             check_copy(first.disk(), &root, &ledger, &judged)?;
         }
         let now_ms = opening.now_ms;
-        for (path, opened) in each(judged, opening.timeout.map(|_| Duration::MAX), move |found| recover(found, now_ms))
-        {
+        let with_first = |found| (found, Arc::clone(&first));
+        let judged = Vec::from_iter(judged.into_iter().map(|(path, found)| (path, found.map(with_first))));
+        let step = move |(found, first): (_, Arc<Storage>)| recover(found, &first, now_ms);
+        for (path, opened) in each(judged, opening.timeout.map(|_| Duration::MAX), step) {
             match opened {
                 Ok(directory) => directories.open.push(directory),
                 Err(reason) if starts && is_new(&ledger, &path) => {
@@ -303,9 +306,22 @@ fn claim((found, label): (Candidate, Label)) -> io::Result<(Candidate, Label)> {
     Ok((found, label))
 }
 
-fn recover((found, label): (Candidate, Label), now_ms: TimestampMs) -> io::Result<Directory> {
-    let path = found.options.data_directory.clone();
-    let opened = Storage::open(found.disk, found.options, now_ms).map_err(io::Error::other)?;
+/// A repair marks the store in the `first` one before it gives up entries, because that opening hides the damage.
+fn recover((found, label): (Candidate, Label), first: &Storage, now_ms: TimestampMs) -> io::Result<Directory> {
+    let (path, accepted_loss) = (found.options.data_directory.clone(), found.options.accepted_loss);
+    let open = |accepted_loss| {
+        Storage::open(Arc::clone(&found.disk), StorageOptions { accepted_loss, ..found.options.clone() }, now_ms)
+    };
+    let is_repair = accepted_loss == AcceptedLoss::AllAfterDamage;
+    let opened = match open(if is_repair { AcceptedLoss::Nothing } else { accepted_loss }) {
+        Err(error) if is_repair && error.is_damaged_entry() => {
+            crate::torn::mark(first.disk(), first.directory())?;
+            set_back::mark(first.disk(), first.directory(), label.id)?;
+            open(accepted_loss)
+        }
+        opened => opened,
+    };
+    let opened = opened.map_err(io::Error::other)?;
     opened.0.load_damaged_segments();
     Ok(Directory::new(path, label.id, label.start, label.stamp, opened))
 }
