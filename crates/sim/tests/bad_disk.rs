@@ -187,6 +187,23 @@ fn a_node_without_a_free_byte_starts_and_deletes() {
     assert_eq!(storage.log(LogId::METADATA).unwrap().log_end_offset(), 5);
 }
 
+#[test]
+fn a_power_cut_brings_no_deleted_file_back_under_the_row_of_a_new_log() {
+    for seed in 0..32 {
+        let disk = SimDisk::new(Random::new(seed));
+        let (storage, _) = open(&disk, AcceptedLoss::Nothing).unwrap();
+        // A second partition keeps the directory of the topic.
+        (0..=i32::from(seed >= 16)).for_each(|partition| append(&storage, LogId { partition, ..LOG }, 700));
+        storage.upkeep(NOW_MS, true).unwrap();
+        let directory = storage.log(LOG).unwrap().directory();
+        assert!(!disk.files_below(&directory).is_empty());
+        storage.delete(LOG).unwrap();
+        storage.create(LOG, LogConfig::default()).unwrap().reset_to(100).unwrap();
+        let left = disk.restart(Stop::PowerCut).files_below(&directory);
+        assert!(left.is_empty(), "seed {seed}: {left:?}");
+    }
+}
+
 fn root() -> &'static Path {
     Path::new("/data")
 }

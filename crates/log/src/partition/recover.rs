@@ -130,6 +130,8 @@ impl PartitionLog {
     /// Says what the log looks like now, moves its tail to segments that far, and says what has to be synced before the row is
     /// true. Appends go on meanwhile, and belong to the next row. With `may_update` the row may rely on the previous one.
     pub(crate) fn capture(&self, may_update: bool, now_ms: TimestampMs) -> Result<Captured, UpkeepError> {
+        // With this row, replay no longer repeats the deletion of an earlier log with this id, so its removal has to be durable.
+        let follows_removal = self.shared.lists.lock().removed.contains(&self.id);
         let _writer = self.lock_segments();
         self.write_aborted_files();
         let (row, aborted_files) = {
@@ -147,7 +149,11 @@ impl PartitionLog {
             return Ok(Captured::default());
         }
         let row = Row { bytes: state.segments_bytes, oldest_max_timestamp: state.oldest_max_timestamp, active: state.active, ..row };
-        Ok(Captured { row: Some(row), aborted_files, cut: std::mem::take(&mut state.cut), ..self.unsynced(&state) })
+        let mut unsynced = self.unsynced(&state);
+        if follows_removal {
+            unsynced.directory = Some(self.directory());
+        }
+        Ok(Captured { row: Some(row), aborted_files, cut: std::mem::take(&mut state.cut), ..unsynced })
     }
 
     /// The files to be synced before the segments survive a power cut as they are.
