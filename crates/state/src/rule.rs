@@ -377,6 +377,22 @@ rules! {
         MountPointsStayEmpty,
     }
 
+    /// The rules for a disk that is older than the node's, or another one. Tests remove them by name.
+    LOST_DISKS {
+        /// A store that an operator has accepted against the ledger is marked. Else its short logs count as complete.
+        AcceptedStoresAreSetBack,
+        /// Beside a store that is newer than the ledger, `data_dir` is marked too. Else its short logs count as complete.
+        NewerStoresSetBackTheFirst,
+        /// The metadata gets the loss of each sole replica in a marked store. Else a table goes on without its records.
+        SetBackLogsAreDeclared,
+        /// An empty `data_dir` on another file system founds no cluster. Else an empty cluster serves in place of the real one.
+        OtherDisksFoundNoCluster,
+        /// Neither does one that has not changed since before the last start. Else a clone of the blank volume passes for a wipe.
+        BlankClonesFoundNoCluster,
+        /// A replaced disk stays so at later starts. Else the files of the first start make it pass for a wipe.
+        ReplacedDisksStayReplaced,
+    }
+
     /// The rules for a replica that moves to another disk of its node. Tests remove them by name.
     DISK_MOVES {
         /// A replica is closed from the last copy of its records until the ledger has switched. Else the copy lacks records.

@@ -198,19 +198,16 @@ impl Opening<'_> {
                 let verdict =
                     ledger.identify(self.owner, &path.to_string_lossy(), found.contents, found.is_accepted, &all);
                 is_fatal |= matches!(verdict, Err(Rejection::Newer | Rejection::Diverged));
-                let id = match verdict.map_err(|rejection| rejection.to_string())? {
+                let verdict = verdict.map_err(|rejection| rejection.to_string())?;
+                behind.extend(ledger.set_back_by(found.contents, verdict));
+                let id = match verdict {
                     Verdict::Format => self.new_id.ok_or_else(|| Rejection::Empty.to_string())?(),
-                    Verdict::Open { id, is_torn } => {
-                        behind.extend(is_torn.then_some(id));
-                        id
-                    }
+                    Verdict::Open { id, .. } => id,
                 };
                 let (stamp, start) = match found.contents {
                     Contents::Store(label) => (label.stamp, label.start),
                     Contents::Empty | Contents::Other => (Stamp::default(), 0),
                 };
-                // Beside a newer store, `data_dir` is the older copy.
-                behind.extend((stamp.generation > ledger.generation).then_some(FIRST_STORE_ID));
                 found.options.must_exist = ledger.stores.contains_key(&id);
                 Ok((found, Label { owner: self.owner, id, stamp, start }))
             });

@@ -209,7 +209,7 @@ impl Controller {
     /// Adds to `records` that the `logs` of a broker lack their later records, where no other replica can bring these back.
     /// Partitions with several replicas compare their logs instead.
     pub fn declare_set_back(&self, id: BrokerId, logs: &[LogId], records: &mut Vec<Record>) {
-        if logs.is_empty() || !self.image.is_level_6() {
+        if logs.is_empty() || !self.image.is_level_6() || !upheld(Rule::SetBackLogsAreDeclared) {
             return;
         }
         let mut image = self.image.clone();

@@ -1,6 +1,8 @@
 //! Decides at a start whether a directory of `data_dirs` may be used.
 
-use super::{Ledger, Stamp, StartId, StoreId};
+use alloc::vec::Vec;
+
+use super::{FIRST_STORE_ID, Ledger, Stamp, StartId, StoreId};
 use crate::rule::{Rule, upheld};
 
 /// The file that makes a directory a store.
@@ -89,5 +91,14 @@ impl Ledger {
             Some(rejection) if !is_accepted => Err(rejection),
             mismatch => Ok(Verdict::Open { id: label.id, is_torn: mismatch.is_some() }),
         }
+    }
+
+    /// Returns the stores that lack confirmed records if a directory with these `contents` is used by this `verdict`.
+    pub fn set_back_by(&self, contents: Contents, verdict: Verdict) -> Vec<StoreId> {
+        let (Contents::Store(label), Verdict::Open { id, is_torn }) = (contents, verdict) else { return Vec::new() };
+        let own = (is_torn && upheld(Rule::AcceptedStoresAreSetBack)).then_some(id);
+        // Beside a newer store, `data_dir` is the older copy.
+        let is_newer = label.stamp.generation > self.generation && upheld(Rule::NewerStoresSetBackTheFirst);
+        own.into_iter().chain(is_newer.then_some(FIRST_STORE_ID)).collect()
     }
 }

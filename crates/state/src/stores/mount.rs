@@ -2,6 +2,8 @@
 //!
 //! The node would write to the disk below the mount point, and those records would vanish at the next mount.
 
+use crate::rule::{Rule, upheld};
+
 /// The reason to expect a disk at a mount point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MountEvidence {
@@ -84,13 +86,17 @@ impl DataDisk {
             .changed_ns
             .zip(noted.changed_ns)
             .is_some_and(|(found, noted)| found < noted && !(found..noted).contains(&self.now_ns));
-        self.is_empty && !self.is_accepted && (self.was_replaced || has_other_id || has_other_root || was_never_emptied)
+        let is_other = (has_other_id || has_other_root) && upheld(Rule::OtherDisksFoundNoCluster);
+        let is_blank_clone = was_never_emptied && upheld(Rule::BlankClonesFoundNoCluster);
+        let was_replaced = self.was_replaced && upheld(Rule::ReplacedDisksStayReplaced);
+        self.is_empty && !self.is_accepted && (was_replaced || is_other || is_blank_clone)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rule::without;
 
     #[test]
     fn an_empty_directory_is_replaced_unless_it_was_emptied_on_the_same_disk() {
@@ -106,6 +112,14 @@ mod tests {
         assert_eq!(verdicts, [false, true], "a wipe after the clock was set back, and a boot without the time");
         assert!(DataDisk { was_replaced: true, ..wiped }.is_replaced());
         let (other, same_device) = (DiskFacts { id: Some(2), ..later }, DiskFacts { created_ns: Some(11), ..later });
+        for (rule, disk) in [
+            (Rule::OtherDisksFoundNoCluster, DataDisk { found: other, ..wiped }),
+            (Rule::OtherDisksFoundNoCluster, DataDisk { found: same_device, ..wiped }),
+            (Rule::BlankClonesFoundNoCluster, DataDisk { found: earlier, ..wiped }),
+            (Rule::ReplacedDisksStayReplaced, DataDisk { was_replaced: true, ..wiped }),
+        ] {
+            assert!(disk.is_replaced() && !without(rule, || disk.is_replaced()), "{rule:?}");
+        }
         for found in [other, same_device, earlier, DiskFacts::default()] {
             let replaced = DataDisk { found, ..wiped };
             let first_start = DataDisk { noted: DiskFacts::default(), ..replaced };

@@ -134,6 +134,34 @@ fn rejection(ledger: &Ledger, label: Label) -> Option<Rejection> {
 }
 
 #[test]
+fn an_accepted_store_is_set_back_and_beside_a_newer_one_data_dir_too() {
+    let mut ledger = Ledger::default();
+    let old = opened(&mut ledger, 1, FORMATTED);
+    let own = opened(&mut ledger, 2, old);
+    let newer = Label { stamp: Stamp { generation: ledger.generation + 1, count: 0 }, ..own };
+    let set_back = |label: Label| {
+        let found = Contents::Store(label);
+        ledger.set_back_by(found, ledger.identify(label.owner, "/a", found, true, &[]).unwrap())
+    };
+    assert!(set_back(own).is_empty());
+    assert_eq!(set_back(old), [own.id]);
+    assert_eq!(set_back(newer), [own.id, FIRST_STORE_ID]);
+    assert!(without(Rule::AcceptedStoresAreSetBack, || set_back(old)).is_empty());
+    assert_eq!(without(Rule::NewerStoresSetBackTheFirst, || set_back(newer)), [own.id]);
+}
+
+#[test]
+fn only_a_sole_replica_that_is_set_back_declares_a_loss() {
+    let declared = |replicas: &[i32]| {
+        let mut records = Vec::new();
+        cluster(replicas, 11).declare_set_back(1, &[LOG, LOG], &mut records);
+        records.len()
+    };
+    assert_eq!((declared(&[1]), declared(&[1, 2])), (1, 0));
+    assert_eq!(without(Rule::SetBackLogsAreDeclared, || declared(&[1])), 0);
+}
+
+#[test]
 fn the_store_of_a_clone_is_rejected_although_its_stamp_fits() {
     let mut ledger = Ledger::default();
     let shared = opened(&mut ledger, 1, FORMATTED);
