@@ -55,6 +55,18 @@ pub(super) async fn plan(
     let live = match patiently(cluster, async || Ok(read_enforced_acls(cluster).await?)).await {
         Err(Error::Cluster(error)) if error.is_denied() => {
             let copies = Vec::from_iter(renamed.iter().map(|(_, copy)| *copy));
+            if !options.transfer.skip.contains(&Part::Acls) {
+                return Err(Error::NeedsChoice {
+                    what: harmless(&format!(
+                        "{} could get more readers than the old name has: ACLs go by names, and comparing them needs Describe on \
+                         the cluster",
+                        listed("topic", &copies)
+                    )),
+                    fix: "have an administrator run the command, or give you Describe on the cluster\n\
+                          or add --skip acls to leave the readers to the ACLs of the new name"
+                        .to_owned(),
+                });
+            }
             remark(
                 "warning",
                 &copies,
