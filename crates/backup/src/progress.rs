@@ -18,6 +18,11 @@ pub trait Observer {
 
     /// Completes when the task has to stop. The task then releases its lease on the store.
     fn interrupted(&self) -> LocalBoxFuture<'_, ()>;
+
+    /// Receives the parts that the point of a restore lacks. The restore opens its topics when this completes.
+    fn before_opening(&self, _lacks: &[String]) -> LocalBoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 /// The state of a copy.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chronik_backup::follow::{GAP_SHOWN_MS, Monitor, Notebook, Notes};
-use chronik_client::backup::{JournalStatus, LogEnd, RestoreOutcome};
+use chronik_client::backup::{JournalStatus, LogEnd};
 use chronik_controller::cluster::Cluster;
 use chronik_controller::metadata::{Metadata, raft_id};
 use chronik_log::Storage;
@@ -22,6 +22,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
+
+use crate::faults::RestoreFaults;
 
 /// Container runtimes kill a process ten seconds after they have asked it to stop.
 const LAST_POINT_TIMEOUT: Duration = Duration::from_secs(7);
@@ -42,6 +44,7 @@ pub struct JournalHandles {
     pub cluster: Option<Arc<Cluster>>,
     pub cluster_id: String,
     pub directory_id: [u8; 16],
+    pub restore_faults: Arc<RestoreFaults>,
 }
 
 pub struct Journal {
@@ -57,8 +60,6 @@ pub struct Journal {
     pub(crate) has_paused: Mutex<bool>,
     /// The last writers of this node, and of the metadata leaders that it has followed.
     pub(crate) known_writers: Mutex<Vec<u64>>,
-    /// The end and the faults of the restore that this process has completed.
-    pub(crate) restored: Mutex<Option<(Instant, RestoreOutcome)>>,
     /// The node has nothing more to restore.
     pub(crate) may_serve: watch::Sender<bool>,
 }
@@ -79,7 +80,6 @@ impl Journal {
             writes_since: Mutex::new((node.cluster.is_none() && !may_restore).then(Instant::now)),
             covered_ms: Mutex::new(mark.ok().flatten()),
             known_writers: Mutex::default(),
-            restored: Mutex::default(),
             may_serve: watch::Sender::new(!may_restore),
             node,
             config,
@@ -175,19 +175,6 @@ impl Journal {
         let status = self.status();
         if status.writing_ms.is_some() {
             chronik_operations::status::backup::add_troubles(health, &status);
-        }
-    }
-
-    /// Returns none unless this process has restored the cluster.
-    pub fn restore_outcome(&self) -> Option<RestoreOutcome> {
-        let (ended, outcome) = self.restored.lock().clone()?;
-        Some(RestoreOutcome { age_ms: ended.elapsed().as_millis() as i64, ..outcome })
-    }
-
-    /// Adds the faults of that restore.
-    pub fn examine_restore(&self, health: &mut Health) {
-        if let Some(outcome) = self.restore_outcome() {
-            chronik_operations::status::backup::add_restore(health, &outcome);
         }
     }
 

@@ -5,11 +5,13 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
+//! - `faults`
 //! - `journal`, `log_lines`
 //! - `age`, `notes`, `start`
 //! - `thread`
 
 mod age;
+mod faults;
 mod journal;
 mod log_lines;
 mod notes;
@@ -17,5 +19,6 @@ mod start;
 mod thread;
 
 pub use chronik_operations::status::backup::is_failing;
+pub use faults::RestoreFaults;
 pub use journal::{Journal, JournalHandles};
 pub use thread::spawn;

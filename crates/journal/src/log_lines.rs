@@ -8,14 +8,18 @@ use chronik_units::text::harmless;
 use futures_util::future::LocalBoxFuture;
 use tracing::{info, warn};
 
+use crate::faults::RestoreFaults;
+
 /// The status shows fewer.
 const WARNINGS_KEPT_MAX: usize = 32;
 
 pub(crate) struct LogLines;
 
-/// Also keeps the first warnings, for the status.
-#[derive(Default)]
-pub(crate) struct KeptWarnings(pub(crate) RefCell<Vec<String>>);
+/// Also keeps the first warnings and the missing parts, for the status.
+pub(crate) struct KeptWarnings<'a> {
+    pub(crate) warnings: RefCell<Vec<String>>,
+    pub(crate) faults: &'a RestoreFaults,
+}
 
 impl Observer for LogLines {
     fn remark(&self, text: &str) {
@@ -39,10 +43,10 @@ impl Observer for LogLines {
     }
 }
 
-impl Observer for KeptWarnings {
+impl Observer for KeptWarnings<'_> {
     fn remark(&self, text: &str) {
         LogLines.remark(text);
-        let mut kept = self.0.borrow_mut();
+        let mut kept = self.warnings.borrow_mut();
         if kept.len() < WARNINGS_KEPT_MAX {
             kept.extend(text.strip_prefix("warning: ").map(harmless));
         }
@@ -54,6 +58,10 @@ impl Observer for KeptWarnings {
 
     fn progress(&self, reading: Reading, is_last: bool) {
         LogLines.progress(reading, is_last);
+    }
+
+    fn before_opening(&self, lacks: &[String]) -> LocalBoxFuture<'_, ()> {
+        Box::pin(self.faults.keep(lacks.iter().map(|line| harmless(line)).collect()))
     }
 
     fn interrupted(&self) -> LocalBoxFuture<'_, ()> {

@@ -3,10 +3,10 @@
 //! The seal names the point and the topics hold the progress, so any later leader continues an interrupted restore.
 //! `backup.restore_from` does the same without a seal, so its topics name the point.
 
+use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use chronik_backup::{Error, Observer, RestoreOptions, TransferOptions, restore, takeover};
-use chronik_client::backup::RestoreOutcome;
 use chronik_client::{Cluster, ErrorCode};
 use chronik_state::backup::{AUTOMATIC, RESTORE_CONFIG};
 use chronik_state::metadata::topic_name::is_internal;
@@ -148,7 +148,7 @@ async fn chosen_entry(
 }
 
 async fn restore(journal: &Journal, cluster: &Cluster, repository: &Repository) -> Result<(), Error> {
-    let observer = KeptWarnings::default();
+    let observer = KeptWarnings { warnings: RefCell::default(), faults: &journal.node.restore_faults };
     let Some(number) = chosen_entry(journal, repository, &observer).await? else {
         let url = repository.store.url();
         if url.starts_with("file:") && !journal.config.never_starts_empty && !*journal.had_journal.lock() {
@@ -174,11 +174,7 @@ async fn restore(journal: &Journal, cluster: &Cluster, repository: &Repository) 
         observer.remark(&harmless(&format!("warning: transactions may be restored in part: {reason}")));
     }
     let lacks: Vec<String> = summary.lacks.iter().map(|line| harmless(line)).collect();
-    for line in &lacks {
-        warn!("the restore is incomplete: it lacks {line}");
-    }
-    let outcome = RestoreOutcome { lacks, warnings: observer.0.take(), age_ms: 0 };
-    *journal.restored.lock() = Some((Instant::now(), outcome));
+    observer.faults.note(lacks, observer.warnings.take());
     info!(topics = contents.topics.len(), groups = contents.groups.len(), "the cluster is restored from its backup");
     Ok(())
 }

@@ -28,8 +28,7 @@ use crate::limits::Limits;
 /// The parts that a node's view of its cluster is read from.
 pub(crate) struct ClusterReporter {
     pub(crate) journal: Option<Arc<chronik_journal::Journal>>,
-    /// The same, also if it only restores an empty cluster.
-    pub(crate) restorer: Option<Arc<chronik_journal::Journal>>,
+    pub(crate) restore_faults: Arc<chronik_journal::RestoreFaults>,
     pub(crate) config: Arc<Config>,
     pub(crate) stores: Arc<Stores>,
     pub(crate) metrics: Arc<Metrics>,
@@ -326,7 +325,7 @@ pub(crate) fn report(reporter: &ClusterReporter) -> ClusterReport {
     let mut health = health(reporter, &image);
     reporter.links.examine(&mut health);
     reporter.journal.iter().for_each(|journal| journal.examine(&mut health));
-    reporter.restorer.iter().for_each(|journal| journal.examine_restore(&mut health));
+    reporter.restore_faults.examine(&mut health);
     let lags = lags(reporter);
     let nodes = health.nodes.iter().map(|health| {
         let broker = image.broker(health.id);

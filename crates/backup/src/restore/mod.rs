@@ -96,6 +96,7 @@ pub async fn run(
             restored.map_err(|error| Error::InPart(Part::Settings, Box::new(error)))?;
         }
         table_subjects::name_originals(cluster, &contents.topics, observer).await;
+        observer.before_opening(&summary.lacks).await;
         // Denials come last, because they may apply to the user of the restore.
         Box::pin(readers::deny_and_open(cluster, &denials, &contents.topics, observer)).await.map(|()| lacks)
     };

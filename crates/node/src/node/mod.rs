@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use chronik_controller::bootstrap::Bootstrapped;
-use chronik_journal::{Journal, JournalHandles};
+use chronik_journal::{Journal, JournalHandles, RestoreFaults};
 use chronik_kafka::dispatch::DispatcherHandles;
 use chronik_kafka::loggers::LogLevels;
 use chronik_kafka::search_policy::SearchPolicy;
@@ -125,6 +125,7 @@ impl Node {
             Arc::clone(&replica.partitions),
             Arc::clone(&kafka.quotas),
         ));
+        let restore_faults = Arc::new(RestoreFaults::new(Arc::clone(&runtime.config), Arc::clone(&runtime.storage)));
         let journal = Journal::new(JournalHandles {
             config: Arc::clone(&runtime.config),
             shutdown: Arc::clone(&runtime.shutdown),
@@ -133,6 +134,7 @@ impl Node {
             cluster: controller.cluster.clone(),
             cluster_id: controller.cluster_id.clone(),
             directory_id: controller.directory_id,
+            restore_faults: Arc::clone(&restore_faults),
         });
         let continuous_backup = journal.clone().filter(|journal| journal.is_continuous());
         let publisher = Arc::new(Publisher {
@@ -162,7 +164,7 @@ impl Node {
         let reporter = Arc::new(ClusterReporter {
             limits: Arc::clone(&limits),
             journal: continuous_backup.clone(),
-            restorer: journal.clone(),
+            restore_faults: Arc::clone(&restore_faults),
             links: Arc::clone(&links),
             schemas: schemas.clone(),
             config: Arc::clone(&runtime.config),
@@ -250,13 +252,8 @@ impl Node {
         };
         let _ = dispatcher_handles.families.topics.readers.set(Box::new(readers.clone()));
         let _ = dispatcher_handles.families.configs.reached_limits.set(Box::new(move || limits.reached()));
-        if let Some(journal) = journal.clone() {
-            let _ = dispatcher_handles
-                .families
-                .transactions
-                .restore_outcome
-                .set(Box::new(move || journal.restore_outcome()));
-        }
+        let _ =
+            dispatcher_handles.families.transactions.restore_outcome.set(Box::new(move || restore_faults.outcome()));
         if let Some(journal) = continuous_backup {
             let _ = dispatcher_handles.families.partitions.journal.set(Arc::new(readers.clone()));
             let _ = dispatcher_handles.families.transactions.journal.set(Arc::new(readers));

@@ -52,7 +52,8 @@ pub fn add_troubles(health: &mut Health, status: &JournalStatus) {
 /// Adds the faults of the restore at a node's start.
 pub fn add_restore(health: &mut Health, outcome: &RestoreOutcome) {
     let severity = if outcome.age_ms < INCOMPLETE_DEGRADES_MS { Severity::Degraded } else { Severity::Note };
-    let fix = "get the missing parts from another backup, or accept the loss. A restart of the node that has restored ends this report";
+    let fix = "get the missing parts from another backup, or accept the loss. To end this report, remove \
+               `metadata/restore-incomplete` from `data_dir` of the node that has restored, and restart that node";
     let incomplete = (severity, "RESTORE_INCOMPLETE", "lacks", &outcome.lacks, fix);
     let warned = (Severity::Note, "RESTORE_WARNING", "has warned:", &outcome.warnings, PAGE);
     for (severity, code, verb, lines, fix) in [incomplete, warned] {

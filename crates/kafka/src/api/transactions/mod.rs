@@ -41,6 +41,6 @@ pub struct TransactionApis {
     pub journal: OnceLock<Arc<dyn crate::journal::JournalService>>,
     /// Describes the continuous backup. A node that has one sets it before the first request.
     pub journal_status: OnceLock<Box<dyn Fn() -> JournalStatus + Send + Sync>>,
-    /// A node that may restore at its start sets it before the first request.
+    /// The node sets it before the first request.
     pub restore_outcome: OnceLock<Box<dyn Fn() -> Option<RestoreOutcome> + Send + Sync>>,
 }
