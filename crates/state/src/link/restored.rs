@@ -9,12 +9,12 @@ use super::ORIGIN_CONFIG;
 use super::authority::{moved_from, shared_with};
 use super::configs::config_record;
 use super::mirror::{LinkRecord, Links, Mark, Mirror, MirrorPartition, Source};
-use super::topics::{SourceCluster, make_mirror};
+use super::topics::{Finding, SourceCluster, make_mirror};
 use crate::backup::{LINEAGE_CONFIG, Lineage, RESTORE_CONFIG};
 use crate::ids::{LogId, TopicId};
 use crate::metadata::elect::Edit;
 use crate::metadata::record::Record;
-use crate::metadata::{Controller, Image, MetadataError, Topic};
+use crate::metadata::{Controller, Decision, Image, MetadataError, Topic};
 use crate::rule::{Rule, upheld};
 use crate::table::Tables;
 
@@ -80,18 +80,48 @@ impl Controller {
         Ok(records)
     }
 
-    /// Returns the records that tie the mirrors of a link, also the opened ones, to the topics restored from their sources.
-    pub(super) fn follow_restored_sources(&self, link: &str, source: &SourceCluster) -> Vec<Record> {
+    /// Decides the records that tie the mirrors of a link, also the opened ones, to the topics restored from their sources.
+    /// Replies with the mirrors that wait for another.
+    ///
+    /// One lineage speaks for one topic. So the copied ACLs and quotas pass only to a cluster that continues all closed mirrors.
+    /// The mirrors wait with them, because they alone remember the lost cluster.
+    pub(super) fn follow_restored_sources(
+        &self,
+        link: &str,
+        source: &SourceCluster,
+    ) -> Decision<BTreeMap<String, Finding>> {
         let (image, mut records, mut lost_clusters) = (self.image(), Vec::new(), BTreeSet::new());
         let restored =
             source.topics.iter().filter_map(|topic| Some((&*topic.name, (topic.id, Lineage::of(&topic.own)?))));
         let restored: BTreeMap<&str, (TopicId, Lineage)> = restored.collect();
+        let successor = |old: &Source| {
+            restored.get(old.topic.as_str()).filter(|(new_id, lineage)| {
+                let is_same = lineage.cluster_id == old.cluster_id && lineage.topic_id == old.topic_id;
+                (is_same || !upheld(Rule::LineagesNameTheirTopic)) && *new_id != old.topic_id
+            })
+        };
+        let left_behind = image
+            .mirrors_of(link)
+            .find(|(_, mirror)| mirror.source.cluster_id != source.cluster_id && successor(&mirror.source).is_none());
+        let (mut has_copies, mut waiting) = (BTreeMap::<&str, bool>::new(), BTreeMap::new());
         let is_elsewhere = image.cluster_id() != Some(source.cluster_id.as_str());
         for (id, mirror) in image.links().mirrors().filter(|(_, mirror)| is_elsewhere && mirror.source.link == link) {
-            let Source { cluster_id, topic: name, topic_id, .. } = &mirror.source;
-            let Some((topic, (new_id, lineage))) = image.topic_by_id(id).zip(restored.get(&**name)) else { continue };
-            let is_other = (&lineage.cluster_id, &lineage.topic_id) != (cluster_id, topic_id);
-            if (is_other && upheld(Rule::LineagesNameTheirTopic)) || new_id == topic_id {
+            let cluster_id = &mirror.source.cluster_id;
+            let Some((topic, (new_id, lineage))) = image.topic_by_id(id).zip(successor(&mirror.source)) else {
+                continue;
+            };
+            if let Some((other, _)) = left_behind
+                && *cluster_id != source.cluster_id
+                && *has_copies
+                    .entry(cluster_id.as_str())
+                    .or_insert_with(|| !self.change_owner(cluster_id, &source.cluster_id).is_empty())
+            {
+                let why = format!(
+                    "the link reaches a cluster that has restored this topic, but not the source of mirror {0}, so it may not take \
+                     over the copied ACLs and quotas. If it is the right cluster, resync, fail over or delete {0}",
+                    other.name
+                );
+                waiting.extend((!mirror.phase.is_open()).then(|| (String::from(&*topic.name), Finding::Refused(why))));
                 continue;
             }
             let source = Source { cluster_id: source.cluster_id.clone(), topic_id: *new_id, ..mirror.source.clone() };
@@ -120,7 +150,7 @@ impl Controller {
             }
         }
         lost_clusters.into_iter().for_each(|lost| records.extend(self.change_owner(lost, &source.cluster_id)));
-        records
+        Decision { records, reply: waiting }
     }
 
     /// Returns the records that make the ACLs and quotas of the `lost` cluster those of its `successor`.

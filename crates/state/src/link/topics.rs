@@ -129,7 +129,7 @@ impl Controller {
             return Decision { records: Vec::new(), reply: findings };
         }
         // New mirrors wait for the next round, which copies the ACLs of the restored source first.
-        let records = self.follow_restored_sources(link, source);
+        let Decision { records, reply: waiting } = self.follow_restored_sources(link, source);
         if !records.is_empty() {
             return Decision { records, reply: findings };
         }
@@ -164,6 +164,7 @@ impl Controller {
             };
             findings.extend(finding.map(|finding| (topic.name.to_string(), finding)));
         }
+        findings.extend(waiting);
         // On the way back both topics have been opened from each other. The last promotion has closed the former source.
         for (id, mirror) in
             image.links().mirrors().filter(|(_, mirror)| mirror.source.link == link && mirror.phase.is_open())

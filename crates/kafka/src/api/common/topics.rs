@@ -4,7 +4,7 @@ use chronik_controller::client::ClusterClient;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::reactor::Reactor;
-use chronik_state::backup::{AUTOMATIC, RESTORE_CONFIG};
+use chronik_state::backup::{AUTOMATIC, LINEAGE_CONFIG, RESTORE_CONFIG};
 use chronik_state::metadata::configs::{ConfigDescription, ConfigMap, describe_topic};
 use chronik_state::metadata::schemas::REGISTRY_CONFIG;
 use chronik_state::metadata::{CreateTopics, Image, topic_name};
@@ -17,13 +17,15 @@ use crate::errors::Failure;
 /// Returns whether the client may give this config to a new topic. Each API that takes such configs from a client must ask.
 ///
 /// The records of a restore choose the ids and the settings of the whole schema registry. The label of an automatic restore
-/// keeps every node closed at its next start.
+/// keeps every node closed at its next start. A lineage makes the links of other clusters follow this one; a restore sets it only
+/// if it may describe the cluster.
 pub(crate) fn may_begin_with(access: Access<'_>, topic: &str, name: &str, value: Option<&str>) -> bool {
     let may = |operation| access.check(operation, Resource::Topic(topic)).is_ok();
     let closes_nodes = name == RESTORE_CONFIG && value.is_some_and(|label| label.ends_with(AUTOMATIC));
     let affects_cluster = closes_nodes || name == REGISTRY_CONFIG;
     schema_topics(name, value).all(|other| access.check(Operation::Read, Resource::Topic(other)).is_ok())
         && (!enables_table(name, value) || (may(Operation::Read) && may(Operation::AlterConfigs)))
+        && (name != LINEAGE_CONFIG || access.check(Operation::Describe, Resource::Cluster).is_ok())
         && (!affects_cluster || access.check(Operation::AlterConfigs, Resource::Cluster).is_ok())
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use chronik_controller::metadata::SubmitError;
 use chronik_coordinator::pattern::Pattern;
 use chronik_runtime::config::tables::TablesConfig;
+use chronik_state::backup::LINEAGE_CONFIG;
 use chronik_state::metadata::configs::validate_client_match;
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
 use chronik_state::metadata::{MetadataError, topic_name};
@@ -59,6 +60,9 @@ pub(crate) async fn alterable<'a>(
                 if config.as_str() == TEAM_CONFIG {
                     check_team(request)?;
                 }
+                if config.as_str() == LINEAGE_CONFIG {
+                    check_lineage(request, name, value.as_deref())?;
+                }
                 if enables_table(config, value.as_deref()) {
                     check_table(request, name)?;
                 }
@@ -78,6 +82,17 @@ pub(crate) async fn alterable<'a>(
         other => Err(invalid_request(format!("Unknown resource type {other}"))),
     };
     Ok(ConfigResource { kind: kind?, name: name.to_owned() })
+}
+
+/// A new lineage needs the same right as in CreateTopics.
+fn check_lineage(request: &Request<'_, ConfigApis>, topic: &str, value: Option<&str>) -> Result<(), Failure> {
+    let image = request.apis.metadata.image();
+    let stored = image.topic(topic).and_then(|topic| topic.configs.get(LINEAGE_CONFIG)).map(String::as_str);
+    if value.is_none() || value == stored || request.access().check(Operation::Describe, Resource::Cluster).is_ok() {
+        return Ok(());
+    }
+    let message = Some(format!("Only a restore sets {LINEAGE_CONFIG}, which needs Describe on the cluster."));
+    Err(Failure { code: ErrorCode::TopicAuthorizationFailed, message })
 }
 
 /// Says in the log which of the configs that were just set on `resource` change nothing.

@@ -1,6 +1,7 @@
 //! Mirrors and tables across the restore of their own cluster, and of their source.
 
 use super::*;
+use crate::access::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::backup::{LINEAGE_CONFIG, Lineage, RESTORE_CONFIG};
 use crate::partition::epochs::EpochEnd;
 use crate::table::{Found, Position, Progress};
@@ -83,6 +84,41 @@ fn a_mirror_follows_its_restored_source_only_up_to_the_restored_end() {
     let mut other = restoring("new east", &Lineage::new("east", TopicId([4; 16])));
     open(&mut other);
     assert!(matches!(sync_with(&mut with_mirror(), &other)["t"], Finding::OtherCluster(_)));
+}
+
+#[test]
+fn copied_acls_pass_only_to_a_cluster_that_continues_all_mirrors() {
+    let (mut west, mut east) = (with_mirror(), restoring("new east", &Lineage::new("east", SOURCE)));
+    open(&mut east);
+    let second = TopicId([8; 16]);
+    let topics = vec![SourceTopic { name: "u".into(), id: TopicId([4; 16]), partitions: 1, ..SourceTopic::default() }];
+    let source = SourceCluster { cluster_id: "east".into(), topics, ..SourceCluster::default() };
+    let records = west.sync_topics("east", &selection("*", ""), &source, &mut || second, (0, 1)).records;
+    apply(&mut west, &records);
+    let follows = |west: &Controller| west.image().links().mirror(MIRROR).unwrap().source.topic_id == RESTORED;
+    let mut without_acls = west.clone();
+    sync_with(&mut without_acls, &east);
+    assert!(follows(&without_acls));
+
+    let acl = Acl {
+        principal: "User:eve".into(),
+        resource_type: ResourceType::Topic,
+        pattern_type: PatternType::Literal,
+        name: "u".into(),
+        host: "*".into(),
+        operation: Operation::Read,
+        permission: Permission::Deny,
+    };
+    west.apply(&Record::Link(LinkRecord::Acl { acl: acl.clone(), cluster_id: Some("east".into()) }));
+    let owner = |west: &Controller| String::from(&**west.image().links().acls.get(&acl).unwrap());
+    let findings = sync_with(&mut west, &east);
+    assert_eq!((owner(&west).as_str(), follows(&west)), ("east", false));
+    assert!(matches!(&findings["t"], Finding::Refused(why) if why.contains("mirror u")));
+
+    let records = west.change_mirror(second, &Command::Failover, 2).unwrap();
+    apply(&mut west, &records);
+    sync_with(&mut west, &east);
+    assert_eq!((owner(&west).as_str(), follows(&west)), ("new east", true));
 }
 
 #[test]
