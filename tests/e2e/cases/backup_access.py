@@ -9,6 +9,7 @@ from harness.backups import UNFINISHED, Backups, destroy, run_as
 from harness.commands import INCOMPLETE, REFUSED
 from harness.configs import config_values
 from harness.context import equal, eventually
+from harness.identities import write_private
 from harness.journal import Journal, produce_lines, topic_values
 from harness.node_log import wait_for_log
 from harness.registry import breadth, case
@@ -119,9 +120,22 @@ def an_automatic_restore_names_what_its_point_lacks(cx):
     staging.tables["backup"] = {"restore_from": backups.store.url}
     staging.start()
     wait_for_log(staging, "it lacks any topic `payments`")
-    status = json.loads(commands.run(cx, "cluster", "status", "-o", "json", code=None, bootstrap=staging.bootstrap).out)
-    titles = [problem["title"] for problem in status["problems"] if problem["code"] == "RESTORE_INCOMPLETE"]
-    assert status["verdict"] == "DEGRADED" and len(titles) == 1 and "`payments`" in titles[0], status
+
+    def report():
+        status = json.loads(commands.run(cx, "cluster", "status", "-o", "json", code=None, bootstrap=staging.bootstrap).out)
+        return status["verdict"], [problem["title"] for problem in status["problems"] if problem["code"] == "RESTORE_INCOMPLETE"]
+
+    verdict, titles = report()
+    assert verdict == "DEGRADED" and len(titles) == 1 and "`payments`" in titles[0], (verdict, titles)
+    staging.stop()
+    del staging.tables["backup"]
+    staging.start()
+    verdict, titles = report()
+    assert verdict == "DEGRADED" and len(titles) == 1 and "has logged at" in titles[0], (verdict, titles)
+    staging.stop()
+    (staging.data_dir / "metadata/restore-incomplete").unlink()
+    staging.start()
+    equal(report()[1], [])
 
 
 @case(fresh=True, only_chronik=True)
@@ -137,6 +151,23 @@ def a_renamed_topic_keeps_its_denials(cx):
     equal(run_as(cx, security, "eve", "consume old.orders --exit").out, "record\n")
     run_as(cx, security, "eve", "consume old.payroll --exit", code=DENIED)
     assert "`User:eve` do not apply" in run_as(cx, security, ADMIN, "backup restore payroll --prefix open. --skip acls").error
+
+
+@case(fresh=True, only_chronik=True)
+def a_restorer_who_cannot_see_the_acls_makes_no_copy_unasked(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    security.add_user("ann")
+    produce_lines(cx, cx.topic(name="payroll"), "record")
+    commands.run(cx, "acl", "add", "--user", "ann", "--operation", "All", "--topic", "*")
+    run_as(cx, security, ADMIN, "backup create")
+    command = "backup restore payroll --prefix old."
+    error = run_as(cx, security, "ann", command, code=REFUSED).error
+    assert "Describe on the cluster" in error and "--skip acls" in error, error
+    assert "old.payroll" not in commands.run(cx, "topic", "list").out
+    assert "do not apply" in run_as(cx, security, "ann", f"{command} --skip acls").error
+    commands.run(cx, "acl", "add", "--user", "ann", "--operation", "Describe", "--cluster")
+    run_as(cx, security, "ann", "backup restore payroll --prefix seen.")
+    equal([topic_values(cx, f"{prefix}.payroll") for prefix in ("old", "seen")], [["record"]] * 2)
 
 
 @case(fresh=True, only_chronik=True)
@@ -196,6 +227,24 @@ def a_user_cannot_close_the_nodes_by_a_label(cx):
     run_as(cx, security, "eve", f"topic create eve.a --config {UNFINISHED}=by_hand")
     assert run_as(cx, security, "eve", f"topic create eve.b --config {UNFINISHED}=restore_if_empty", code=None).code
     assert "eve.b" not in commands.run(cx, "topic", "list").out
+
+
+@case(fresh=True, only_chronik=True)
+def a_user_cannot_give_a_topic_an_origin(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    security.add_user("eve")
+    commands.run(cx, "acl", "add", "--user", "eve", "--operation", "All", "--topic", "*")
+    properties = write_private(cx.directory / "eve.properties", "".join(f"{name}={value}\n" for name, value in security.librdkafka("eve").items()).encode())
+
+    def as_eve(*words, code):
+        return commands.run(cx, "topic", *words, "--client-config", properties, bootstrap=False, code=code)
+
+    create, origin = ("create", "orders", "--config", f"{UNFINISHED}=by_hand"), f"chronik.restore.origin={'03' * 16} - east"
+    as_eve(*create, "--config", origin, code=DENIED)
+    as_eve(*create, code=0)
+    as_eve("set", "orders", origin, code=DENIED)
+    commands.run(cx, "acl", "add", "--user", "eve", "--operation", "Describe", "--cluster")
+    as_eve("set", "orders", origin, code=0)
 
 
 @breadth
