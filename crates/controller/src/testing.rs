@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_consensus::Message;
 use chronik_log::directories::Directories;
-use chronik_log::disk::RealDisk;
+use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{Identity, Storage, StorageOptions};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
@@ -61,7 +61,12 @@ impl MetadataFixture {
 
     /// Opens the data directory of `config`, with commit signals for `threads` reactors.
     pub fn with_config(config: Config, threads: usize) -> Result<Self, LoadError> {
-        let (identity, storage) = open_directory(&config);
+        Self::on_disk(config, threads, Arc::new(RealDisk))
+    }
+
+    /// As [`MetadataFixture::with_config`]. The storage reaches the real files through `disk`.
+    pub fn on_disk(config: Config, threads: usize, disk: Arc<dyn Disk>) -> Result<Self, LoadError> {
+        let (identity, storage) = open_directory_on(&config, disk);
         Self::load(config, threads, storage, &identity, mpsc::unbounded_channel().0, |_| None)
     }
 
@@ -155,14 +160,19 @@ impl MetadataFixture {
 }
 
 /// Formats a new data directory, and opens its storage.
+#[cfg(test)]
 pub(super) fn open_directory(config: &Config) -> (Identity, Arc<Storage>) {
+    open_directory_on(config, Arc::new(RealDisk))
+}
+
+fn open_directory_on(config: &Config, disk: Arc<dyn Disk>) -> (Identity, Arc<Storage>) {
     let found = Identity::read(&RealDisk, &config.data_dir, config.node_id).expect("node.properties can be read");
     let options = StorageOptions {
         must_exist: found.is_some(),
         disk_reserve_bytes: config.disk_reserve_bytes,
         ..StorageOptions::new(&config.data_dir)
     };
-    let (storage, _) = Storage::open(Arc::new(RealDisk), options, now_ms()).expect("the storage opens");
+    let (storage, _) = Storage::open(disk, options, now_ms()).expect("the storage opens");
     let identity = found.unwrap_or_else(|| {
         let founded_alone = config.cluster.is_none();
         let cluster_id = if founded_alone { readable_id() } else { String::new() };

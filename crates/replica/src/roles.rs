@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use chronik_controller::metadata::LoadError;
 use chronik_runtime::config::Config;
@@ -29,6 +30,9 @@ use crate::tier_cache::{TierCache, Tiered};
 mod stores;
 #[cfg(test)]
 mod tests;
+
+/// After this time, a deletion blocks its thread for the sync, so that the node notices a disk that hangs (ADR 0084).
+const SYNC_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Keeps this node's replicas as the metadata says, as the part of Kafka's `ReplicaManager` that applies a metadata delta does.
 pub struct ReplicaManager {
@@ -342,8 +346,22 @@ impl ReplicaManager {
     /// Removes this node's replicas of a deleted topic.
     pub async fn remove_topic(&self, topic: &Topic, turns: &mut Turns, on_role: RoleListener<'_>) {
         for (index, _) in topic.partitions.iter() {
+            self.close_and_sync(LogId { topic: topic.id, partition: *index }, on_role).await;
             self.remove_partition(topic.id, *index, on_role);
             turns.step().await;
+        }
+    }
+
+    /// Closes a replica, and waits for the sync of its large batches. The deletion of its log would otherwise block this thread,
+    /// which may serve clients, behind a background sync.
+    async fn close_and_sync(&self, id: LogId, on_role: RoleListener<'_>) {
+        let Some(partition) = self.partitions.partition(id) else { return };
+        if self.close(id) {
+            on_role(id);
+        }
+        let lsn = partition.log.last_lsn();
+        if partition.log.needs_segments_before(lsn) {
+            let _ = tokio::time::timeout(SYNC_WAIT_MAX, self.stores.at(partition.store).wait_for_sync(lsn)).await;
         }
     }
 

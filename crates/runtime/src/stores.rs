@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_log::directories::{Directories, Directory};
 use chronik_log::disk::DiskSpace;
-use chronik_log::{DamagedSegment, Storage};
+use chronik_log::{DamagedSegment, Lsn, Storage};
 use chronik_state::health::Shortage;
 use chronik_state::metadata::record::Room;
 use tokio::sync::watch;
@@ -206,6 +206,16 @@ impl Store {
             biased;
             () = self.shutdown.failed() => {}
             () = async { _ = stall.wait_for(Option::is_some).await } => {}
+        }
+    }
+
+    /// Waits for a sync of the entries and batches before `lsn`, which starts no round (ADR 0117). It also returns if the store
+    /// fails, stalls or has no writer threads, so it proves no durability.
+    pub async fn wait_for_sync(&self, lsn: Lsn) {
+        tokio::select! {
+            biased;
+            () = self.until_offline() => {}
+            () = self.commit.wait_for_sync(lsn) => {}
         }
     }
 

@@ -4,7 +4,7 @@
 
 use super::Storage;
 use crate::disk::{IoClass, as_class};
-use crate::errors::Fatal;
+use crate::errors::{Fatal, UpkeepError};
 
 /// Unsynced bytes of the write-ahead log from which a flush is due. Its sync takes no turns, so it has to stay short.
 const ENTRY_BYTES: u64 = 1 << 20;
@@ -36,6 +36,17 @@ impl Storage {
             }
             Ok(())
         })
+    }
+
+    /// Makes everything appended so far durable, also the batches of `interval`. For a background thread.
+    ///
+    /// # Errors
+    /// As those of [`Storage::write_round`].
+    pub fn sync_appended(&self) -> Result<(), UpkeepError> {
+        // Producers wait for these writes.
+        as_class(IoClass::Commit, || self.shared.write_all_referred())?;
+        as_class(IoClass::SegmentWrite, || self.sync_written())?;
+        Ok(())
     }
 
     fn has_unflushed_entries(&self) -> bool {

@@ -35,7 +35,7 @@ impl Echoes {
             Readiness::At(position) if !thread.appender.reached(position) => {
                 let reactor = Rc::clone(thread.appender.reactor());
                 spawn_local(async move {
-                    if reactor.until(position).await.is_ok() {
+                    if reactor.until_synced(position).await.is_ok() {
                         partition.on_log_start();
                     }
                 });

@@ -20,6 +20,8 @@ use crate::partition::Partition;
 use crate::partition::appender::{self, Appender};
 use crate::testing::ReplicaFixture;
 
+mod held_sync;
+
 /// Far longer than a commit takes, however busy the machine is.
 const FOR_EVER: Duration = Duration::from_secs(20);
 

@@ -40,6 +40,8 @@ pub struct GroupCommit {
     flusher: WriterThread,
     /// Notified whenever the storage may have room again.
     room: Notify,
+    /// Notified after each attempt of the flusher to sync all appends.
+    synced: Notify,
     /// The bytes that a task has found no room for; 0 once a task has got room.
     wanted_bytes: AtomicUsize,
     /// Counts the waits for room that have ended with room.
@@ -70,6 +72,7 @@ impl GroupCommit {
             allocator: WriterThread::default(),
             flusher: WriterThread::default(),
             room: Notify::new(),
+            synced: Notify::new(),
             wanted_bytes: AtomicUsize::new(0),
             granted_waits: AtomicU64::new(0),
             upkeep_passes: AtomicU64::new(0),
@@ -164,9 +167,20 @@ impl GroupCommit {
             return true;
         }
         self.storage.ask_for_sync(appended);
-        self.segment_writer.ask(true);
+        self.flusher.ask(true);
         self.committer.ask(false);
         false
+    }
+
+    /// Has the flusher make everything before `lsn` durable, and waits for that. Returns at once if that thread does not run.
+    pub(crate) async fn wait_for_sync(&self, lsn: Lsn) {
+        loop {
+            let synced = self.synced.notified();
+            if self.storage.durable_lsn() >= lsn || !self.flusher.ask(true) {
+                return;
+            }
+            synced.await;
+        }
     }
 
     /// Ends a pass of the maintenance thread, which may have made room.

@@ -6,7 +6,7 @@
 //! | `segments` | rounds of batches that are written once (ADR 0026) |
 //! | `reserve` | space in segments for such batches |
 //! | `wal-file` | the next file of the write-ahead log, if upkeep has not prepared one in time (ADR 0095) |
-//! | `flush` | early syncs of records that do not wait for one |
+//! | `flush` | early syncs of records that do not wait for one, and syncs that no producer waits for (ADR 0117) |
 //!
 //! The storage wakes the reactors whenever a position has advanced (see `signal.rs`).
 
@@ -103,7 +103,7 @@ pub(crate) fn after_commit(commit: &GroupCommit) -> Result<(), Fatal> {
         ask_for_wal_file(commit)?;
     }
     if commit.storage.wants_flush() {
-        commit.flusher.ask(true);
+        commit.flusher.ask(false);
     }
     commit.maintenance.wake_if_needed(&commit.storage);
     Ok(())
@@ -199,13 +199,29 @@ fn allocate_wal_files(commit: &GroupCommit) -> Result<(), Fatal> {
 }
 
 fn flush(commit: &GroupCommit) -> Result<(), Fatal> {
-    while commit.flusher.asked().is_some() {
-        commit.storage.flush()?;
+    while let Some(syncs_all) = commit.flusher.asked() {
+        if syncs_all {
+            sync_appended(commit)?;
+        } else {
+            commit.storage.flush()?;
+        }
         commit.room.notify_waiters();
         if commit.storage.wants_flush() && !commit.shutdown.has_failed() {
-            commit.flusher.ask(true);
+            commit.flusher.ask(false);
         }
     }
+    Ok(())
+}
+
+fn sync_appended(commit: &GroupCommit) -> Result<(), Fatal> {
+    match commit.storage.sync_appended() {
+        Ok(()) => {}
+        Err(UpkeepError::Fatal(fatal)) => return Err(fatal),
+        // The waiting tasks ask again.
+        Err(UpkeepError::Full | UpkeepError::NoDescriptor) => std::thread::sleep(DESCRIPTOR_PAUSE),
+    }
+    commit.synced.notify_waiters();
+    commit.maintenance.wake_if_needed(&commit.storage);
     Ok(())
 }
 

@@ -132,6 +132,18 @@ impl Reactor {
         Ok(())
     }
 
+    /// As [`Reactor::until`], for a durable position behind batches that may have asked for no sync. A round for them could wait
+    /// for a background sync, and delay the large batches of all partitions.
+    ///
+    /// # Errors
+    /// As those of [`Reactor::until`].
+    pub async fn until_synced(&self, position: Position) -> Result<(), NodeFailed> {
+        if position.needs_segments {
+            self.store(position.store).wait_for_sync(position.lsn).await;
+        }
+        self.until(position).await
+    }
+
     #[inline]
     fn of(&self, store: StoreIndex) -> &Reactor {
         if store == FIRST_STORE { self } else { &self.others[usize::from(store) - 1] }

@@ -111,7 +111,7 @@ struct Deletion {
 impl Deletion {
     /// Returns the low watermark when the deletion survives a failover.
     async fn finish(self, apis: &PartitionApis, thread: &ThreadContext, deadline: Instant) -> Result<i64, ErrorCode> {
-        thread.until(self.position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        thread.until_synced(self.position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
         let Some(followers) = self.followers else { return Ok(self.low_watermark) };
         let mut stopping = apis.shutdown.stopping();
         tokio::select! {

@@ -150,7 +150,7 @@ async fn synced(thread: &ThreadContext, position: Position, deadline: Instant) -
     if position.durable || reactor.stores().others().is_empty() {
         return Ok(());
     }
-    let synced = tokio::time::timeout_at(deadline, reactor.until(Position { durable: true, ..position })).await;
+    let synced = tokio::time::timeout_at(deadline, reactor.until_synced(Position { durable: true, ..position })).await;
     synced.map_err(|_| ErrorCode::RequestTimedOut)?.map_err(|_| ErrorCode::NotLeaderOrFollower)
 }
 

@@ -1,0 +1,189 @@
+//! Holds the sync of `interval` while other work waits for it. The large batches of another partition have to go on.
+
+use std::any::Any;
+use std::io::{self, IoSlice};
+use std::os::fd::BorrowedFd;
+use std::path::Path;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use chronik_controller::testing::{self, MetadataFixture};
+use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, RealDisk};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::reactor::Position;
+use chronik_runtime::turn::Turns;
+use futures_util::FutureExt;
+
+use super::{FOR_EVER, append_large, create, on_reactor, reaches};
+use crate::partition::Partition;
+use crate::partition::appender::Appender;
+use crate::testing::ReplicaFixture;
+
+/// Too large for a reactor to write it without a round.
+const LARGE: usize = 700_000;
+
+#[test]
+fn a_wait_for_the_sync_of_a_log_delays_no_round() {
+    beside_held_sync(async |fixture, reactor, partition| {
+        let lsn = partition.log.last_lsn();
+        let position = Position { store: partition.store, lsn, durable: true, needs_segments: true };
+        reactor.until_synced(position).await.unwrap();
+        assert!(fixture.storage.durable_lsn() >= lsn);
+    });
+}
+
+#[test]
+fn the_deletion_of_a_topic_does_not_block_its_reactor() {
+    beside_held_sync(async |fixture, _, partition| {
+        let (image, mut turns) = (fixture.metadata.image(), Turns::default());
+        fixture.replicas.remove_topic(image.topic("held").unwrap(), &mut turns, &|_| {}).await;
+        assert!(fixture.storage.log(partition.id).is_none());
+    });
+}
+
+/// Runs `work` on the partition whose sync is held.
+fn beside_held_sync(work: impl AsyncFnOnce(&ReplicaFixture, &Appender, &Partition)) {
+    let (data_dir, hold) = (tempfile::tempdir().unwrap(), Arc::<Hold>::default());
+    let disk = Arc::new(HoldingDisk(Arc::clone(&hold)));
+    let fixture = ReplicaFixture::on(MetadataFixture::on_disk(testing::config(data_dir.path()), 1, disk).unwrap());
+    fixture.start();
+    on_reactor(&fixture, 0, async |reactor| {
+        let held = create(&fixture, reactor, "held", "interval").await;
+        let other = create(&fixture, reactor, "other", "interval").await;
+        fixture.storage.allow_references(true);
+        // The first batch of a log gets its segment space.
+        for (partition, is_referred) in [(&other, false), (&held, false), (&held, true)] {
+            assert_eq!(append_large(partition, LARGE).needs_segments, is_referred);
+            fixture.storage.commit_segments(false, now_ms()).unwrap();
+        }
+        hold.is_on.store(true, Ordering::SeqCst);
+        let storage = Arc::clone(&fixture.storage);
+        let timer = std::thread::spawn(move || storage.sync_written().unwrap());
+        while !hold.has_call.load(Ordering::SeqCst) {
+            assert!(!timer.is_finished(), "no segment was synced");
+            std::thread::yield_now();
+        }
+        let writers = fixture.commit.spawn_writers().unwrap();
+        let mut waiting = pin!(work(&fixture, reactor, held.as_ref()));
+        assert!(waiting.as_mut().now_or_never().is_none(), "the work does not wait for the sync, or blocks its thread");
+        // A round writes the first batch before it would wait for the sync.
+        for index in 0..2 {
+            let position = append_large(&other, LARGE);
+            assert!(position.needs_segments || index > 0);
+            assert!(reaches(reactor, position).await, "batch {index} waits for the sync");
+        }
+        hold.is_on.store(false, Ordering::SeqCst);
+        tokio::time::timeout(FOR_EVER, waiting).await.unwrap();
+        timer.join().unwrap();
+        fixture.commit.stop_writers();
+        for writer in writers {
+            writer.join().unwrap();
+        }
+    });
+    assert!(!fixture.shutdown.has_failed());
+}
+
+#[derive(Default)]
+struct Hold {
+    is_on: AtomicBool,
+    has_call: AtomicBool,
+}
+
+/// Holds the syncs of segments.
+struct HoldingDisk(Arc<Hold>);
+
+impl Disk for HoldingDisk {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<FileHandle> {
+        let file = RealDisk.open(path, mode)?;
+        if mode == OpenMode::Wal || path.extension().is_none_or(|extension| extension != "log") {
+            return Ok(file);
+        }
+        Ok(Arc::new(HoldingFile { file, hold: Arc::clone(&self.0) }))
+    }
+
+    fn create_directory(&self, path: &Path) -> io::Result<()> {
+        RealDisk.create_directory(path)
+    }
+
+    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
+        RealDisk.list(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        RealDisk.rename(from, to)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        RealDisk.remove(path)
+    }
+
+    fn remove_directory(&self, path: &Path) -> io::Result<()> {
+        RealDisk.remove_directory(path)
+    }
+
+    fn sync_directory(&self, path: &Path) -> io::Result<()> {
+        RealDisk.sync_directory(path)
+    }
+
+    fn space(&self, path: &Path) -> io::Result<DiskSpace> {
+        RealDisk.space(path)
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Any + Send + Sync>> {
+        RealDisk.lock(path)
+    }
+}
+
+struct HoldingFile {
+    file: FileHandle,
+    hold: Arc<Hold>,
+}
+
+impl DiskFile for HoldingFile {
+    fn sync(&self) -> io::Result<()> {
+        let deadline = Instant::now() + 3 * FOR_EVER;
+        while self.hold.is_on.load(Ordering::SeqCst) && Instant::now() < deadline {
+            self.hold.has_call.store(true, Ordering::SeqCst);
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        self.file.sync()
+    }
+
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.file.read_at(buffer, position)
+    }
+
+    fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.file.write_at(buffers, position)
+    }
+
+    fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.file.write_durable(buffers, position)
+    }
+
+    fn allocate(&self, length: u64) -> io::Result<()> {
+        self.file.allocate(length)
+    }
+
+    fn reserve(&self, length: u64) -> io::Result<()> {
+        self.file.reserve(length)
+    }
+
+    fn set_length(&self, length: u64) -> io::Result<()> {
+        self.file.set_length(length)
+    }
+
+    fn length(&self) -> io::Result<u64> {
+        self.file.length()
+    }
+
+    fn has_name(&self) -> io::Result<bool> {
+        self.file.has_name()
+    }
+
+    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
+}
