@@ -128,7 +128,7 @@ pub struct PartitionLog {
     has_transactions: AtomicBool,
     /// Held while the transactions are read from the log again, and while segments are rewritten.
     rebuilder: Mutex<()>,
-    /// Held while compaction or deletion changes names in the directory; after the checkpointer, before `upkeep`.
+    /// Held while compaction, a truncation or a deletion changes names in the directory; after the checkpointer, before `upkeep`.
     swapper: Mutex<()>,
     /// Held by background work on the segments, before the locks of rounds. See `segments_lock.rs`.
     upkeep: Mutex<()>,

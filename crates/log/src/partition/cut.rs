@@ -63,6 +63,7 @@ impl PartitionLog {
     fn truncate_durably(&self, offset: Offset, now_ms: TimestampMs) -> Result<(), CutError> {
         let _suspension = self.suspend_references()?;
         let mut checkpointer = self.shared.checkpointer.lock();
+        let _swapper = self.swapper.lock();
         {
             let _writer = self.lock_segments();
             let start = self.log_start_offset();

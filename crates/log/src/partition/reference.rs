@@ -76,12 +76,16 @@ impl PartitionLog {
         self.state.lock().referring.last_lsn > self.shared.written_lsn()
     }
 
-    /// Writes such batches now. For slow paths: it waits for the disk.
+    /// Writes such batches and their entries now, and syncs no segment. For slow paths: it waits for the disk.
     ///
     /// # Errors
     /// As those of [`Storage::commit_segments`](crate::Storage::commit_segments).
     pub fn write_references(&self) -> Result<(), UpkeepError> {
-        if self.has_unwritten_references() { self.shared.sync_all() } else { Ok(()) }
+        if self.has_unwritten_references() {
+            self.shared.write_all_referred()?;
+            self.shared.wal.commit_in_turn(false)?;
+        }
+        Ok(())
     }
 
     /// Whether an entry of this log that ends at `lsn` has to wait for the sync of segments: recovery discards the entries

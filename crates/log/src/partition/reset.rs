@@ -31,6 +31,7 @@ impl PartitionLog {
         assert!((0..OFFSET_MAX).contains(&offset), "a log cannot begin at offset {offset}");
         let _suspension = self.suspend_references()?;
         let mut checkpointer = self.shared.checkpointer.lock();
+        let _swapper = self.swapper.lock();
         let now_ms = {
             let _writer = self.lock_segments();
             self.reset_as_writer(offset)?

@@ -435,6 +435,52 @@ fn a_raised_start_waits_for_earlier_references_of_its_own_log() {
 }
 
 #[test]
+fn a_new_leader_writes_its_batches_beside_the_sync_of_interval() {
+    let write = |node: &Node| {
+        let other = node.other();
+        other.append_as(LARGE, SyncClass::Interval);
+        other.log.write_references().unwrap();
+        assert!(!other.log.has_unwritten_references());
+    };
+    let check = |node: &Node| {
+        node.storage.commit_segments(true, 1).unwrap();
+        assert_eq!(node.restart(Stop::PowerCut).other().verify(), (0, 3));
+    };
+    hold_each_call(SYNC_OF_INTERVAL, None, None, write, check);
+}
+
+#[test]
+fn a_purged_offset_is_saved_beside_a_checkpoint() {
+    let work = Work {
+        name: "a checkpoint",
+        prepare: |node| {
+            node.other().append(SMALL);
+            node.other().log.raise_purged_offset(1, 1).unwrap();
+            node.other().append(SMALL);
+            node.append(SMALL);
+        },
+        run: checkpoint,
+    };
+    let save = |node: &Node| node.other().log.raise_purged_offset(5, 1).unwrap();
+    let check = |node: &Node| assert_eq!(node.restart(Stop::PowerCut).other().log.purged_offset().unwrap(), 5);
+    hold_each_call(work, None, None, save, check);
+}
+
+#[test]
+fn a_reset_waits_for_the_save_of_a_purged_offset() {
+    let work = Work {
+        name: "the save of a purged offset",
+        prepare: |node| node.log.raise_purged_offset(1, 1).unwrap(),
+        run: |node| node.log.raise_purged_offset(5, 1).unwrap(),
+    };
+    let check = |node: &Node| {
+        assert_eq!(node.log.purged_offset().unwrap(), 0);
+        assert_eq!(node.restart(Stop::PowerCut).log.purged_offset().unwrap(), 0);
+    };
+    hold_each_call(work, None, Some(Duration::from_millis(3)), |node| node.log.reset_to(20).unwrap(), check);
+}
+
+#[test]
 fn a_log_is_whole_and_takes_appends_at_each_file_call_of_a_truncation() {
     hold_each_call(TRUNCATION, None, None, |node| _ = node.verify(), survives_once_committed);
     let reset = Work { name: "the reset of a closed log", prepare: |_| {}, run: |node| node.log.reset_to(20).unwrap() };

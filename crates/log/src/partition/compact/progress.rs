@@ -195,7 +195,7 @@ impl PartitionLog {
 impl Rewrite<'_> {
     /// Makes a change durable, and then visible to other replicas.
     pub(super) fn update_progress(&self, change: impl FnOnce(&mut Progress)) -> Result<(), CompactError> {
-        let (log, (mut checkpointer, _swapper)) = (self.log, self.lock()?);
+        let (log, (mut checkpointer, _swapper)) = (self.log, self.lock_progress()?);
         let before = log.progress()?;
         let mut progress = before;
         change(&mut progress);
@@ -206,7 +206,7 @@ impl Rewrite<'_> {
         // This also makes the removal of an earlier log with this ID durable, which no start repeats after the row.
         create_log_directory(log.shared.disk.as_ref(), &log.directory()).map_err(|error| self.write_error(&error))?;
         if !has_row {
-            self.write_row(&mut checkpointer)?;
+            self.write_row(checkpointer.as_mut().expect("a log without a row has got this lock"))?;
         }
         let Progress { clean_offset, compacted_end_offset, purged_offset, tombstones, .. } = progress;
         let epoch = epoch_before(&log.state.lock(), compacted_end_offset);

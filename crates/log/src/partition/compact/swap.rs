@@ -25,6 +25,8 @@ use crate::partition::shared::checkpointer::Checkpointer;
 pub(super) const NEW_DATA: &str = "segment.new";
 pub(super) const NEW_INDEX: &str = "index.new";
 
+type ProgressLocks<'a> = (Option<MutexGuard<'a, Checkpointer>>, MutexGuard<'a, ()>);
+
 /// The permission to replace sealed segments. It ends when the log is truncated or deleted.
 #[derive(Clone, Copy)]
 pub(super) struct Rewrite<'a> {
@@ -87,8 +89,26 @@ impl<'a> Rewrite<'a> {
     /// Keeps truncation, retention and deletion away from the files of the log. Appends and reads go on.
     pub(super) fn lock(&self) -> Result<(MutexGuard<'a, Checkpointer>, MutexGuard<'a, ()>), CompactError> {
         let locks = (self.log.shared.checkpointer.lock(), self.log.swapper.lock());
+        self.check()?;
+        Ok(locks)
+    }
+
+    /// As [`Self::lock`], but takes the checkpoint's lock only if the log needs a row. The log keeps its row meanwhile, because a
+    /// reset takes the other lock too.
+    pub(super) fn lock_progress(&self) -> Result<ProgressLocks<'a>, CompactError> {
+        let swapper = self.log.swapper.lock();
+        self.check()?;
+        let has_row = self.log.compaction(&mut self.log.state.lock())?.has_row;
+        if has_row {
+            return Ok((None, swapper));
+        }
+        drop(swapper);
+        self.lock().map(|(checkpointer, swapper)| (Some(checkpointer), swapper))
+    }
+
+    fn check(&self) -> Result<(), CompactError> {
         self.log.shared.wal.check().map_err(UpkeepError::from)?;
-        if self.is_current() { Ok(locks) } else { Err(CompactError::Interrupted) }
+        if self.is_current() { Ok(()) } else { Err(CompactError::Interrupted) }
     }
 
     /// Puts the synced `files`, records and index, in the place of `sources`.
