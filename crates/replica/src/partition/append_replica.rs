@@ -10,7 +10,7 @@ use chronik_state::metadata::configs::SyncPolicy;
 use chronik_state::partition::stream::Frame;
 
 use super::copy_source::append_error;
-use super::follow::{FollowError, Followed};
+use super::follow::{FollowError, Followed, Following};
 use super::role::Role;
 use super::{Aftermath, Partition};
 
@@ -22,7 +22,7 @@ impl Partition {
             || self.needs_copy_source(frame, batches) && is_save_due()
     }
 
-    /// Holds the role, as a reset does while it waits for the disk.
+    /// Holds the role, as a thread does that waits for the disk under its lock.
     #[cfg(test)]
     pub(crate) fn hold_role(&self) -> impl Sized + '_ {
         self.role.lock()
@@ -42,7 +42,18 @@ impl Partition {
             return Ok(Followed::default());
         }
         // A probe or a new connection may come meanwhile. If the session has ended, the frame is dropped below.
-        let was_at_disk = self.save_copy_source(&mut role, frame, batches);
+        let mut was_at_disk = self.save_copy_source(&mut role, frame, batches);
+        if self.needs_reset(role.still_following(), frame, batches) {
+            was_at_disk = true;
+            match self.reset_with_source(&mut role, frame, batches) {
+                Ok(()) => {}
+                Err(AppendError::Fatal(fatal)) => return Err(fatal.into()),
+                Err(error) => {
+                    tracing::warn!(partition = %self.id, "records from the leader could not be appended: {error}");
+                    return Ok(self.ask_again(role));
+                }
+            }
+        }
         let following = role.still_following();
         following.follower.on_log_start(self.log.log_start_offset());
         // Each replica of a tiered partition applies local retention itself.
@@ -87,6 +98,17 @@ impl Partition {
         Ok(followed)
     }
 
+    /// Returns whether the follower will accept `frame`, whose first batch spans the start of its empty log.
+    fn needs_reset(&self, following: &Following, frame: &Frame, batches: &[ValidBatch<'_>]) -> bool {
+        if batches.first().is_none_or(|first| first.base_offset() >= frame.expected_end_offset) {
+            return false;
+        }
+        let mut trial = following.follower.clone();
+        trial.on_log_start(self.log.log_start_offset());
+        trial.on_frame(frame, &self.log.epochs()).0.append > 0
+    }
+
+    /// Appends batches in the order of their offsets. If the first spans the log start, the caller has reset the log.
     pub(super) fn append_all(
         &self,
         batches: &[ValidBatch<'_>],
@@ -102,9 +124,6 @@ impl Partition {
         let privileged = !self.log.space_is_scarce();
         let mut appended = None;
         for batch in batches {
-            if batch.base_offset() < self.log.log_end_offset() {
-                self.reset_for_spanning_batch(now_ms)?;
-            }
             let last = self.log.append_replica(*batch, AppendReplica { now_ms, sync, privileged, catches_up })?;
             appended = Some((Position::of(self.store, &last, durable), batch.last_offset() + 1));
         }
@@ -115,7 +134,7 @@ impl Partition {
     ///
     /// A reset drops the purged offset and the source, which describe the batches to come. After a crash or a failure in between,
     /// the log is still empty, and the next session brings both again.
-    fn reset_for_spanning_batch(&self, now_ms: i64) -> Result<(), AppendError> {
+    pub(super) fn reset_for_spanning_batch(&self, now_ms: i64) -> Result<(), AppendError> {
         let purged_offset = self.log.purged_offset().map_err(|error| append_error(error.into()))?;
         let source = self.log.copy_source().map_err(|error| append_error(error.into()))?;
         let end_offset = self.log.log_end_offset();

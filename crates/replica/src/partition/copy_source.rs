@@ -87,6 +87,26 @@ impl Partition {
         is_due
     }
 
+    /// Resets the log for the first of `batches`, and saves their source if they are compacted. It releases the role's lock.
+    pub(super) fn reset_with_source(
+        &self,
+        role: &mut MutexGuard<'_, Role>,
+        frame: &Frame,
+        batches: &[ValidBatch<'_>],
+    ) -> Result<(), AppendError> {
+        let has_source = self.needs_copy_source(frame, batches);
+        self.without_role(role, || {
+            if has_source {
+                self.log.note_copy_source(source_of(frame), false, now_ms()).map_err(append_error)?;
+            }
+            self.reset_for_spanning_batch(now_ms())
+        })?;
+        if has_source {
+            role.still_following().copying.saved_ms = Some(steady_ms());
+        }
+        Ok(())
+    }
+
     /// Notes the source of `batches` if they are compacted.
     pub(super) fn note_copy_source(
         &self,

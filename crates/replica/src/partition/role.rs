@@ -239,17 +239,15 @@ impl Partition {
     }
 
     /// Whether [`Partition::prepare_log`] waits for the disk, and `role` may end before that. A leader that only gets a new epoch
-    /// keeps its role, so that its producers need not retry.
+    /// keeps its role while it writes its batches, so that its producers need not retry.
     fn prepares_at_disk(&self, role: &Role, assignment: &Assignment<'_>) -> bool {
         if self.tail_offset(assignment.cut).is_some() {
             return true;
         }
-        let writes = || {
-            self.settings().confirms() == SyncPolicy::Interval && self.log.has_unwritten_references()
-                || assignment.agreed.in_sync.len() == 1 && self.has_incomplete_copy()
-        };
+        let writes = || self.settings().confirms() == SyncPolicy::Interval && self.log.has_unwritten_references();
+        let ends_copy = || assignment.agreed.in_sync.len() == 1 && self.has_incomplete_copy();
         assignment.leader == assignment.broker_id
-            && (self.tier_restart().is_some() || !matches!(role, Role::Leader(_)) && writes())
+            && (self.tier_restart().is_some() || ends_copy() || !matches!(role, Role::Leader(_)) && writes())
     }
 
     /// Changes the log as the next role needs it. Returns the leader, which is none after a failure, and the new end of a

@@ -316,6 +316,55 @@ fn a_batch_that_spans_the_log_start_keeps_the_purged_offset_and_the_source() {
     });
 }
 
+#[test]
+fn a_log_is_reset_for_a_spanning_batch_without_the_role() {
+    for disconnects in [false, true] {
+        on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+            let partition = partition(fixture);
+            assign(fixture, &partition, LEADER, 0);
+            partition.on_connected(LEADER, false);
+            answer(&partition, |_| Verdict::OutOfRange { log_start_offset: 1 });
+            let session = SessionId { leader_epoch: 0, number: 1 };
+            answer(&partition, |_| Verdict::Stream(session));
+            let spanning = BatchBounds { base_offset: 0, last_offset: 2, epoch: 0 };
+            let batch = filler(spanning);
+            let frame =
+                Frame { session, expected_end_offset: 1, previous_epoch: None, batches: vec![spanning], high_watermark: 3, log_start_offset: 1 };
+            let send = |frame: &Frame| partition.on_frame(LEADER, frame, &[batch.as_valid()], now_ms()).unwrap();
+            let followed = hold(&partition, || send(&frame), move |partition| {
+                assert_eq!(partition.log.log_end_offset(), 1);
+                if disconnects {
+                    partition.on_disconnected(LEADER);
+                }
+            });
+            let end_offset = if disconnects { 1 } else { 3 };
+            assert_eq!((followed.appended.is_none(), partition.log.log_end_offset()), (disconnects, end_offset));
+            // A frame that the follower refuses resets nothing.
+            assert!(send(&frame).appended.is_none());
+            assert_eq!((partition.log.log_start_offset(), partition.log.log_end_offset()), (1, end_offset));
+        });
+    }
+}
+
+#[test]
+fn a_leader_gives_up_an_incomplete_copy_without_the_role() {
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
+        let configs = ConfigMap::from([("cleanup.policy".to_owned(), "compact".to_owned())]);
+        partition.configure(Arc::new(TopicSettings::resolve(&configs, BrokerLayers::of_node(&ConfigMap::new()))));
+        let session = follow(fixture, &partition);
+        let compacted = BatchBounds { base_offset: 0, last_offset: 2, epoch: 0 };
+        let batch = filler(compacted);
+        let frame =
+            Frame { session, expected_end_offset: 0, previous_epoch: None, batches: vec![compacted], high_watermark: 10, log_start_offset: 0 };
+        partition.on_frame(LEADER, &frame, &[batch.as_valid()], now_ms()).unwrap();
+        assign(fixture, &partition, SELF, 1);
+        assert!(partition.has_incomplete_copy());
+        hold(&partition, || assign_with(fixture, &partition, (SELF, 2), &[1], None), |partition| assert_eq!(partition.epoch_as_leader(), None));
+        assert_eq!((partition.epoch_as_leader(), partition.has_incomplete_copy()), (Some(2), false));
+    });
+}
+
 /// The node as a whole is durable only up to that batch, which lies before the cut.
 #[test]
 fn a_cut_voids_earlier_confirmations_while_a_large_batch_of_another_log_waits() {

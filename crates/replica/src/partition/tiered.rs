@@ -196,10 +196,16 @@ impl Partition {
             pieces.iter().filter_map(|piece| if let Piece::Cached(bytes) = piece { Some(bytes) } else { None });
         let valid: Result<Vec<_>, _> = cached.flat_map(|bytes| batches(bytes)).map(|batch| batch?.verify()).collect();
         let valid = valid.map_err(|_| Unavailable)?;
-        let appended = self.while_copying(epoch, |_| {
+        if !valid.is_sorted_by(|earlier, later| earlier.last_offset() < later.base_offset()) {
+            return Err(Unavailable);
+        }
+        let appended = self.while_copying(epoch, |role| {
             let (first, end_offset) = (valid.first()?, self.log.log_end_offset());
             // DeleteRecords can leave the start of the partition inside a batch.
             let straddles = self.log.log_start_offset() == end_offset && first.base_offset() < end_offset;
+            if straddles {
+                self.without_role(role, || self.reset_for_spanning_batch(now_ms())).ok()?;
+            }
             (first.base_offset() == end_offset || straddles).then(|| self.append_all(&valid, true, now_ms()).ok())??
         });
         appended.map(|appended| appended.ok_or(Unavailable)).transpose()
