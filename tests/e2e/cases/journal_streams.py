@@ -2,11 +2,13 @@
 
 import os
 import time
+from datetime import UTC, datetime
 
 from confluent_kafka.admin import NewTopic
 from harness import http
 from harness.backups import destroy, records
 from harness.cluster import tolerant
+from harness.commands import REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, restored_values, topic_values
 from harness.node_log import wait_for_log
@@ -19,6 +21,10 @@ PARTITIONS = 4
 
 def fetches(node):
     return http.scrape(node)("chronik_kafka_request_duration_seconds_count", api="Fetch", result="ok") or 0
+
+
+def rfc3339(time_ms):
+    return f"{datetime.fromtimestamp(time_ms // 1000, UTC):%Y-%m-%dT%H:%M:%S}.{time_ms % 1000:03}Z"
 
 
 def write_for(cx, topic, seconds):
@@ -192,3 +198,32 @@ def an_unclean_election_is_a_gap_between_two_histories(cx):
     journal.wait()
     equal((restored_values(cx, journal, topic), restored_values(cx, journal, topic, "--until", first_history)), (list("abcd"), ["a", "lost", "lost too"]))
     assert "was truncated" in " ".join(journal.backups("verify")["gaps"])
+
+
+@breadth
+@case({"min.insync.replicas": "1"}, nodes=3, only_chronik=True, timeout_s=400)
+def no_point_claims_the_time_of_records_that_were_given_up_unread(cx):
+    journal = Journal(cx, S3(cx)).start()
+    cluster, topic = cx.cluster, cx.name()
+    writer = cluster.metadata_leader()
+    leader, follower = cluster.others(writer)
+    configs = {"unclean.leader.election.enable": "true"}
+    cx.admin().create_topics([NewTopic(topic, 1, replica_assignment=[[leader.node_id, follower.node_id]], config=configs)])[topic].result(60)
+    cluster.wait_in_sync(topic)
+    produce_lines(cx, topic, "a")
+    follower.stop()
+    eventually(tolerant(lambda: list(cluster.partitions(topic, writer)[0].in_sync) == [leader.node_id]), "the leader is alone in sync", 90)
+    journal.wait(writer)
+    journal.store.fail("forbidden", methods=("PUT",))
+    journal.problem("BACKUP_BEHIND", node=writer)
+    produce_lines(cx, topic, "lost", "lost too")
+    before_loss_ms = int(time.time() * 1000) + 1
+    leader.kill()
+    cluster.come_back([follower])
+    eventually(tolerant(lambda: cluster.partitions(topic, writer)[0].leader == follower.node_id), "the follower leads", 90)
+    cluster.come_back([leader])
+    produce_lines(cx, topic, "b")
+    journal.store.heal()
+    journal.wait()
+    equal((restored_values(cx, journal, topic), topic_values(cx, topic)), (["a", "b"], ["a", "b"]))
+    journal.backups.run("restore", topic, "--prefix", "before.", "--until", rfc3339(before_loss_ms), code=REFUSED)

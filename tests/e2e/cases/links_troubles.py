@@ -35,13 +35,13 @@ def an_unclean_election_truncates(cx):
     start(east, west)
     cluster, topics = east.cluster, ("copied-again", "kept")
     unclean = {"unclean.leader.election.enable": "true"}
-    for created in east.admin().create_topics([NewTopic(name, 1, replica_assignment=[[1, 2]], config=unclean) for name in topics]).values():
+    for created in east.admin().create_topics([NewTopic(name, 1, replica_assignment=[[1, 2]], config=unclean) for name in (*topics, "unread")]).values():
         created.result(30)
 
     def wait_for(topic, **wanted):
         eventually(tolerant(lambda: wanted.items() <= vars(cluster.partitions(topic, cluster[3])[0]).items()), f"{topic}: {wanted}", 60)
 
-    for topic in topics:
+    for topic in (*topics, "unread"):
         cluster.wait_in_sync(topic)
         east.write(topic, "both")
     cluster[2].kill()
@@ -49,18 +49,24 @@ def an_unclean_election_truncates(cx):
         wait_for(topic, in_sync=[1])
         east.write(topic, "only node 1")
         wait_until_equal(east, west, topic)
+    wait_for("unread", in_sync=[1])
+    wait_until_equal(east, west, "unread")
     # The link returns to a source that is longer than the copy again.
     west.stop()
+    east.write("unread", "only node 1")
     cluster[1].kill()
     cluster.come_back([cluster[2]])
     # An idempotent producer stops when it finds its records gone.
     east.forget_clients()
-    for topic in topics:
+    for topic in (*topics, "unread"):
         wait_for(topic, leader=2)
         east.write(topic, "new 1", "new 2")
     west.start()
     for topic in topics:
         shows_trouble(west, topic, "DIVERGED", "link resync")
+    wait_until_equal(east, west, "unread")
+    west.wait_for_state("unread", "COPYING")
+    equal(west.values("unread"), ["both", "new 1", "new 2"])
     west.link("resume", "kept")
     west.restart()
     for topic in topics:
