@@ -66,21 +66,22 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns the text for the status of a journal, which cannot free a full store by itself.
+    /// Returns the text for the status of a journal, with the ways out of a full store.
     pub(crate) fn in_journal(&self) -> String {
         let text = self.to_string();
         if !self.is_full_store() {
             return text;
         }
         format!(
-            "{}. Old points expire only after a new base, so a lower `backup.keep` alone frees nothing. Make room for one \
-             more base: enlarge the store, or lower `disk_reserve` if it shares a disk with the node. Or set another \
-             `backup.url`. Delete no file of the journal",
+            "{}. Unless it is disputed or damaged, the journal deletes its expired points and bases, and more of them after \
+             a restart with a lower `backup.keep`. Make room for one more base if that is not enough: enlarge the store, or \
+             lower `disk_reserve` if it shares a disk with the node. Or set another `backup.url`. Delete no file of the \
+             journal",
             text.trim_end_matches('.')
         )
     }
 
-    fn is_full_store(&self) -> bool {
+    pub(crate) fn is_full_store(&self) -> bool {
         match self {
             Error::Repository(BackupError::Store(error)) => error.kind == chronik_tier::ErrorKind::Full,
             Error::InPart(_, error) => error.is_full_store(),

@@ -151,6 +151,44 @@ def a_full_store_names_its_ways_out_and_the_journal_goes_on_with_room(cx):
     assert "Make room for one more base" in title, title
 
 
+def restart_with_full_store(cx, **conditions):
+    """Makes several bases, and restarts with a lower `keep`. Returns the journal, and its first entry and first base."""
+    journal = Journal(cx, S3(cx), base_interval="1s").start()
+    cx.topic(name="orders")
+    eventually(lambda: produce_lines(cx, "orders", "before") or len(journal.store.keys("backups/manifests/")) > 3, "there are four bases", 90)
+    journal.wait()
+    cx.broker.stop()
+    oldest = journal.keys()[0], journal.store.keys("backups/manifests/")[0]
+    journal.store.fail("full", **conditions)
+    cx.broker.tables["backup"]["keep"] = "1s"
+    return journal.start(), *oldest
+
+
+@case(fresh=True, only_chronik=True)
+def a_store_that_refuses_all_writes_loses_its_expired_points_and_keeps_the_newest(cx):
+    journal, first_entry, first_base = restart_with_full_store(cx)
+    before = topic_values(cx, "orders")
+    produce_lines(cx, "orders", "while full")
+    eventually(lambda: journal.keys()[0] != first_entry, "the first entry is deleted", 60)
+    equal(restored_values(cx, journal, "orders", "--until", rfc3339(journal.head()["exact_ms"])), before)
+    journal.store.heal()
+    journal.wait()
+    eventually(lambda: first_base not in journal.store.keys("backups/"), "the first base is deleted", 60)
+    equal(restored_values(cx, journal, "orders"), [*before, "while full"])
+    equal(journal.backups("verify")["result"], "intact")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_store_without_room_for_a_base_loses_its_expired_bases(cx):
+    journal, *oldest = restart_with_full_store(cx, path="/backups/manifests/")
+    eventually(lambda: produce_lines(cx, "orders", "later") or not set(oldest) & set(journal.store.keys()), "the first entry and base are deleted", 90)
+    journal.problem("BACKUP_BASE_FAILING", "a lower `backup.keep`")
+    journal.wait()
+    equal(restored_values(cx, journal, "orders"), topic_values(cx, "orders"))
+    equal(journal.backups("verify")["result"], "intact")
+
+
 @case(fresh=True, only_chronik=True)
 def a_running_writer_leaves_an_empty_mount_point_alone(cx):
     store, mount_point = Directory(cx), cx.directory.resolve() / "mount-point"

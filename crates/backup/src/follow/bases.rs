@@ -1,6 +1,6 @@
 //! Makes bases beside the journal, and deletes what has expired.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -32,6 +32,8 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct Bases {
     pub(super) stage: RefCell<Stage>,
+    /// A base has failed because the store is full.
+    pub(super) lacks_room: Cell<bool>,
     changed: Notify,
 }
 
@@ -60,6 +62,15 @@ pub(super) struct Base {
     pub(super) oldest_ms: i64,
 }
 
+/// The points and bases that the retention no longer needs.
+pub(super) struct Expiry {
+    /// The oldest point that has to be kept.
+    pub(super) oldest_point: Option<Head>,
+    pub(super) expired_ids: Vec<String>,
+    /// The time of the oldest base that stays.
+    pub(super) oldest_ms: Option<i64>,
+}
+
 /// Passes on the remarks of a base, and neither its progress nor an interruption.
 struct Remarks<'a>(&'a dyn Observer);
 
@@ -82,6 +93,7 @@ impl Bases {
                 None => create(context, head, heals)
                     .await
                     .map(Stage::Ready)
+                    .inspect_err(|error| self.lacks_room.set(error.is_full_store()))
                     .map_err(|error| format!("a base of the backup has failed: {}", error.in_journal())),
                 Some(ids) => expire(context, &head, &ids)
                     .await
@@ -103,7 +115,7 @@ impl Bases {
     }
 }
 
-async fn create(context: &Context<'_>, mut head: Head, heals: bool) -> Result<Base, Error> {
+async fn create(context: &Context<'_>, head: Head, heals: bool) -> Result<Base, Error> {
     let Context { options, cluster, repository, .. } = *context;
     let is_small = match &head.base_id {
         Some(id) => repository.summary(id).await.is_ok_and(|base| base.size_bytes <= REREAD_BYTES_MAX),
@@ -135,7 +147,23 @@ async fn create(context: &Context<'_>, mut head: Head, heals: bool) -> Result<Ba
             .zip(&topic.partitions)
             .map(|(index, partition)| ((parse_id(&topic.id), index), (partition.start_offset, partition.end_offset)))
     });
-    let bounds = bounds.collect();
+    let (bounds, number) = (bounds.collect(), head.number);
+    let Expiry { oldest_point, expired_ids, oldest_ms } = find_expiry(context, head).await?;
+    let Summary { id, point_ms, .. } = manifest.summary;
+    Ok(Base {
+        id,
+        number,
+        time_ms: point_ms,
+        bounds,
+        oldest_point,
+        expired_ids,
+        oldest_ms: oldest_ms.unwrap_or(point_ms),
+    })
+}
+
+/// Judges by the running time of `head`, and deletes nothing.
+pub(super) async fn find_expiry(context: &Context<'_>, mut head: Head) -> Result<Expiry, Error> {
+    let Context { options, repository, .. } = *context;
     let expires = may_expire(dispute::read(&context.chain, &head).await?.is_some());
     let oldest_point = match oldest_point(context, &head).await {
         _ if !expires => None,
@@ -154,9 +182,7 @@ async fn create(context: &Context<'_>, mut head: Head, heals: bool) -> Result<Ba
     let old = bases.iter().take_while(is_old).count().saturating_sub(1);
     let is_needless = |base: &mut Summary| base.journal_number.is_some_and(|number| !head.needs_base(number));
     let expired_ids = bases.extract_if(..old, is_needless).map(|base| base.id).collect();
-    let Summary { id, point_ms, .. } = manifest.summary;
-    let oldest_ms = bases.first().map_or(point_ms, |base| base.point_ms);
-    Ok(Base { id, number: head.number, time_ms: point_ms, bounds, oldest_point, expired_ids, oldest_ms })
+    Ok(Expiry { oldest_point, expired_ids, oldest_ms: bases.first().map(|base| base.point_ms) })
 }
 
 /// Returns the point that a restore to the beginning of the kept time would take.
@@ -174,7 +200,7 @@ async fn oldest_point(context: &Context<'_>, head: &Head) -> Result<Option<Head>
 }
 
 /// A bucket with a retention policy refuses deletions for a while. That costs space, and endangers no point.
-async fn expire(context: &Context<'_>, head: &Head, ids: &[String]) -> Result<(), Error> {
+pub(super) async fn expire(context: &Context<'_>, head: &Head, ids: &[String]) -> Result<(), Error> {
     let entries = match head.expired_number {
         0 => Ok(()),
         _ => context.chain.journal.delete_expired(head).await.map_err(Error::from),

@@ -3,6 +3,7 @@
 mod changes;
 mod gaps;
 mod ownership;
+mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -37,6 +38,7 @@ use crate::dispute;
 use crate::error::Error;
 use crate::options::Part;
 use crate::point::{self, LogKey, PAUSE_GAP, Point, UNLISTED_TOPICS, id_of};
+use room::Room;
 
 /// The writer looks for a seal and for deleted objects after so many intervals.
 const CHECK_EVERY: u64 = 10;
@@ -80,6 +82,7 @@ pub(super) struct Rounds<'a> {
     retentions: BTreeMap<u128, RetentionWatch>,
     /// None until the store has shown that it keeps the condition of a write.
     store_checked: Option<Instant>,
+    room: Room,
 }
 
 /// A point, and the facts from just before it.
@@ -124,6 +127,7 @@ impl<'a> Rounds<'a> {
             trusts_expiries: false,
             retentions: BTreeMap::new(),
             store_checked: None,
+            room: Room::default(),
         }
     }
 
@@ -135,6 +139,9 @@ impl<'a> Rounds<'a> {
     /// Returns whether the entry was full before the point was reached.
     pub(super) async fn next(&mut self, ahead: Ahead<'a>) -> Result<bool, Error> {
         let result = self.run(ahead).await;
+        if let Err(error) = Box::pin(self.make_room(result.as_ref().err())).await {
+            self.context.monitor.state.send_modify(|state| state.expiry_refusal = Some(harmless(&error.to_string())));
+        }
         if let Err(error) = &result {
             self.writer.on_failure();
             // A single node keeps its leader epochs when it restarts.
@@ -149,6 +156,11 @@ impl<'a> Rounds<'a> {
         self.check_store().await?;
         if self.writer.must_read() {
             self.read_journal().await?;
+            // A full store fails this check, and can be freed only if its journal was read.
+            if self.store_checked.is_none() {
+                self.context.chain.journal.check_store().await?;
+                self.store_checked = Some(Instant::now());
+            }
             self.report_point();
         }
         self.exchange_checks();
@@ -192,7 +204,10 @@ impl<'a> Rounds<'a> {
             Some(_) => Restored::new(),
         };
         let mut copies = self.plan(&point, &entry, early, &restored);
-        fetch::run(&self.context.quick, &mut copies, &mut parts).await?;
+        // The batches of a restored or doubted log are compared before any entry is stored.
+        if !self.room.needs_small_entry() || !restored.is_empty() || copies.iter().any(|copy| copy.is_doubted) {
+            fetch::run(&self.context.quick, &mut copies, &mut parts).await?;
+        }
         let (has_backlog, bytes) = (parts.is_full(), parts.bytes);
         let Finished { names, last: mut last_part, mut spares } = parts.finish(self.writer).await?;
         entry.parts = names;
@@ -277,10 +292,6 @@ impl<'a> Rounds<'a> {
         } else {
             chain.journal.anchor();
         }
-        if self.store_checked.is_none() {
-            chain.journal.check_store().await?;
-            self.store_checked = Some(Instant::now());
-        }
         if last.checksum == self.last.checksum {
             return Ok(());
         }
@@ -304,7 +315,7 @@ impl<'a> Rounds<'a> {
                 Snapshot::default()
             }
         };
-        (self.last, self.digest) = (last, digest);
+        (self.last, self.digest, self.room.expired_ids) = (last, digest, None);
         Ok(())
     }
 
@@ -455,7 +466,8 @@ impl<'a> Rounds<'a> {
         let must_be_full = [entry.head.history_number, entry.head.adoption_number].contains(&number);
         entry.head.heartbeat_ms = heartbeat_ms(options.interval_ms);
         entry.head.is_last = self.context.monitor.is_ending.load(Ordering::Relaxed);
-        let has_news = !entry.gaps.is_empty() || entry.drained != self.last.entry.drained;
+        let has_news =
+            !entry.gaps.is_empty() || entry.drained != self.last.entry.drained || self.room.expired_ids.is_some();
         let is_same =
             !has_changes && !has_news && !must_be_full && (self.last.entry.head.is_exact() || !entry.head.is_exact());
         if is_same && !self.is_heartbeat_due(&entry) {

@@ -162,7 +162,8 @@ impl Head {
 
     /// Gives up the points before the base of `oldest`, which [`Head::choose`] has returned for an earlier entry.
     ///
-    /// The driver deletes only after this head is stored. A seal therefore ends expiry too, and no clock can take the newest base.
+    /// The driver deletes only after this head is stored, or a full store has refused it (ADR 0113). A seal therefore ends expiry
+    /// too, and no clock can take the newest base.
     pub fn expire(&mut self, oldest: &Head) {
         let number = if upheld(Rule::ExpiryKeepsTheBase) { oldest.base_number } else { oldest.number - 1 };
         self.expired_number = self.expired_number.max(number);

@@ -157,7 +157,7 @@ impl<'a> Journal<'a> {
         Ok(stored)
     }
 
-    /// Deletes the entries that a stored head has given up, with their parts and those of failed attempts.
+    /// Deletes the entries that a head has given up, with their parts and those of failed attempts.
     pub async fn delete_expired(&self, head: &Head) -> Result<(), StoreError> {
         for (_, directory) in self.directories().await?.iter().filter(|(first, _)| *first <= head.expired_number) {
             let keys = self.store.list(directory).await?.into_iter().map(|object| object.key);
@@ -166,6 +166,16 @@ impl<'a> Journal<'a> {
             self.store.delete_all(&expired).await?;
         }
         Ok(())
+    }
+
+    /// Deletes the parts that failed attempts have left at the number of a stored entry.
+    pub async fn delete_unused_parts(&self, stored: &StoredEntry) -> Result<(), StoreError> {
+        let (number, key) = (stored.entry.head.number, Self::key(stored.entry.head.number));
+        let objects = self.store.list(key.rsplit_once('/').map_or(JOURNAL, |(directory, _)| directory)).await?;
+        let is_used = |found: &str| found == key || stored.part_places().any(|place| place.key == found);
+        let keys = objects.into_iter().map(|object| object.key);
+        let unused: Vec<_> = keys.filter(|found| number_of(found) == Some(number) && !is_used(found)).collect();
+        self.store.delete_all(&unused).await
     }
 
     /// Returns the first number and the key of each directory.

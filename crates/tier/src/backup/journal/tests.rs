@@ -43,6 +43,23 @@ async fn a_number_is_taken_once_and_expiry_spares_seals_and_other_objects() {
     assert_eq!(keys[..3], [foreign, Journal::key(999), Journal::key(1001)]);
 }
 
+#[tokio::test]
+async fn only_the_parts_of_failed_attempts_are_unused() {
+    let root = tempfile::tempdir().unwrap();
+    let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
+    let journal = Journal::new(&store);
+    for (number, part) in [(4, "earlier"), (5, "used"), (5, "failed"), (6, "later")] {
+        journal.write_part(number, &PartName::of(part.as_bytes()), part.into()).await.unwrap();
+    }
+    let with_part = Entry { parts: vec![PartName::of(b"used")], ..entry(5, 1) };
+    let stored = journal.append(with_part, &mut Vec::new()).await.unwrap();
+    journal.delete_unused_parts(&stored).await.unwrap();
+    for (number, objects) in [(4, 1), (5, 2), (6, 1)] {
+        assert_eq!(journal.count_parts(number).await.unwrap(), objects);
+    }
+    assert_eq!(journal.read_part(&stored.part_places().next().unwrap()).await.unwrap(), "used");
+}
+
 #[test]
 fn changed_bytes_are_refused_or_harmless() {
     let (mut part, mut seed) = (Vec::new(), 1_u64);
