@@ -862,6 +862,24 @@ rules! {
         NewFlawsAreReported,
         /// Compaction keeps the tombstones of keys that move between partitions. Else a rebuild brings these keys back.
         MovedKeysKeepTombstones,
+        /// `table resume` accepts only the causes that the status has shown. Else a further loss passes unseen.
+        ResumeAcceptsShownCauses,
+        /// The stored words of a trouble are escaped in names and errors. Else these accept a loss, or report a damage.
+        TextsImitateNoTrouble,
+        /// A loss of records that a table had not read stops it. New records take their offsets, so no gap shows it.
+        GivenUpRecordsStopTables,
+        /// The loss of the subject that has typed the values stops a table. Else its columns get nulls.
+        LostSubjectsStopTables,
+        /// Another timestamp, key or value at a table's last offset shows another history. Else the table skips its records.
+        OtherRecordsShowASetBack,
+        /// A table with rows is rebuilt only if its topic can be read. The rows may be the last copy.
+        RebuildsNeedTheTopic,
+        /// A replaced table stays while the new one has a trouble, or missing or wrong rows.
+        OnlySoundTablesReplace,
+        /// It also stays for the retention of snapshots, and until the new files have passed a check in that time.
+        ReplacedTablesOutlastACheck,
+        /// A replaced table that was written after the rebuild stays. It has the rows of another cluster.
+        WrittenTablesStay,
     }
 }
 

@@ -5,6 +5,7 @@
 
 use chronik_client::records::{Batch, Batches, RecordStream};
 use chronik_client::{OffsetQuery, code_text};
+use chronik_state::ids::Offset;
 use chronik_state::metadata::Topic;
 use chronik_state::table::{Phase, Position, Report, Stop, Table};
 use chronik_wire::messages::fetch_request::FetchPartition;
@@ -91,24 +92,23 @@ async fn has_last_batch(
     match Batches::new(answer.records.as_deref().unwrap_or_default()).next() {
         _ if answer.error_code != 0 => Err(unreadable(&code_text(answer.error_code, None))),
         Some(Ok(batch)) if batch.record_count() == 0 => Ok(None),
-        Some(Ok(batch)) => Ok(Some(
-            batch.max_timestamp_ms() == position.batch_ms
-                && !has_other_record(batch, position, context.budget.record_bytes),
-        )),
+        Some(Ok(batch)) => {
+            let batch_ms = batch.max_timestamp_ms();
+            Ok(Some(position.follows(batch_ms, hash_at(batch, position.offset - 1, context.budget.record_bytes))))
+        }
         Some(Err(error)) => Err(unreadable(&error.to_string())),
         // The log ends one offset before the table. The fetch at the table's own offset tells whether that is final.
         None => Ok(None),
     }
 }
 
-/// Returns whether a batch has another key or value at the offset before `position` than the table got.
-fn has_other_record(batch: Batch<'_>, position: Position, record_bytes: usize) -> bool {
-    let Ok(mut records) = RecordStream::new(batch, record_bytes, 0) else { return false };
+/// Returns the hash of the key and the value at `offset`, or 0 if the batch does not show them.
+fn hash_at(batch: Batch<'_>, offset: Offset, record_bytes: usize) -> u32 {
+    let Ok(mut records) = RecordStream::new(batch, record_bytes, 0) else { return 0 };
     while let Ok(Some(read)) = records.next_record() {
-        if read.record.offset == position.offset - 1 {
-            let hash = record_hash(&read);
-            return hash != 0 && position.record_hash != 0 && hash != position.record_hash;
+        if read.record.offset == offset {
+            return record_hash(&read);
         }
     }
-    false
+    0
 }

@@ -134,7 +134,7 @@ impl Context {
         };
         let bytes = keys.memory_bytes();
         if bytes > self.budget.key_bytes {
-            return Err(Trouble::Stop(too_many("the table") + ". Then run `table resume`"));
+            return Err(Trouble::stop(&(too_many("the table") + ". Then run `table resume`")));
         }
         self.keys.borrow_mut().insert(Arc::clone(name), KeyMemory { bytes, kept: None });
         while self.count_key_bytes() > self.budget.key_bytes {

@@ -9,8 +9,8 @@ use chronik_schema::{Format, Framed, SchemaId};
 use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, NO_KEY_SCHEMA, NUMBER_KEYS, Position, Progress, Reading,
-    UNKNOWN_KEYS, Unread, is_plain_key,
+    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, NO_KEY_SCHEMA, NUMBER_KEYS, Position, Progress, Reading,
+    Reason, Unread, is_plain_key,
 };
 use chronik_table_rows::{
     FileError, HEADERS_MAX, ParquetFile, Pushed, Record, Registered, RowPlace, RowWriter, Schemas, Stub, Unavailable,
@@ -242,10 +242,11 @@ impl Converter {
     ) -> Result<Offset, Trouble> {
         let reason = error.to_string();
         if self.keys.is_some() && !self.reading.accepted.has(Cause::UnknownKeys) {
-            return Err(Trouble::Stop(format!(
-                "{UNKNOWN_KEYS} {partition} are unknown: {reason}. `table resume` adds bad rows for it, \
+            let rest = format!(
+                " {partition} are unknown: {reason}. `table resume` adds bad rows for it, \
                  and keeps the older rows of these keys"
-            )));
+            );
+            return Err(Trouble::Stop(Reason::of(Kind::Stop(Cause::UnknownKeys), &rest)));
         }
         self.pass_unread(partition, offsets.end, Offset::MAX);
         for offset in offsets.clone().take(usize::try_from(batch.record_count()).unwrap_or(0)) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chronik_client::OffsetQuery;
 use chronik_state::ids::{Offset, TopicId};
 use chronik_state::metadata::Topic;
-use chronik_state::table::TopicEnds;
+use chronik_state::table::{Kind, TopicEnds};
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
 
@@ -41,8 +41,9 @@ impl Tables {
             // A table that is not recorded yet is about to be.
             let is_over = |_: &()| {
                 self.record(&topic.name).is_some_and(|table| {
-                    // A table with a damaged file still gets rows.
-                    let is_stuck = table.reason().is_some() && !table.has_damaged_file();
+                    // A table with a damaged or unchecked file still gets rows.
+                    let is_stuck =
+                        table.reason().is_some() && !table.has_damaged_file() && !table.has_trouble(Kind::Unchecked);
                     is_stuck || table.after_deletion(topic.id, &ends).is_none()
                 })
             };

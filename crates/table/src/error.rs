@@ -1,7 +1,7 @@
 //! The failures of a command, and those of a writer's turn.
 
 use chronik_iceberg::FormatError;
-use chronik_state::table::Stop;
+use chronik_state::table::{Reason, Stop};
 use chronik_table_rows::FileError;
 use chronik_tier::StoreError;
 
@@ -28,16 +28,23 @@ pub(crate) enum Trouble {
     Wait(String),
     /// The same, after a commit that may or may not have been applied.
     Commit(String),
+    /// The same, on a node that has the standing of a copy.
+    WaitAsCopy(Reason),
     /// The table needs an operator.
-    Stop(String),
+    Stop(Reason),
     /// A record of a mirror may have a schema that the link has not copied yet.
     LacksSchemas,
 }
 
 impl Trouble {
+    /// The table stops, and `table resume` then accepts no loss.
+    pub(crate) fn stop(text: &str) -> Trouble {
+        Trouble::Stop(Reason::plain(text))
+    }
+
     /// The table cannot be continued in its present state.
     pub(crate) fn invalid(reason: impl std::fmt::Display) -> Trouble {
-        Trouble::Stop(format!(
+        Trouble::stop(&format!(
             "{reason}. Correct that and run `table resume`, or replace all rows with `table rebuild`"
         ))
     }
@@ -45,7 +52,7 @@ impl Trouble {
 
 impl From<Stop> for Trouble {
     fn from(stop: Stop) -> Trouble {
-        Trouble::Stop(stop.to_string())
+        Trouble::Stop(stop.into())
     }
 }
 

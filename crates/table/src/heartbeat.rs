@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::config::tables::TablesPlace;
-use chronik_state::table::{Beat, Heartbeat, OTHER_COPY, Standing, UNGUARDED};
+use chronik_state::table::{Beat, Heartbeat, Kind, Reason, Standing};
 use chronik_tier::{ErrorKind, directory_birth, read_local, replace_local};
 use tokio::time::sleep;
 use tracing::warn;
@@ -26,8 +26,8 @@ const BUCKET_PERIOD: Duration = Duration::from_secs(3);
 const WATCH_PAUSE: Duration = Duration::from_millis(250);
 const FAILURES_BEFORE_WARNING: u64 = 10;
 
-/// Follows [`OTHER_COPY`].
-const CLONED: &str = "since the two were equal, and may have changed or deleted the tables. If this cluster is the clone, give it \
+/// Follows the words of [`Kind::OtherCopy`].
+const CLONED: &str = " since the two were equal, and may have changed or deleted the tables. If this cluster is the clone, give it \
      another `tables.url`. If it is the original, or its disk was set back to a snapshot, stop any clone. Then `table resume` \
      takes the table over as it is, and `table rebuild` writes a new one";
 const ALIVE: &str = "another copy of this node's data directory is running, and uses the same `tables.url`. Give this cluster \
@@ -50,28 +50,27 @@ pub(crate) async fn run(context: Rc<Context>) {
 }
 
 /// Returns the trouble of all tables of a node whose beats fail.
-pub(crate) fn silence(context: &Context) -> Option<String> {
+pub(crate) fn silence(context: &Context) -> Option<Reason> {
     context.is_silent.get().then(|| {
-        format!(
-            "the table {UNGUARDED}: the node cannot write its heartbeat, and its log has the error. Let it read and overwrite \
-             the objects in `{FOLDER}/` below `tables.url`"
-        )
+        let rest = format!(
+            ": the node cannot write its heartbeat, and its log has the error. Let it read and overwrite the objects in \
+             `{FOLDER}/` below `tables.url`"
+        );
+        Reason::of(Kind::Unguarded, &rest)
     })
 }
 
 /// Returns the reason why a copy leaves its tables alone.
-pub(crate) fn cloned() -> String {
-    format!("{OTHER_COPY} {CLONED}")
+pub(crate) fn cloned() -> Reason {
+    Reason::of(Kind::OtherCopy, CLONED)
 }
 
 /// Names the other copy as the cause of a trouble with the table that has this id, which it may have written or deleted.
 pub(crate) fn explain(context: &Context, table_id: u64, trouble: Trouble) -> Trouble {
     match trouble {
-        Trouble::Stop(reason) if context.is_copy_for(table_id) => {
-            Trouble::Stop(format!("{}. Also, {reason}", cloned()))
-        }
+        Trouble::Stop(reason) if context.is_copy_for(table_id) => Trouble::Stop(cloned().also(&reason)),
         Trouble::Wait(reason) if context.is_copy_for(table_id) => {
-            Trouble::Wait(format!("{}. Also, {reason}", cloned()))
+            Trouble::WaitAsCopy(cloned().also(&Reason::plain(&reason)))
         }
         trouble => trouble,
     }
@@ -110,7 +109,7 @@ pub(crate) async fn take_over(context: &Context) -> Result<(), Trouble> {
     let keys = listed.into_iter().map(|object| object.key);
     let copies = keys.filter(|key| key.starts_with(prefix) && (is_copy || *key != own)).collect();
     if living(context, copies).await?.is_some() {
-        return Err(Trouble::Stop(ALIVE.to_owned()));
+        return Err(Trouble::stop(ALIVE));
     }
     if let Some((heartbeat, last)) = context.heartbeat.borrow_mut().as_mut().zip(last).filter(|_| is_copy) {
         heartbeat.take_over(last);
@@ -176,7 +175,7 @@ async fn look(context: &Context) -> Result<(String, Option<Beat>), Trouble> {
     let was_copy = heartbeat.standing() == Standing::Copy;
     heartbeat.observe(found, now_ms, watch_ms);
     if !was_copy && heartbeat.standing() == Standing::Copy {
-        warn!("this node neither writes nor deletes its tables: {}", cloned());
+        warn!("this node neither writes nor deletes its tables: {}", cloned().as_str());
     }
     Ok((key, found))
 }

@@ -70,7 +70,7 @@ impl<'a> OpenTable<'a> {
             }
             None => {
                 let last = &record.head.metadata_location;
-                return Err(Trouble::Stop(format!(
+                return Err(Trouble::stop(&format!(
                     "the table is missing in its catalog. If it was renamed there, rename it back; if it was dropped, register \
                      {last} under its name. Then run `table resume`. Or replace all rows with `table rebuild`"
                 )));

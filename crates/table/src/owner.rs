@@ -9,7 +9,7 @@ use std::path::Path;
 use bytes::Bytes;
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::config::tables::TablesPlace;
-use chronik_state::table::{Phase, Table, UNGUARDED};
+use chronik_state::table::{Kind, Phase, Reason, Table};
 use chronik_tier::{directory_birth, read_local, replace_local};
 use parking_lot::Mutex;
 use tracing::warn;
@@ -56,7 +56,7 @@ pub(crate) async fn claim(context: &Context, record: &Table) -> Result<bool, Tro
     let (store, directory) = (context.catalog()?.warehouse().store(), &record.head.directory);
     let is_resuming = record.phase == Phase::Resuming;
     if !is_resuming && earlier.is_empty() && own.is_copied(&all) {
-        return Err(Trouble::Stop(COPIED.to_owned()));
+        return Err(Trouble::stop(COPIED));
     }
     if !is_resuming && !is_host_stored {
         return Ok(false);
@@ -78,14 +78,14 @@ pub(crate) async fn claim(context: &Context, record: &Table) -> Result<bool, Tro
 }
 
 /// Returns the trouble of a claimed table that still has the mark of another copy of the files. No beat stops that copy.
-pub(crate) async fn leftover(context: &Context, record: &Table) -> Result<Option<String>, Trouble> {
+pub(crate) async fn leftover(context: &Context, record: &Table) -> Result<Option<Reason>, Trouble> {
     let Some(Marks { own, all, .. }) = owners(context, record).await? else { return Ok(None) };
     let is_of_copy = |mark: &&Owner| mark.directory_id == own.directory_id && own.has_other_birth(mark);
     let Some(mark) = all.iter().find(is_of_copy) else { return Ok(None) };
     let url = context.catalog()?.warehouse().url_of(&mark.key(&record.head.directory));
-    Ok(Some(format!(
-        "the table {UNGUARDED}: the store has kept the mark of that copy at the takeover. Run `table rebuild`, or delete {url}"
-    )))
+    let rest =
+        format!(": the store has kept the mark of that copy at the takeover. Run `table rebuild`, or delete {url}");
+    Ok(Some(Reason::of(Kind::Unguarded, &rest)))
 }
 
 /// Returns the URL of a mark or a beat which shows that another cluster has the table too.
@@ -107,7 +107,7 @@ pub(crate) async fn yield_to_original(context: &Context, record: &Table) -> Resu
         return Ok(());
     }
     let Some(beat) = heartbeat::living(context, beats_of_strangers(context, &all)).await? else { return Ok(()) };
-    Err(Trouble::Stop(format!(
+    Err(Trouble::stop(&format!(
         "a node of another cluster has written the table and is running, as {beat} shows. If this cluster was restored beside \
          its original, `table rebuild` gives it a table of its own. To take the table over, stop the other cluster and run \
          `table resume`"

@@ -3,12 +3,11 @@
 //! An empty object in the new table's directory names each. Without that mark, the files of a replaced table are never deleted.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use bytes::Bytes;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TimestampMs;
-use chronik_state::table::{KeyScope, OpenFlaws, Phase, Table};
+use chronik_state::table::{KeyScope, Probation, Table, is_written_since};
 use chronik_tier::Object;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -74,15 +73,16 @@ impl Replaced {
     /// Returns whether the present table, which has just read all records, has had no problem for the retention of
     /// snapshots, and has passed a check of its checksums in that time.
     pub(crate) fn is_due(&mut self, context: &Context, name: &str, record: &Table, key_scope: KeyScope) -> bool {
-        if !is_sound(record, key_scope) {
+        if !record.is_sound(key_scope) {
             self.sound_since = None;
             return false;
         }
-        let retention = Duration::from_millis(context.config().snapshot_retention_ms.unsigned_abs());
         let (since, since_ms) = *self.sound_since.get_or_insert_with(|| (Instant::now(), now_ms()));
         let checked_ms = context.tables.checked_ms.lock().get(name).copied();
-        let is_checked = record.head.sequence == 0 || checked_ms.is_some_and(|checked_ms| checked_ms >= since_ms);
-        !self.has_expired && context.config().upkeep && since.elapsed() >= retention && is_checked
+        let probation = Probation { since_ms, elapsed_ms: since.elapsed().as_millis() as i64, checked_ms };
+        !self.has_expired
+            && context.config().upkeep
+            && record.has_passed(probation, context.config().snapshot_retention_ms)
     }
 
     /// Deletes the replaced tables. Call it when that is due, and the files of the present one were just found in the store.
@@ -104,17 +104,7 @@ impl Replaced {
     }
 }
 
-/// Returns whether a table has no trouble, and no missing or wrong rows that an operator has not acknowledged.
-fn is_sound(record: &Table, key_scope: KeyScope) -> bool {
-    record.phase == Phase::Running
-        && record.reason().is_none()
-        && record.missed_offsets() == 0
-        && record.open_flaws(key_scope) == OpenFlaws::default()
-}
-
 /// Deletes the oldest table first, so that marks still lead to the rest after an interruption.
-///
-/// A table with an object that is newer than its mark stays: another cluster has taken it over, or a user writes it.
 async fn delete_replaced(warehouse: &Warehouse, name: &str, own: &str, unmarked: &[u64]) -> Result<(), Trouble> {
     let store = warehouse.store();
     let marked = marks_among(&store.list(&format!("{own}/metadata")).await?);
@@ -126,7 +116,7 @@ async fn delete_replaced(warehouse: &Warehouse, name: &str, own: &str, unmarked:
             continue;
         }
         let objects = store.list(&directory).await?;
-        if objects.iter().any(|object| object.modified_ms > marked_ms) {
+        if is_written_since(marked_ms, objects.iter().map(|object| object.modified_ms)) {
             warn!(
                 topic = %name,
                 "the replaced table in {} stays, because it was written after the rebuild. Delete it if nobody needs it",
@@ -159,23 +149,4 @@ fn mark_of(directory: &str, id: u64) -> String {
 fn id_after(key: &str, prefix: &str) -> Option<u64> {
     let (_, digits) = key.rsplit_once(prefix).filter(|(_, digits)| digits.len() == 16)?;
     u64::from_str_radix(digits, 16).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_table_without_a_problem_ends_the_replaced_ones() {
-        let sound_after = |change: fn(&mut Table)| {
-            let mut table = Table::default();
-            change(&mut table);
-            is_sound(&table, KeyScope::Topic)
-        };
-        assert!(sound_after(|_| {}));
-        assert!(!sound_after(|table| table.phase = Phase::Resuming));
-        assert!(!sound_after(|table| table.trouble = Some("partition 0 cannot be read".to_owned())));
-        assert!(!sound_after(|table| table.head.totals.missed_offsets = 1));
-        assert!(!sound_after(|table| table.head.totals.bad_rows = 1));
-    }
 }

@@ -9,7 +9,7 @@ use chronik_metadata_raft::codec::TableHead;
 use chronik_runtime::reactor::Reactor;
 use chronik_state::metadata::record::Record;
 use chronik_state::metadata::{Decision, Image};
-use chronik_state::table::{Command, Head, Report};
+use chronik_state::table::{Command, Head, Reason, Report};
 use prost::{Enumeration, Message};
 
 const API_KEY: [u8; 2] = 10_080_i16.to_be_bytes();
@@ -81,8 +81,8 @@ impl Request {
             Report::Create(head) => (Action::Create, Some(head.into()), None),
             Report::Commit(head) => (Action::Commit, Some(head.into()), None),
             Report::Run { is_complete } => (if is_complete { Action::Complete } else { Action::Run }, None, None),
-            Report::Wait(reason) => (Action::Wait, None, Some(reason)),
-            Report::Stop(reason) => (Action::Stop, None, Some(reason)),
+            Report::Wait(reason) => (Action::Wait, None, Some(String::from(reason))),
+            Report::Stop(reason) => (Action::Stop, None, Some(String::from(reason))),
             Report::Deleted => (Action::Deleted, None, None),
         };
         Request {
@@ -128,8 +128,8 @@ impl Request {
             Ok(Action::Commit) => Report::Commit(head?),
             Ok(Action::Run) => Report::Run { is_complete: false },
             Ok(Action::Complete) => Report::Run { is_complete: true },
-            Ok(Action::Wait) => Report::Wait(self.reason),
-            Ok(Action::Stop) => Report::Stop(self.reason),
+            Ok(Action::Wait) => Report::Wait(Reason::stored(self.reason)),
+            Ok(Action::Stop) => Report::Stop(Reason::stored(self.reason)),
             Ok(Action::Deleted) => Report::Deleted,
             Ok(Action::Rebuild) => return image.command_table(&self.name, Command::Rebuild),
             Ok(Action::Resume) => return image.command_table(&self.name, Command::Resume),

@@ -12,7 +12,7 @@ use chronik_iceberg::{ManifestEntry, has_right_checksum, read_manifest, read_man
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TimestampMs;
-use chronik_state::table::{DAMAGED_FILE, Phase, Report, Table};
+use chronik_state::table::{Kind, Phase, Reason, Report, Table};
 use chronik_table_rows::check_file;
 use chronik_tier::ErrorKind;
 use tokio::time::{Instant, sleep};
@@ -39,7 +39,7 @@ const DIRECTORY: Pace = Pace { file_bytes_min: 4 << 10, pause_min: Duration::fro
 const BUCKET: Pace = Pace { file_bytes_min: 1 << 20, pause_min: Duration::from_secs(60) };
 const TICK: Duration = Duration::from_secs(1);
 const BUSY_TICK: Duration = Duration::from_millis(10);
-/// A file that the store lists counts as damaged once so many reads in a row have failed.
+/// A file that the store lists is reported once so many reads in a row have failed.
 const FAILED_READS_MAX: u32 = 3;
 /// The store or the catalog is reported once so many checks in a row have not reached it.
 const FAILED_CHECKS_MAX: u32 = 12;
@@ -81,6 +81,7 @@ enum Fault {
     Unreachable(String, String),
     /// The file is missing, or has another size. A writer reports that itself, and may have replaced the file.
     Lost(String, String),
+    /// The store lists the file, but does not return it. That is no evidence of damage.
     Unreadable(String, String),
     Damaged(String, String),
 }
@@ -101,7 +102,7 @@ pub(crate) async fn run(context: Rc<Context>) {
                 Ok(catalog) => catalog,
                 Err(trouble) => {
                     round.due = Instant::now() + BUCKET.pause_min;
-                    if let Trouble::Wait(cause) | Trouble::Stop(cause) = trouble {
+                    if let Trouble::Wait(cause) = trouble {
                         round.on_outage(&context, name, &record.head.metadata_location, &cause).await;
                     }
                     continue;
@@ -137,7 +138,7 @@ impl Round {
     async fn step(&mut self, table: &Scrubbed<'_>) -> Result<(), Fault> {
         let (tables, record) = (&table.context.tables, table.record);
         if record.has_damaged_file() {
-            for (url, bytes) in table.files().await?.iter().filter(|(url, _)| table.reports(url)) {
+            for (url, bytes) in table.files().await?.iter().filter(|(url, _)| record.has_damage_in(url)) {
                 table.check(url, *bytes).await?;
             }
             let reported = tables.report(table.name, record.id, Report::Run { is_complete: false }).await;
@@ -146,6 +147,7 @@ impl Round {
             *self = Round::new(record.id);
             return Ok(());
         }
+        let has_failed = self.failed_checks > 0 || self.failed_reads > 0;
         if self.pending.is_empty() {
             (self.began_ms, self.sequence, self.bytes) = (now_ms(), record.head.sequence, 0);
             self.pending = table.files().await?;
@@ -168,6 +170,12 @@ impl Round {
             let pause = reading_time(self.bytes).saturating_mul(PAUSE_FACTOR);
             self.due = Instant::now() + pause.clamp(table.pace.pause_min, PAUSE_MAX);
         }
+        // After a restart, only a whole round is sure to include the file that has failed.
+        let is_unchecked = tables.record(table.name).is_some_and(|newest| newest.has_trouble(Kind::Unchecked));
+        if is_unchecked && (has_failed || self.pending.is_empty()) {
+            tables.report(table.name, record.id, Report::Run { is_complete: false }).await.map_err(Fault::unknown)?;
+            info!(topic = %table.name, "the files of the table can be read again");
+        }
         Ok(())
     }
 
@@ -175,6 +183,7 @@ impl Round {
         self.due = Instant::now() + table.pace.pause_min;
         self.failed_reads =
             if matches!(fault, Fault::Unreadable(..)) { self.failed_reads.saturating_add(1) } else { 0 };
+        let is_unreadable = self.failed_reads > 0;
         let (url, cause) = match fault {
             Fault::Unknown(cause) => {
                 debug!(topic = %table.name, "the files of the table cannot be checked: {cause}");
@@ -188,42 +197,52 @@ impl Round {
             Fault::Unreadable(..) if self.failed_reads < FAILED_READS_MAX => return,
             Fault::Lost(url, cause) | Fault::Unreadable(url, cause) | Fault::Damaged(url, cause) => (url, cause),
         };
-        if table.reports(&url) {
+        if table.record.has_damage_in(&url) {
             return;
         }
         if !table.still_uses(&url).await {
             self.pending.clear();
             return;
         }
-        let reason = format!(
-            "{DAMAGED_FILE} {url}: {cause:.300}. /iceberg refuses the table, because queries would fail or return wrong \
-             values. Restore the file, or replace all rows with `table rebuild`"
+        if is_unreadable {
+            let rest = format!(": {FAILED_READS_MAX} reads of {url} in a row have failed: {cause:.300}");
+            self.report_unchecked(table.context, table.name, &rest).await;
+            return;
+        }
+        let rest = format!(
+            " {url}: {cause:.300}. /iceberg refuses the table, because queries would fail or return wrong values. Restore the \
+             file, or replace all rows with `table rebuild`"
         );
-        let reason = reason.replace(char::is_control, " ");
-        // After a failure, the next step finds the damage again.
-        if table.context.tables.report(table.name, table.record.id, Report::Wait(reason.clone())).await.is_ok() {
-            warn!(topic = %table.name, "{reason}");
+        self.report(table.context, table.name, Reason::of(Kind::DamagedFile, &rest)).await;
+    }
+
+    /// Reports a long outage for a table without a writer.
+    async fn on_outage(&mut self, context: &Context, name: &str, url: &str, cause: &str) {
+        debug!(topic = %name, "the files of the table cannot be reached: {cause}");
+        let has_writer = context.tables.handles.metadata.image().tables().is_enabled(name);
+        self.failed_checks = if has_writer { 0 } else { self.failed_checks.saturating_add(1) };
+        if self.failed_checks >= FAILED_CHECKS_MAX {
+            let rest = format!(": {FAILED_CHECKS_MAX} checks in a row have failed to reach {url}: {cause:.300}");
+            self.report_unchecked(context, name, &rest).await;
         }
     }
 
-    /// Reports a long outage for a table without a writer. Only as a damage does that count while a table is switched off.
-    async fn on_outage(&mut self, context: &Context, name: &str, url: &str, cause: &str) {
-        debug!(topic = %name, "the files of the table cannot be reached: {cause}");
-        let tables = &context.tables;
-        let has_writer = tables.handles.metadata.image().tables().is_enabled(name);
-        self.failed_checks = if has_writer { 0 } else { self.failed_checks.saturating_add(1) };
-        let is_unreported =
-            tables.record(name).is_some_and(|record| record.phase == Phase::Running && !record.has_damaged_file());
-        if self.failed_checks < FAILED_CHECKS_MAX || !is_unreported {
-            return;
+    /// A damage says more, and so does the trouble of a writer that gets no rows.
+    async fn report_unchecked(&self, context: &Context, name: &str, rest: &str) {
+        let Some(record) = context.tables.record(name).filter(|record| record.phase == Phase::Running) else { return };
+        let has_writer = context.tables.handles.metadata.image().tables().is_enabled(name);
+        let writer_waits = has_writer && record.reason().is_some() && !record.has_trouble(Kind::Unguarded);
+        if !writer_waits && !record.has_damaged_file() && !record.has_trouble(Kind::Unchecked) {
+            let rest =
+                format!("{rest}. Queries may fail too. Correct the store or the catalog; the check repeats by itself");
+            self.report(context, name, Reason::of(Kind::Unchecked, &rest)).await;
         }
-        let reason = format!(
-            "{DAMAGED_FILE} {url}, or its store or catalog is away: {FAILED_CHECKS_MAX} checks in a row have failed: \
-             {cause:.300}. /iceberg refuses the table until a check reads that file"
-        );
-        let reason = reason.replace(char::is_control, " ");
-        if tables.report(name, self.table_id, Report::Wait(reason.clone())).await.is_ok() {
-            warn!(topic = %name, "{reason}");
+    }
+
+    /// After a failure, the next step finds the trouble again.
+    async fn report(&self, context: &Context, name: &str, reason: Reason) {
+        if context.tables.report(name, self.table_id, Report::Wait(reason.clone())).await.is_ok() {
+            warn!(topic = %name, "{}", reason.as_str());
         }
     }
 }
@@ -309,11 +328,6 @@ impl Scrubbed<'_> {
 
     fn has_writer(&self) -> bool {
         self.context.tables.handles.metadata.image().tables().is_enabled(self.name)
-    }
-
-    /// Returns whether the table's record names a file as damaged.
-    fn reports(&self, url: &str) -> bool {
-        self.record.has_damaged_file() && self.record.trouble.as_ref().is_some_and(|trouble| trouble.contains(url))
     }
 }
 

@@ -7,7 +7,7 @@ use chronik_client::OffsetQuery;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
-use chronik_state::table::{KeyScope, OpenFlaws, Phase, Table, TableSettings, Totals};
+use chronik_state::table::{KeyScope, Kind, OpenFlaws, Phase, Table, TableSettings, Totals};
 use futures_util::future::{join, join_all};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -120,7 +120,8 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
     let head = Some(&table.head).filter(|head| head.sequence > 0);
     let is_active =
         settings.is_some() || table.phase == Phase::Deleting || table.lacks_deleted_topic() || table.has_damaged_file();
-    let is_active = is_active || (table.phase == Phase::Stopped && table.has_open_loss());
+    let is_active =
+        is_active || table.has_trouble(Kind::Unchecked) || (table.phase == Phase::Stopped && table.has_open_loss());
     let writer = image.table_writer(name).filter(|_| is_active);
     let no_writer = || writer.is_none().then(|| "partition 0 has no leader, which would write the table".to_owned());
     let trouble = table.reason().map(str::to_owned).or_else(no_writer).filter(|_| is_active);

@@ -130,8 +130,7 @@ impl Tables {
     }
 
     pub(crate) fn has_rows_to_replace(&self, name: &str) -> bool {
-        let image = self.handles.metadata.image();
-        image.tables().is_enabled(name) && image.tables().table(name).is_some_and(|table| table.head.totals.rows > 0)
+        self.handles.metadata.image().tables().has_rows_to_replace(name)
     }
 
     /// Keeps tables on a disk of the node from taking the last space of the producers.

@@ -12,7 +12,7 @@ use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::ids::{Offset, TimestampMs, TopicId};
 use chronik_state::metadata::Topic;
 use chronik_state::table::{
-    FILES_PER_MERGE, FilePolicy, Head, KeyScope, Phase, Report, Standing, Table, TableSettings,
+    FILES_PER_MERGE, FilePolicy, Head, KeyScope, Kind, Phase, Reason, Report, Standing, Table, TableSettings,
 };
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
@@ -33,8 +33,6 @@ const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(15);
 /// Shorter failures, such as an election, are not reported.
 const REPORTED_AFTER: Duration = Duration::from_secs(3);
-/// A reason may contain the text of a catalog, and goes into the metadata.
-const REASON_CHARACTERS_MAX: usize = 1000;
 const RETENTION_CHECK_MS_MAX: i64 = 3_600_000;
 /// One merge can fill each of the size classes in turn.
 const REWRITES_PER_TURN: usize = 5;
@@ -276,8 +274,10 @@ impl Writer {
             return Ok(if has_more { pause } else { retry_pause });
         }
         let hazard = self.hazard(&record).await?;
+        // The check of the files ends its own troubles.
+        let is_of_check = self.has_damaged_file() || record.has_trouble(Kind::Unchecked);
         let has_recovered =
-            record.reason().is_some() && record.reason() != hazard.as_deref() && !self.has_damaged_file();
+            record.reason().is_some() && record.reason() != hazard.as_ref().map(Reason::as_str) && !is_of_check;
         let runs_again = has_recovered || (record.phase == Phase::Resuming && !has_more);
         if runs_again {
             tables.report(&self.name, record.id, Report::Run { is_complete: !has_more }).await?;
@@ -302,7 +302,7 @@ impl Writer {
     }
 
     /// Returns the reason why a copy of this node would not leave the table alone. It holds up no rows.
-    async fn hazard(&mut self, record: &Table) -> Result<Option<String>, Trouble> {
+    async fn hazard(&mut self, record: &Table) -> Result<Option<Reason>, Trouble> {
         let mut leftover = None;
         if self.has_claimed && !self.has_no_leftover {
             leftover = owner::leftover(&self.context, record).await?;
@@ -466,16 +466,17 @@ impl Writer {
         self.has_failed_commit |= matches!(trouble, Trouble::Commit(_));
         let is_stop = matches!(trouble, Trouble::Stop(_));
         let reason = match trouble {
-            Trouble::Wait(reason) | Trouble::Commit(reason) | Trouble::Stop(reason) => reason,
-            Trouble::LacksSchemas => LACKS_SCHEMAS.to_owned(),
+            Trouble::Wait(text) | Trouble::Commit(text) => Reason::plain(&text),
+            Trouble::WaitAsCopy(reason) | Trouble::Stop(reason) => reason,
+            Trouble::LacksSchemas => Reason::plain(LACKS_SCHEMAS),
         };
-        let reason = String::from_iter(reason.chars().take(REASON_CHARACTERS_MAX)).replace(char::is_control, " ");
-        debug!(topic = %self.name, "a turn of the table has failed: {reason}");
+        let text = reason.as_str();
+        debug!(topic = %self.name, "a turn of the table has failed: {text}");
         let is_due = failing >= REPORTED_AFTER && !self.has_damaged_file();
         if is_stop || is_due {
             self.replaced.postpone();
         }
-        if let Some(record) = record.filter(|record| is_stop || (is_due && record.reason() != Some(reason.as_str()))) {
+        if let Some(record) = record.filter(|record| is_stop || (is_due && record.reason() != Some(text))) {
             let (report, state) = if is_stop {
                 (Report::Stop(reason.clone()), "has stopped")
             } else {
@@ -485,7 +486,7 @@ impl Writer {
             if self.context.tables.report(&self.name, record.id, report).await.is_ok()
                 && (is_stop || record.reason().is_none())
             {
-                warn!(topic = %self.name, "the table {state}: {reason}");
+                warn!(topic = %self.name, "the table {state}: {text}");
             }
         }
         (failing / 2).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX)

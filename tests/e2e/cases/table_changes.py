@@ -247,9 +247,24 @@ def a_table_that_is_off_is_reported_while_its_store_stays_away(cx):
     away = lake.rename(lake.with_name("away"))
     node.start()
     assert "checks in a row have failed" in tables.until(node, topic, 240, state="waiting")["reason"]
-    equal(table_problems(cx), [f"{topic} has a damaged file"])
+    equal(table_problems(cx), [f"{topic} has files that cannot be checked"])
     away.rename(lake)
     tables.until(node, topic, state="off")
+
+
+@breadth
+@case(**{**OWN, "timeout_s": 600})
+def a_store_that_lists_a_file_but_fails_to_return_it_shows_no_damage(cx):
+    node, topic = tables.single_node(cx, store := S3(cx)), cx.topic(configs=APPEND)
+    store.fail("forbidden", methods=("GET",), path=".parquet")
+    send(cx, topic, [(None, "value")])
+    assert "reads of" in tables.until(node, topic, 300, state="waiting")["reason"]
+    send(cx, topic, [(None, "later")])
+    tables.until(node, topic, state="waiting", rows=2)
+    equal(table_problems(cx), [f"{topic} has files that cannot be checked"])
+    equal(http.document(node, f"/iceberg/v1/namespaces/topics/tables/{topic}")[0], 200)
+    store.heal()
+    tables.until(node, topic, state="running")
 
 
 @breadth

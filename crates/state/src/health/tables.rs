@@ -20,12 +20,15 @@ pub(super) fn problem(examination: &Examination) -> Option<Problem> {
     let count = examination.table_troubles.len();
     let has_clone = examination.table_troubles.values().any(|line| line.ends_with(crate::table::CLONE_HAS_RUN));
     let cause = if has_clone { format!(": {}", crate::table::CLONE_HAS_RUN) } else { String::new() };
-    let are_whole = examination.table_troubles.values().all(|line| line.ends_with(crate::table::UNGUARDED));
+    let are_whole =
+        examination.table_troubles.values().all(|line| line.ends_with(crate::table::Kind::Unguarded.words()));
+    let are_unchecked = examination.table_troubles.values().all(|line| line.ends_with(crate::table::UNCHECKED));
     (count > 0).then(|| Problem {
         severity: Severity::Degraded,
         code: "INCOMPLETE_TABLES",
         title: match count {
             _ if are_whole => "the store does not protect tables from a copy of their writer's disk".to_string(),
+            _ if are_unchecked => "the files of tables cannot be read from their store or catalog".to_string(),
             1 => format!("1 table lacks records of its topic, or has wrong rows{cause}"),
             _ => format!("{count} tables lack records of their topics, or have wrong rows{cause}"),
         },

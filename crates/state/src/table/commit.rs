@@ -187,7 +187,11 @@ impl Progress {
         offset: Offset,
         reading: Reading,
     ) -> Result<(), Stop> {
-        if self.has_json_subject && !has_json && !reading.accepted.has(Cause::LostSubject) {
+        if self.has_json_subject
+            && !has_json
+            && !reading.accepted.has(Cause::LostSubject)
+            && upheld(Rule::LostSubjectsStopTables)
+        {
             return Err(Stop::LostSubject { partition, offset });
         }
         self.has_json_subject = has_json;

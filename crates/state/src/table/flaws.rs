@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{KeyScope, Phase, Progress, Table, TableRecord, TableSettings};
+use super::{KeyScope, Kind, Phase, Progress, Table, TableRecord, TableSettings};
 use crate::metadata::Image;
 use crate::metadata::record::Record;
 use crate::rule::{Rule, upheld};
@@ -126,8 +126,10 @@ impl Image {
     pub fn table_troubles(&self) -> Vec<String> {
         let mut lines = Vec::from_iter(self.tables().troubles());
         for name in self.tables().names() {
-            let runs = |trouble: Option<&str>| trouble.is_none_or(|trouble| trouble.contains(super::UNGUARDED));
-            if self.tables().table(name).is_some_and(|table| runs(table.reason()) && table.missed_offsets() == 0) {
+            let runs = |table: &Table| {
+                table.reason().is_none() || table.has_trouble(Kind::Unguarded) || table.has_trouble(Kind::Unchecked)
+            };
+            if self.tables().table(name).is_some_and(|table| runs(table) && table.missed_offsets() == 0) {
                 lines.extend(self.open_table_flaws(name).summary().map(|summary| format!("{name} {summary}")));
             }
         }

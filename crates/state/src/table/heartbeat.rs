@@ -7,11 +7,7 @@ use alloc::vec::Vec;
 
 use crate::rule::{Rule, upheld};
 
-/// Begins the trouble of a table whose node has the standing of a copy.
-pub const OTHER_COPY: &str = "another copy of this node's disk has used the tables' store";
-/// Is part of the trouble of a table that is written, although its store does not keep a copy of the node from it.
-pub const UNGUARDED: &str = "gets its rows, but a copy of its writer's disk could change it";
-/// Ends the line of such a table in the status.
+/// Ends the status line of a table whose node has the standing of a copy.
 pub(crate) const CLONE_HAS_RUN: &str = "a clone of the writer's disk, or its original, has run";
 
 /// The store may still have, or get late, a beat of one of these runs.

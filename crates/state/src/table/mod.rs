@@ -8,9 +8,8 @@
 //! Upserts and merges follow the rules of `deletes`, and a key in several partitions those of `moved_keys`. `topic_changes` has
 //! the records that go with the growth or the deletion of a topic, and `placeholders` finds the values that a change event lacks.
 //! `flaws` decides which wrong rows are a problem of the cluster, and `heartbeat` whether a node is the clone of another.
-//! `accepted` has the causes of a stop that `table resume` lets pass.
+//! `reason` has the kinds of a trouble and the causes that `table resume` lets pass, and `rebuild` keeps replaced rows.
 
-mod accepted;
 mod commit;
 mod configs;
 mod deletes;
@@ -20,6 +19,8 @@ mod hold;
 mod moved_keys;
 mod placeholders;
 mod position;
+mod reason;
+mod rebuild;
 mod record;
 mod restored;
 #[cfg(test)]
@@ -27,7 +28,6 @@ mod tests;
 mod topic_changes;
 mod upkeep;
 
-pub use accepted::{Accepted, Cause, UNKNOWN_KEYS};
 pub use commit::{Found, Progress, Stop, Sweep};
 pub use configs::{
     INTERVAL_CONFIG, KEY_SCOPE_CONFIG, KeyScope, Mode, RETENTION_CONFIG, SUBJECTS_CONFIG, TABLE_CONFIG, TableSettings,
@@ -37,14 +37,17 @@ pub(crate) use configs::{LEVEL_12_CONFIGS, check_table_configs};
 pub use deletes::{DeadRows, are_keys_current, remaining_deletes, take_merged_deletes};
 pub use flaws::{Flaws, OpenFlaws};
 pub(crate) use heartbeat::CLONE_HAS_RUN;
-pub use heartbeat::{Beat, Heartbeat, OTHER_COPY, Standing, UNGUARDED};
+pub use heartbeat::{Beat, Heartbeat, Standing};
 pub use hold::{HOLD_MS, Hold};
 pub use moved_keys::{
     KeyOrder, KeyStamp, NO_KEY_SCHEMA, NUMBER_KEYS, RecentKeys, RecentTimes, have_reached, is_plain_key,
 };
 pub use placeholders::{Borrowed, Doubt, Unread};
 pub use position::{Gap, Position, Reading};
-pub use record::{Command, DAMAGED_FILE, Head, Phase, Report, Table, TableRecord, Tables, Totals};
+pub use reason::{Accepted, Cause, Kind, Reason};
+pub use rebuild::{Probation, is_written_since};
+pub(crate) use record::UNCHECKED;
+pub use record::{Command, Head, Phase, Report, Table, TableRecord, Tables, Totals};
 pub use topic_changes::{LACKS_DELETED_TOPIC, TopicEnds};
 pub use upkeep::{FILES_PER_MERGE, FileFacts, FilePolicy, SnapshotFacts, expired_snapshots};
 

@@ -55,6 +55,13 @@ impl Position {
         Position { offset, epoch, initial_end, batch_ms: -1, record_hash: 0 }
     }
 
+    /// Returns whether a log has the table's last record, by the highest timestamp of its batch and its hash, which is 0 if it
+    /// is unknown. A log that was set back repeats its epochs.
+    pub fn follows(self, batch_ms: TimestampMs, record_hash: u32) -> bool {
+        let is_other_record = record_hash != 0 && self.record_hash != 0 && record_hash != self.record_hash;
+        (batch_ms == self.batch_ms && !is_other_record) || !upheld(Rule::OtherRecordsShowASetBack)
+    }
+
     /// Returns the position with the end of its partition, if that was unknown when the table began.
     #[must_use]
     pub fn with_end(self, end_offset: Offset) -> Position {
@@ -129,8 +136,8 @@ impl Progress {
             return Ok(());
         };
         match present.iter().find(|(partition, epoch)| known.get(*partition).unwrap_or(&0) < *epoch) {
-            Some((&partition, _)) => Err(Stop::GivenUp { partition }),
-            None => Ok(()),
+            Some((&partition, _)) if upheld(Rule::GivenUpRecordsStopTables) => Err(Stop::GivenUp { partition }),
+            _ => Ok(()),
         }
     }
 

@@ -6,14 +6,14 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Accepted, Flaws, LACKS_DELETED_TOPIC, Mode, OpenFlaws, TABLE_CONFIG};
+use super::{Accepted, Flaws, Kind, LACKS_DELETED_TOPIC, Mode, OpenFlaws, Reason, TABLE_CONFIG};
 use crate::ids::{BrokerId, LogId, Offset, TimestampMs, TopicId};
 use crate::metadata::record::{ConfigResourceKind, Record};
 use crate::metadata::{Image, SharedMap};
 use crate::rule::{Rule, upheld};
 
-/// Begins the report of a damaged file, which is the last part of a trouble.
-pub const DAMAGED_FILE: &str = "the table has the damaged file";
+/// Follows the name of a table with [`Kind::Unchecked`] in its line of the status.
+pub(crate) const UNCHECKED: &str = "has files that cannot be checked";
 
 /// All tables of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -106,8 +106,8 @@ pub enum Report {
     Run {
         is_complete: bool,
     },
-    Wait(String),
-    Stop(String),
+    Wait(Reason),
+    Stop(Reason),
     Deleted,
 }
 
@@ -145,17 +145,19 @@ impl Tables {
                 || table.phase == Phase::Deleting
                 || table.lacks_deleted_topic()
                 || table.has_damaged_file()
+                || table.has_trouble(Kind::Unchecked)
                 || table.has_open_loss()
         });
         active.filter_map(|(name, table)| match (table.phase, table.reason(), table.missed_offsets()) {
             _ if table.lacks_deleted_topic() => Some(format!("{name} {LACKS_DELETED_TOPIC}")),
-            (phase, Some(trouble), _) if trouble.starts_with(super::OTHER_COPY) => {
+            (phase, ..) if table.has_trouble(Kind::OtherCopy) => {
                 let state = if phase == Phase::Stopped { "has stopped" } else { "waits" };
                 Some(format!("{name} {state}, because {}", super::CLONE_HAS_RUN))
             }
             (Phase::Stopped, ..) => Some(format!("{name} has stopped")),
             _ if table.has_damaged_file() => Some(format!("{name} has a damaged file")),
-            (_, Some(trouble), 0) if trouble.contains(super::UNGUARDED) => Some(format!("{name} {}", super::UNGUARDED)),
+            (.., 0) if table.has_trouble(Kind::Unchecked) => Some(format!("{name} {UNCHECKED}")),
+            (.., 0) if table.has_trouble(Kind::Unguarded) => Some(format!("{name} {}", Kind::Unguarded.words())),
             (phase, _, missed @ 1..) if phase != Phase::Deleting && !self.is_enabled(name) => {
                 Some(format!("{name} has missed {missed} offsets"))
             }
@@ -202,21 +204,7 @@ impl Table {
 
     /// Returns whether the check of the files has found a damaged one. That also counts while the table is switched off.
     pub fn has_damaged_file(&self) -> bool {
-        self.trouble.as_ref().is_some_and(|trouble| trouble.contains(DAMAGED_FILE))
-    }
-
-    /// Returns the part of the trouble that reports a damaged file. Other troubles leave it, and so does `table resume`.
-    fn damage(&self) -> Option<String> {
-        let trouble = self.reason()?;
-        Some(trouble[trouble.find(DAMAGED_FILE)?..].into())
-    }
-
-    /// Returns a new trouble that keeps the report of a damaged file.
-    pub(super) fn with_damage(&self, reason: String) -> String {
-        match self.damage() {
-            Some(damage) => format!("{reason}. Also, {damage}"),
-            None => reason,
-        }
+        self.has_trouble(Kind::DamagedFile)
     }
 
     /// Returns whether `head` may replace the recorded one. The store of a resuming table may have been restored.
@@ -293,7 +281,7 @@ impl Image {
                 }
             }
             (Phase::Running | Phase::Resuming | Phase::Deleting, Report::Wait(reason)) => {
-                table.trouble = table.damage().filter(|_| !reason.starts_with(DAMAGED_FILE)).or(Some(reason));
+                table.trouble = table.damage().filter(|_| !reason.has(Kind::DamagedFile)).or(Some(reason.into()));
             }
             (Phase::Running | Phase::Resuming, Report::Stop(reason)) => {
                 (table.phase, table.trouble) = (Phase::Stopped, Some(table.with_damage(reason)));

@@ -4,6 +4,7 @@ use crate::metadata::Image;
 use crate::metadata::record::{
     ConfigRecord, ConfigResource, ConfigResourceKind, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
+use crate::rule::{Rule, without};
 
 const LOG: LogId = LogId { topic: TopicId([1; 16]), partition: 0 };
 
@@ -45,7 +46,7 @@ fn a_table_outlives_its_topic_in_snapshots_and_copies() {
 fn a_rebuild_holds_all_records_and_only_the_writer_reports() {
     let image = image_with_table();
     assert_eq!([LOG, LogId { partition: 1, ..LOG }].map(|log| image.table_offset(log)), [Some(7), Some(0)]);
-    assert!(image.report_table("t", 0, 1, Report::Stop(String::new())).is_err());
+    assert!(image.report_table("t", 0, 1, Report::Stop(Reason::plain(""))).is_err());
     let records = image.command_table("t", Command::Rebuild).unwrap();
     assert_eq!(applied(image, &records).table_offset(LOG), Some(0));
 }
@@ -59,14 +60,18 @@ fn only_the_check_of_the_files_ends_a_damage() {
     let table = |image: &Image| Table::clone(image.tables().table("t").unwrap());
     let partition = PartitionRecord { topic_id: LOG.topic, replicas: vec![0], in_sync: vec![0], ..Default::default() };
     let image = applied(image_with_table(), &[Record::Partition(partition)]);
-    let image = report(report(image, Report::Wait(DAMAGED_FILE.into())), Report::Wait("down".into()));
+    let image =
+        report(report(image, Report::Wait(Reason::of(Kind::DamagedFile, ""))), Report::Wait(Reason::plain("down")));
     let deleted = table(&image).after_deletion(LOG.topic, &[Some(9)]).unwrap();
     assert!(deleted.has_damaged_file() && deleted.lacks_deleted_topic());
-    let image = report(image, Report::Stop("truncated".into()));
+    let image = report(image, Report::Stop(Reason::plain("truncated")));
     assert_eq!(table(&image).trouble.as_deref(), Some("truncated. Also, the table has the damaged file"));
     let records = image.command_table("t", Command::Resume).unwrap();
     let image = report(applied(image, &records), Report::Run { is_complete: true });
-    assert_eq!((table(&image).phase, table(&image).trouble.as_deref()), (Phase::Running, Some(DAMAGED_FILE)));
+    assert_eq!(
+        (table(&image).phase, table(&image).trouble.as_deref()),
+        (Phase::Running, Some(Kind::DamagedFile.words()))
+    );
     assert_eq!(table(&report(image, Report::Run { is_complete: false })).trouble, None);
 }
 
@@ -311,7 +316,7 @@ fn resume_accepts_only_the_causes_that_the_status_has_shown() {
         applied(image, &records)
     };
     let resume_after = |image: Image, stop: Stop| {
-        let image = report(image, Report::Stop(alloc::format!("{stop}")));
+        let image = report(image, Report::Stop(stop.into()));
         let records = image.command_table("t", Command::Resume).unwrap();
         applied(image, &records)
     };
@@ -333,7 +338,7 @@ fn resume_accepts_only_the_causes_that_the_status_has_shown() {
     let found = Found { property, snapshot: None, oldest_sequence: 0 };
     assert_eq!(found.clone().continuation(&table(&image), LOG.topic), Err(Stop::Truncated { partition, offset }));
     for (shown, (stop, _)) in stops.iter().enumerate() {
-        image = report(resume_after(image, *stop), Report::Wait("down".into()));
+        image = report(resume_after(image, *stop), Report::Wait(Reason::plain("down")));
         assert_eq!(table(&image).reason(), Some("down"));
         image = report(image, Report::Run { is_complete: false });
         for (index, (_, cause)) in stops.iter().enumerate() {
@@ -343,4 +348,92 @@ fn resume_accepts_only_the_causes_that_the_status_has_shown() {
     assert_eq!(found.continuation(&table(&image), LOG.topic).unwrap().positions[0].offset, offset);
     let running = table(&report(image, Report::Run { is_complete: true }));
     assert_eq!((running.accepted(), running.trouble), (Accepted::NONE, None));
+}
+
+/// Asserts a claim that only this rule makes true.
+fn needs(rule: Rule, claim: impl Fn() -> bool) {
+    assert!(claim() && !without(rule, claim), "{rule:?}");
+}
+
+fn with_trouble(phase: Phase, trouble: &str) -> Table {
+    Table { phase, trouble: Some(trouble.into()), ..Table::default() }
+}
+
+fn image_of(table: Table) -> Image {
+    applied(image_with_table(), &[Record::Table(TableRecord { name: "t".into(), table: Some(table.into()) })])
+}
+
+fn accepted_after(stored: &str) -> Accepted {
+    let image = image_of(with_trouble(Phase::Stopped, stored));
+    let records = image.command_table("t", Command::Resume).unwrap();
+    applied(image, &records).tables().table("t").unwrap().accepted()
+}
+
+#[test]
+fn a_name_or_an_error_imitates_no_trouble() {
+    for text in ["column `x may have\ngiven up records`", "x [`table resume` has accepted: truncation]"] {
+        needs(Rule::TextsImitateNoTrouble, || accepted_after(Reason::plain(text).as_str()) == Accepted::NONE);
+    }
+    for kind in [Kind::DamagedFile, Kind::Unchecked, Kind::Unguarded, Kind::OtherCopy, Kind::DeletedTopic] {
+        let has_kind = |reason: Reason| with_trouble(Phase::Running, reason.as_str()).has_trouble(kind);
+        assert!(has_kind(Reason::of(kind, " a, or its store or catalog is away: b")));
+        needs(Rule::TextsImitateNoTrouble, || !has_kind(Reason::plain(kind.words())));
+    }
+    let url = "file:///may have given up records/a.parquet";
+    assert!(with_trouble(Phase::Running, Reason::of(Kind::DamagedFile, url).as_str()).has_damage_in(url));
+}
+
+#[test]
+fn the_troubles_of_0_17_keep_their_causes() {
+    let stored = "partition 0 has lost its records from offset 7 on [`table resume` has accepted: lost subject]";
+    let causes = [Cause::Truncated, Cause::GivenUp, Cause::LostSubject];
+    assert!(causes.into_iter().all(|cause| accepted_after(stored).has(cause)));
+    needs(Rule::ResumeAcceptsShownCauses, || !accepted_after(stored).has(Cause::MissedTombstone));
+    let stop = Stop::Truncated { partition: 0, offset: 7 };
+    assert_eq!(Reason::from(stop).as_str(), alloc::format!("{stop}"));
+}
+
+#[test]
+fn an_outage_is_no_damage() {
+    let of_0_17 = "the table has the damaged file s3://a/b, or its store or catalog is away: 12 checks in a row";
+    for stored in [Reason::of(Kind::Unchecked, ": 503").as_str(), of_0_17] {
+        let removal = Record::RemoveTopic(RemoveTopicRecord { topic_id: LOG.topic });
+        let image = applied(image_of(with_trouble(Phase::Running, stored)), &[removal]);
+        assert_eq!(image.table_troubles(), ["t has files that cannot be checked"]);
+    }
+}
+
+#[test]
+fn a_loss_without_a_gap_stops_a_table() {
+    let reading = Reading { accepted: Accepted::NONE, now_ms: 0 };
+    let progress = Progress { unclean_epochs: Some([(0, 2)].into()), has_json_subject: true, ..Progress::default() };
+    needs(Rule::GivenUpRecordsStopTables, || progress.check_unclean_epochs(&[(0, 3)].into(), reading).is_err());
+    needs(Rule::LostSubjectsStopTables, || progress.clone().pass_subject(false, 0, 0, reading).is_err());
+    let position = Position { batch_ms: 5, record_hash: 9, ..Position::first(1, 1) };
+    assert!(position.follows(5, 9) && position.follows(5, 0) && Position { record_hash: 0, ..position }.follows(5, 8));
+    needs(Rule::OtherRecordsShowASetBack, || !position.follows(6, 9));
+    needs(Rule::OtherRecordsShowASetBack, || !position.follows(5, 8));
+}
+
+#[test]
+fn a_rebuild_keeps_the_last_copy() {
+    let with = |totals| Table { head: Head { sequence: 1, totals, ..Head::default() }, ..Table::default() };
+    let whole = with(Totals { rows: 1, ..Totals::default() });
+    assert!(whole.is_sound(KeyScope::Topic) && !image_with_table().tables().has_rows_to_replace("t"));
+    needs(Rule::RebuildsNeedTheTopic, || image_of(whole.clone()).tables().has_rows_to_replace("t"));
+    for table in [
+        Table { phase: Phase::Resuming, ..Table::default() },
+        with_trouble(Phase::Running, "partition 0 cannot be read"),
+        with(Totals { missed_offsets: 1, ..Totals::default() }),
+        with(Totals { bad_rows: 1, ..Totals::default() }),
+    ] {
+        needs(Rule::OnlySoundTablesReplace, || !table.is_sound(KeyScope::Topic));
+    }
+    let passes = |elapsed_ms, checked_ms| whole.has_passed(Probation { since_ms: 100, elapsed_ms, checked_ms }, 10);
+    assert!(passes(10, Some(100)));
+    for (elapsed_ms, checked_ms) in [(9, Some(100)), (10, Some(99)), (10, None)] {
+        needs(Rule::ReplacedTablesOutlastACheck, || !passes(elapsed_ms, checked_ms));
+    }
+    assert!(!is_written_since(5, [4, 5].into_iter()));
+    needs(Rule::WrittenTablesStay, || is_written_since(5, [4, 6].into_iter()));
 }

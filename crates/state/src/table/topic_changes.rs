@@ -3,9 +3,10 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{KEY_SCOPE_CONFIG, KeyScope, Phase, Table, TableRecord, TableSettings};
+use super::{KEY_SCOPE_CONFIG, KeyScope, Kind, Phase, Reason, Table, TableRecord, TableSettings};
 use crate::ids::{Offset, TopicId};
 use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
 use crate::metadata::{Image, Topic};
@@ -17,13 +18,10 @@ pub type TopicEnds = BTreeMap<TopicId, Vec<Option<Offset>>>;
 /// Follows the name of a table in its line of [`Tables::troubles`](super::Tables::troubles).
 pub const LACKS_DELETED_TOPIC: &str = "lacks records of its deleted topic";
 
-/// Begins the trouble of such a table.
-const DELETED: &str = "the topic was deleted while the table";
-
 impl Table {
     /// Returns whether the topic was deleted with records that the table lacks, and no operator has acknowledged that.
     pub fn lacks_deleted_topic(&self) -> bool {
-        self.trouble.as_ref().is_some_and(|trouble| trouble.starts_with(DELETED))
+        self.has_trouble(Kind::DeletedTopic)
     }
 
     /// Returns whether a running writer has found no key in several partitions.
@@ -54,7 +52,7 @@ impl Table {
     /// switched off, or its topic deleted. The table of another copy of the cluster lacks nothing.
     pub fn has_open_loss(&self) -> bool {
         match self.phase {
-            Phase::Stopped => self.reason().is_none_or(|reason| !reason.starts_with(super::OTHER_COPY)),
+            Phase::Stopped => !self.has_trouble(Kind::OtherCopy),
             Phase::Running | Phase::Resuming => self.missed_offsets() > 0,
             Phase::Deleting => false,
         }
@@ -64,7 +62,10 @@ impl Table {
     fn without_topic(&self, lacked: &str) -> Table {
         let stop = self.reason().filter(|_| self.phase == Phase::Stopped).and_then(|reason| reason.split(". ").next());
         let cause = stop.map(|cause| format!(". The cause of its stop: {cause}")).unwrap_or_default();
-        let trouble = Some(self.with_damage(format!("{DELETED} {lacked}{cause}. `table resume` acknowledges that")));
+        // The cause is part of a reason, and so is escaped already.
+        let start = String::from(Reason::of(Kind::DeletedTopic, &format!(" {lacked}")));
+        let trouble =
+            Some(self.with_damage(Reason::stored(format!("{start}{cause}. `table resume` acknowledges that"))));
         Table { phase: Phase::Running, trouble, ..self.clone() }
     }
 }
