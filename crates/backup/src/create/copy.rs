@@ -1,6 +1,7 @@
 //! Copies the records of one partition that no earlier backup has.
 
 use bytes::Bytes;
+use chronik_log::batch::batches;
 use chronik_operations::samples::Sample;
 use chronik_state::backup::{end_of_backup, reusable_chunks};
 use chronik_tier::backup::{
@@ -10,13 +11,12 @@ use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 
 use super::identity;
-use super::source::{Naming, Source};
+use super::source::{FETCH_BYTES, Naming, Source};
 use crate::budget::{Budget, Memory};
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
 use crate::schemas::is_registry;
 
-const FETCH_BYTES: i32 = 2 << 20;
 /// A smaller last chunk is written again with the new records, so that frequent backups do not pile up tiny objects.
 const REUSED_BYTES_MIN: u64 = 64 << 10;
 
@@ -25,6 +25,8 @@ pub(super) struct Destination<'a> {
     pub(super) inventory: Inventory,
     /// Otherwise the right size is enough to reuse a chunk.
     pub(super) reads_reused: bool,
+    /// So much of the end of the reused chunks is compared with the log of each partition.
+    pub(super) compared_bytes: u64,
     /// Compacted topics end at the point. The caller checks afterwards that compaction has not passed it.
     pub(super) ends_at_point: bool,
     /// The brokers tell which tombstones have expired.
@@ -74,11 +76,15 @@ impl<'a> PartitionCopy<'a> {
         chunks.pop_if(|last| last.size_bytes < REUSED_BYTES_MIN && last.end_offset < end_offset);
         // A later topic of the same name may well repeat a message that has no timestamp.
         let is_ambiguous = |chunk: &Chunk| source.naming == Naming::NameOnly && chunk.max_timestamp_ms <= 0;
+        let count = chunks.len();
         while let Some(last) = chunks.last()
             && (is_ambiguous(last) || source.has_replaced(last.last_batch).await?)
         {
             chunks.pop();
         }
+        // Once a log has replaced records, its equal batches prove nothing about those before them.
+        let is_doubted = chunks.len() < count && destination.compared_bytes > 0;
+        let compared_bytes = if is_doubted { u64::MAX } else { destination.compared_bytes };
         // The topic may have been compacted for a while since the earlier backup.
         if let Some(reused_end) = chunks.last().map(|last| last.end_offset).filter(|end| *end < end_offset)
             && destination.is_missed(source, reused_end).await?
@@ -86,6 +92,7 @@ impl<'a> PartitionCopy<'a> {
             chunks.clear();
         }
         destination.keep_intact(source, &mut chunks).await?;
+        Box::pin(destination.keep_equal(source, &mut chunks, compared_bytes)).await?;
         let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);
         let estimated_bytes = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
         destination.progress.revise(0, estimated_bytes);
@@ -222,6 +229,46 @@ impl Destination<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Ends `chunks` before the first one that differs from the log. A producer that sets the timestamps can repeat a batch exactly,
+    /// so the last batch is no proof. A difference in the last `compared_bytes` makes this compare all chunks.
+    async fn keep_equal(&self, source: Source<'_>, chunks: &mut Vec<Chunk>, compared_bytes: u64) -> Result<(), Error> {
+        let (mut kept, mut left_bytes) = (chunks.len(), compared_bytes);
+        for (index, chunk) in chunks.iter().enumerate().rev() {
+            if left_bytes == 0 {
+                break;
+            }
+            left_bytes = left_bytes.saturating_sub(chunk.size_bytes);
+            if !self.is_in_log(source, chunk).await? {
+                (kept, left_bytes) = (index, u64::MAX);
+            }
+        }
+        chunks.truncate(kept);
+        Ok(())
+    }
+
+    /// Returns whether the log has the batches of `chunk`, except those before its start.
+    async fn is_in_log(&self, source: Source<'_>, chunk: &Chunk) -> Result<bool, Error> {
+        let _memory = self.budget.for_copy(chunk.size_bytes).await;
+        if let Some((found, _)) = source.read_chunk(chunk.start_offset..chunk.end_offset, chunk.size_bytes).await? {
+            return Ok(found.checksum == chunk.checksum);
+        }
+        let start_offset = source.start_offset().await?.max(chunk.start_offset);
+        if start_offset >= chunk.end_offset {
+            return Ok(true);
+        }
+        let Some((_, found)) = source.read_chunk(start_offset..chunk.end_offset, chunk.size_bytes).await? else {
+            return Ok(false);
+        };
+        let saved = match self.repository.read_chunk(&chunk.key(&source.topic.id, source.index), chunk).await {
+            Ok(saved) => saved,
+            Err(BackupError::Store(error)) => return Err(error.into()),
+            Err(_) => return Ok(false),
+        };
+        let deleted = batches(&saved).map_while(Result::ok).take_while(|batch| batch.last_offset() < start_offset);
+        let deleted_bytes: usize = deleted.map(|batch| batch.bytes().len()).sum();
+        Ok(saved[deleted_bytes..] == found[..])
     }
 
     async fn find_damage(&self, source: Source<'_>, chunk: &Chunk) -> Result<Option<BackupError>, Error> {

@@ -36,6 +36,8 @@ pub(crate) use tombstones::is_about_tombstones;
 
 /// After compaction has overtaken so many points, a backup reads compacted topics to their present ends.
 const EXACT_ATTEMPTS: usize = 3;
+/// Without `--verify-reused`, whole chunks of at least this size at the end of each partition are compared with its log.
+const COMPARED_BYTES: u64 = 1 << 20;
 
 /// The result of [`run`].
 pub enum Outcome {
@@ -85,11 +87,17 @@ async fn create(
     let samples = if options.transfer.dry_run { 4 } else { 1 };
     let verifies = options.verify_reused.unwrap_or_else(|| repository.store.url().starts_with("file:"));
     let reads_reused = verifies && !options.transfer.dry_run;
+    let compared_bytes = match options.verify_reused {
+        _ if options.transfer.dry_run => 0,
+        Some(true) => u64::MAX,
+        _ => COMPARED_BYTES,
+    };
     let tells_expiries = Box::pin(backup_query::expiries(cluster, To::Any, &[])).await?.is_some();
     let destination = Destination {
         repository,
         inventory,
         reads_reused,
+        compared_bytes,
         ends_at_point: exact.is_some(),
         tells_expiries,
         budget,

@@ -12,7 +12,7 @@ use chronik_operations::ErrorKind;
 use chronik_operations::backup_query;
 use chronik_operations::old_kafka::{FETCH_BY_ID, FETCH_BY_NAME};
 use chronik_state::partition::compaction::Expiry;
-use chronik_tier::backup::{LastBatch, Topic};
+use chronik_tier::backup::{Chunk, ChunkWriter, LastBatch, Topic};
 use futures_util::future::LocalBoxFuture;
 
 use crate::error::Error;
@@ -22,6 +22,7 @@ use crate::requests::{check, not_yet, patiently};
 /// With this replica id a fetch returns the batches as they are stored, so that each keeps its checksum (ADR 0043).
 pub(crate) const AS_STORED: i32 = -2;
 const SAMPLE_BYTES: i32 = 64 << 10;
+pub(super) const FETCH_BYTES: i32 = 2 << 20;
 
 #[derive(Clone, Copy)]
 pub(super) struct Source<'a> {
@@ -105,6 +106,26 @@ impl Source<'_> {
             Some(fetched) => Ok(LastBatch::of(&fetched.records) != Some(batch)),
             None => Ok(self.start_offset().await? <= batch.last_offset),
         }
+    }
+
+    /// Returns the chunk that a copy of these offsets would begin with, or `None` if the log no longer has them.
+    pub(super) async fn read_chunk(
+        self,
+        offsets: Range<i64>,
+        size_bytes: u64,
+    ) -> Result<Option<(Chunk, Bytes)>, Error> {
+        let max_bytes = i32::try_from(size_bytes).map_or(FETCH_BYTES, |bytes| bytes.clamp(SAMPLE_BYTES, FETCH_BYTES));
+        let mut writer = ChunkWriter::new(offsets.start);
+        while !writer.is_full() && writer.next_offset() < offsets.end {
+            let offset = writer.next_offset();
+            let Some(mut fetched) = self.fetch(offset, max_bytes).await? else { return Ok(None) };
+            writer.append(&mut fetched.records, offsets.end).map_err(|error| Error::UnreadableBatch {
+                partition: self.name(),
+                offset,
+                reason: error.to_string(),
+            })?;
+        }
+        Ok(writer.take())
     }
 
     /// Returns the leader's facts about removed tombstones and markers, if it keeps any.
