@@ -21,8 +21,16 @@ use chronik_operations::old_kafka::serves;
 
 use super::requests::{check, patiently};
 
-/// With other values of these, a restored topic would delete records that the original kept.
-pub(super) const RETENTION: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+/// With other values of these, a restored topic would keep other records than the original.
+pub(super) const RETENTION: [&str; 7] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
 
 /// New values of a resource's configs. `None` deletes one.
 pub(super) type Change<'a> = (&'a str, Vec<(&'a str, Option<&'a str>)>);
@@ -141,6 +149,23 @@ pub(super) async fn read_settings(cluster: &Cluster, lacks: Option<&mut Vec<Stri
         lacks.push(format!("the configs of {}, which the user may not describe", listed("group", &denied)));
     }
     Ok(settings)
+}
+
+/// Completes the topics of a backup before version 0.18, which has some of [`RETENTION`] only as dynamic configs of all brokers.
+pub(super) fn inherit_retention(topics: &mut [Topic], settings: &[Settings]) {
+    let Some(defaults) = settings.iter().find(|saved| saved.resource_type == BROKER && saved.name.is_empty()) else {
+        return;
+    };
+    for config in TOPIC_CONFIGS.iter().filter(|config| RETENTION.contains(&config.name)) {
+        // The first synonym has the unit of the topic's config.
+        let Some(default) = config.broker_names.first().and_then(|synonym| defaults.configs.get(synonym.name)) else {
+            continue;
+        };
+        for topic in topics.iter_mut() {
+            let value = topic.configs.get(config.name).unwrap_or(default);
+            topic.retention.entry(config.name.to_owned()).or_insert_with(|| value.clone());
+        }
+    }
 }
 
 /// Removes the broker configs that are the defaults of [`RETENTION`]. They would delete records of existing topics.

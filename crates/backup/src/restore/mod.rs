@@ -5,6 +5,7 @@
 
 mod choice;
 mod deletions;
+mod earlier;
 mod gaps;
 mod groups;
 mod later;
@@ -60,7 +61,7 @@ pub async fn run(
     let missing = topics::missing(cluster, &contents.topics).await?;
     topics::create(cluster, &missing, true).await?;
     state::write(cluster, &contents.state.records, true).await?;
-    // The entries tell when their records have arrived, and only the parts have the timestamps.
+    // Manifests have only the newest timestamp of a chunk, and entries the time of arrival. The copy finds the older batches.
     let is_expiring = |topic: &&Topic| {
         let times = topic.chunks().map(|(_, chunk)| chunk.max_timestamp_ms);
         times.chain(tail.first_ms.get(&topic.id).copied()).any(|time_ms| retention::expires_soon(topic, time_ms))

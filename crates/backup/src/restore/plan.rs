@@ -14,6 +14,7 @@ use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::choice::{self, Choice};
+use super::earlier::{self, Earlier, Place, places};
 use super::tail::Tail;
 use super::{newer, omitted, reach, retired, schema_ids, state};
 use crate::budget::Budget;
@@ -105,6 +106,7 @@ async fn reduce(
         let filled = BTreeSet::from_iter(
             contents.topics.iter().filter(|topic| has_records(topic)).map(|topic| topic.id.clone()),
         );
+        let ends: Vec<i64> = places(&contents.topics).map(|(_, saved)| saved.end_offset).collect();
         let cuts = contents.topics.iter_mut().flat_map(|Topic { id, partitions, .. }| {
             let id = &*id;
             (0..).zip(partitions).map(move |(index, partition)| cut(repository, budget, id, index, partition, until_ms))
@@ -117,8 +119,20 @@ async fn reduce(
         ));
         let emptied = contents.topics.iter().filter(|topic| filled.contains(&topic.id) && !has_records(topic));
         warn_of_emptied(emptied.collect(), observer);
-        summary.lacks.extend(deleted_before(&contents.topics, &summary, until_ms));
+        let shortened = places(&contents.topics).zip(ends).filter(|((_, saved), end)| saved.end_offset < *end);
+        let shortened: BTreeSet<Place> = shortened.map(|((place, _), _)| place).collect();
+        let before = Box::pin(Earlier::load(repository, &summary, &contents.topics, until_ms)).await?;
+        if until_ms < summary.point_ms {
+            summary.lacks.extend(before.deleted(&contents.topics, until_ms));
+            summary
+                .lacks
+                .extend(Box::pin(earlier::compacted(repository, &contents.topics, &shortened, until_ms)).await?);
+        }
+        if options.restores(Part::Groups) {
+            before.rewind(&mut contents, &shortened, observer);
+        }
     }
+    crate::configs::inherit_retention(&mut contents.topics, &contents.settings);
     retired::adapt_topics(&mut contents.topics, observer);
     let until = options.until_ms.map(|time_ms| format!(" --until {}", rfc3339(time_ms))).unwrap_or_default();
     for topic in &mut contents.topics {
@@ -244,20 +258,6 @@ fn warn_of_emptied(topics: Vec<&Topic>, observer: &dyn Observer) {
         observer
             .remark(&format!("warning: {}: all records in the backup are later than --until", listed("topic", &names)));
     }
-}
-
-/// Returns a line for the topics with a partition that the cut has emptied, and whose earlier records were deleted before the backup.
-fn deleted_before(topics: &[Topic], summary: &Summary, until_ms: i64) -> Option<String> {
-    let is_gone = |partition: &Partition| partition.start_offset > 0 && partition.start_offset == partition.end_offset;
-    let gone = topics.iter().filter(|topic| until_ms < summary.point_ms && topic.partitions.iter().any(is_gone));
-    let names = Vec::from_iter(gone.map(|topic| topic.name.as_str()));
-    (!names.is_empty()).then(|| {
-        format!(
-            "any records of {} that were deleted between {} and the backup",
-            listed("topic", &names),
-            rfc3339(until_ms)
-        )
-    })
 }
 
 /// Names the topics with these IDs, in which a producer's clock may have been ahead.

@@ -13,6 +13,7 @@ use chronik_operations::offsets;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use super::retention::oldest_batch_ms;
 use super::tail::Tail;
 use crate::budget::Budget;
 use crate::chain::Chain;
@@ -39,7 +40,7 @@ struct Target<'a> {
     first_leader: Option<i32>,
 }
 
-/// Returns when all records are committed, with the IDs of the topics whose records from the journal expire soon. `created` has the
+/// Returns when all records are committed, with the IDs of the topics whose records expire soon. `created` has the
 /// order of `topics`.
 pub(super) async fn restore(
     cluster: &Cluster,
@@ -103,26 +104,27 @@ impl Target<'_> {
         self.saved.chunks.iter().filter(|chunk| chunk.end_offset.min(self.saved.end_offset) > self.first_offset)
     }
 
-    /// Downloads each chunk while the one before it is written.
+    /// Downloads each chunk while the one before it is written. Also returns the timestamp of the oldest batch.
     async fn fill(
         &self,
         repository: &Repository,
         tail: &Tail,
         budget: &Budget,
         progress: &Progress,
-    ) -> Result<(&Self, Replay), Error> {
+    ) -> Result<(&Self, Replay, i64), Error> {
         let _memory = budget.for_copy(self.chunks().map(|chunk| chunk.size_bytes).sum()).await;
         let mut replay = Replay::new(self.saved, self.saved.end_offset, self.first_offset);
         tail.logs.get(&self.key()).into_iter().for_each(|log| replay.add_markers(&log.markers));
-        let mut requests = Vec::new();
+        let (mut requests, mut oldest_ms) = (Vec::new(), i64::MAX);
         for chunk in self.chunks() {
             let key = chunk.key(tail.chunk_id(self.topic), self.index);
             let download = async { Ok(repository.read_chunk(&key, chunk).await?) };
             let (bytes, ()) = tokio::try_join!(download, self.produce(requests))?;
             requests = replay.requests(&bytes).map_err(|error| BackupError::damaged(&key, error))?;
+            oldest_ms = oldest_ms.min(oldest_batch_ms(&bytes, self.saved));
             progress.advance(chunk.size_bytes);
         }
-        self.produce(requests).await.map(|()| (self, replay))
+        self.produce(requests).await.map(|()| (self, replay, oldest_ms))
     }
 
     async fn produce(&self, requests: Vec<Bytes>) -> Result<(), Error> {

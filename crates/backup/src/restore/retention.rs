@@ -1,6 +1,7 @@
 //! Warns of restored records that retention deletes soon. They keep their timestamps.
 
-use chronik_tier::backup::Topic;
+use chronik_log::batch::batches;
+use chronik_tier::backup::{Partition, Topic};
 use chronik_units::text::listed;
 use chronik_units::time::now_ms;
 
@@ -15,6 +16,16 @@ pub(super) fn expires_soon(topic: &Topic, timestamp_ms: i64) -> bool {
     let retention_ms = topic.retention.get("retention.ms").and_then(|value| value.parse::<i64>().ok());
     let limit_ms = retention_ms.filter(|ms| deletes && *ms >= 0).map_or(0, |ms| now_ms() + SOON_MS - ms);
     (1..limit_ms).contains(&timestamp_ms)
+}
+
+/// Returns the timestamp of the oldest batch that `partition` gets from `chunk`, or `i64::MAX`.
+pub(super) fn oldest_batch_ms(chunk: &[u8], partition: &Partition) -> i64 {
+    let restored = batches(chunk).map_while(Result::ok).filter(|batch| {
+        !batch.is_control()
+            && batch.last_offset() >= partition.start_offset
+            && batch.base_offset() < partition.end_offset
+    });
+    restored.map(|batch| batch.max_timestamp()).filter(|time_ms| *time_ms > 0).min().unwrap_or(i64::MAX)
 }
 
 /// `remedy` completes "to keep them,".

@@ -33,7 +33,7 @@ struct Log<'a> {
     /// Earlier batches are in the base, or were collected.
     next_offset: i64,
     collected: Vec<u8>,
-    /// The timestamp of the oldest batch that was collected.
+    /// The timestamp of the oldest batch, in the chunks or collected.
     oldest_ms: i64,
 }
 
@@ -44,14 +44,14 @@ type Piece<'a> = (&'a Target<'a>, Bytes);
 pub(super) async fn write<'a>(
     chain: &Chain<'_>,
     tail: &Tail,
-    replays: Vec<(&'a Target<'a>, Replay)>,
+    replays: Vec<(&'a Target<'a>, Replay, i64)>,
     budget: &Budget,
     progress: &Progress,
 ) -> Result<BTreeSet<String>, Error> {
     let mut logs = BTreeMap::new();
-    for (target, replay) in replays {
+    for (target, replay, oldest_ms) in replays {
         let next_offset = tail.logs.get(&target.key()).map_or(0, |log| log.first_offset).max(target.first_offset);
-        logs.insert(target.key(), Log { target, replay, next_offset, collected: Vec::new(), oldest_ms: i64::MAX });
+        logs.insert(target.key(), Log { target, replay, next_offset, collected: Vec::new(), oldest_ms });
     }
     let (sender, mut downloaded) = mpsc::unbounded_channel();
     let download = async move {

@@ -1,0 +1,184 @@
+//! A backup from after the time of `--until` has lost what was deleted since, and its groups have gone on. The backups before that
+//! time tell how far.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_log::batch::batches;
+use chronik_tier::backup::{BackupError, Contents, GroupOffset, Manifest, Partition, Repository, Summary, Topic};
+use chronik_units::text::{harmless, listed};
+use chronik_units::time::rfc3339;
+
+use crate::catalogue::Catalogue;
+use crate::error::Error;
+use crate::progress::Observer;
+
+const BACKUPS_READ_MAX: usize = 8;
+
+/// A topic's ID and the index of a partition.
+pub(super) type Place = (String, i32);
+
+/// The newest facts about the restored topics from before the time of `--until`.
+#[derive(Default)]
+pub(super) struct Earlier {
+    /// The ID of the backup, and the start offset in it.
+    starts: BTreeMap<Place, (String, i64)>,
+    /// By the name of the group. The restore has the output of all records before these offsets.
+    offsets: BTreeMap<(String, Place), GroupOffset>,
+}
+
+/// Returns the partitions of these topics.
+pub(super) fn places(topics: &[Topic]) -> impl Iterator<Item = (Place, &Partition)> {
+    topics.iter().flat_map(|topic| {
+        (0..).zip(&topic.partitions).map(move |(index, partition)| ((topic.id.clone(), index), partition))
+    })
+}
+
+impl Earlier {
+    /// `topics` are those of the backup `later`, and end at `until_ms`.
+    pub(super) async fn load(
+        repository: &Repository,
+        later: &Summary,
+        topics: &[Topic],
+        until_ms: i64,
+    ) -> Result<Earlier, Error> {
+        let ends: BTreeMap<Place, i64> = places(topics).map(|(place, saved)| (place, saved.end_offset)).collect();
+        let mut summaries = Catalogue::load(repository).await?.summaries;
+        summaries.retain(|other| other.cluster_id == later.cluster_id && other.point_ms <= until_ms);
+        let mut earlier = Earlier::default();
+        for summary in summaries.iter().rev().take(BACKUPS_READ_MAX) {
+            let manifest = match repository.manifest(&summary.id).await {
+                Ok(manifest) => manifest,
+                Err(BackupError::Store(error)) => return Err(error.into()),
+                // Without its facts, the restore assumes the worst.
+                Err(_) => continue,
+            };
+            if earlier.add(manifest, &ends) {
+                break;
+            }
+        }
+        Ok(earlier)
+    }
+
+    /// Returns whether no older backup is needed.
+    fn add(&mut self, Manifest { summary, contents }: Manifest, ends: &BTreeMap<Place, i64>) -> bool {
+        let (mut found, mut is_restored) = (0, true);
+        for (place, saved) in places(&contents.topics) {
+            let Some(end_offset) = ends.get(&place) else { continue };
+            found += 1;
+            is_restored &= saved.end_offset <= *end_offset;
+            self.starts.entry(place).or_insert_with(|| (summary.id.clone(), saved.start_offset));
+        }
+        // A backup reads the offsets a moment after its point, and before the ends of the logs.
+        if !is_restored {
+            return false;
+        }
+        let ids: BTreeMap<_, _> = contents.topics.iter().map(|topic| (&topic.name, &topic.id)).collect();
+        for group in &contents.groups {
+            for saved in &group.offsets {
+                let Some(&id) = ids.get(&saved.topic) else { continue };
+                let key = (group.name.clone(), (id.clone(), saved.partition));
+                self.offsets.entry(key).or_insert_with(|| saved.clone());
+            }
+        }
+        found == ends.len() && summary.skipped.is_empty()
+    }
+
+    /// Returns a line for the topics with a partition whose start may have moved between `until_ms` and the backup.
+    pub(super) fn deleted(&self, topics: &[Topic], until_ms: i64) -> Option<String> {
+        let (mut names, mut backups) = (BTreeSet::<&str>::new(), BTreeSet::<&str>::new());
+        for topic in topics {
+            for (place, saved) in places(std::slice::from_ref(topic)) {
+                let before = self.starts.get(&place);
+                if saved.start_offset > before.map_or(0, |(_, start_offset)| *start_offset) {
+                    names.insert(topic.name.as_str());
+                    backups.extend(before.map(|(id, _)| id.as_str()));
+                }
+            }
+        }
+        let hint = backups.last().map(|id| format!(": --backup {id} has earlier ones")).unwrap_or_default();
+        (!names.is_empty()).then(|| {
+            let (names, until) = (listed("topic", &Vec::from_iter(names)), rfc3339(until_ms));
+            format!("any records of {names} that were deleted between {until} and the backup{hint}")
+        })
+    }
+
+    /// Moves the groups back, because the records that the partitions in `shortened` have lost may be their output.
+    pub(super) fn rewind(&self, contents: &mut Contents, shortened: &BTreeSet<Place>, observer: &dyn Observer) {
+        let shortened: BTreeSet<&String> = shortened.iter().map(|(id, _)| id).collect();
+        if shortened.is_empty() {
+            return;
+        }
+        let topics: BTreeMap<_, _> = contents.topics.iter().map(|topic| (&topic.name, topic)).collect();
+        let (mut moved, mut doubtful) = (BTreeSet::new(), BTreeSet::new());
+        for group in &mut contents.groups {
+            for saved in &mut group.offsets {
+                let Some(&topic) = topics.get(&saved.topic) else { continue };
+                let Some(partition) = topic.partitions.get(saved.partition as usize) else { continue };
+                let before = self.offsets.get(&(group.name.clone(), (topic.id.clone(), saved.partition)));
+                // Below the start, auto.offset.reset could skip the whole partition.
+                let offset = before.map_or(0, |before| before.offset).max(partition.start_offset);
+                if offset >= saved.offset.min(partition.end_offset) {
+                    continue;
+                }
+                // Few applications write to the topic that they read, so that alone sends none back to the start.
+                if before.is_none() && shortened.iter().all(|id| **id == topic.id) {
+                    doubtful.insert(group.name.clone());
+                    continue;
+                }
+                saved.offset = offset;
+                saved.metadata = before.map(|before| before.metadata.clone()).unwrap_or_default();
+                moved.insert(group.name.clone());
+            }
+        }
+        let repeats =
+            "moved back to the offsets of a backup before --until, or else to the start, so records may be repeated";
+        let skips = "no backup has the offsets from before --until, so an application that writes to its input may skip records";
+        for (groups, text) in [(moved, repeats), (doubtful, skips)] {
+            if !groups.is_empty() {
+                let names = listed("group", &Vec::from_iter(groups.iter().map(String::as_str)));
+                observer.remark(&harmless(&format!(
+                    "warning: {names}: {text}. To choose other offsets, use `chronik-server group reset`"
+                )));
+            }
+        }
+    }
+}
+
+/// Returns a line for the topics in which a record that the partitions in `shortened` have lost may have replaced an earlier one.
+pub(super) async fn compacted(
+    repository: &Repository,
+    topics: &[Topic],
+    shortened: &BTreeSet<Place>,
+    until_ms: i64,
+) -> Result<Option<String>, Error> {
+    let mut names = Vec::new();
+    for topic in topics.iter().filter(|topic| topic.is_compacted()) {
+        for (place, saved) in places(std::slice::from_ref(topic)) {
+            if shortened.contains(&place) && has_gap(repository, &place, saved).await? {
+                names.push(topic.name.as_str());
+                break;
+            }
+        }
+    }
+    Ok((!names.is_empty()).then(|| {
+        let (names, until) = (listed("topic", &names), rfc3339(until_ms));
+        format!("any values of {names} that were compacted away between {until} and the backup: an earlier backup may have them")
+    }))
+}
+
+/// Returns whether an offset of the partition has neither a record nor a marker.
+async fn has_gap(repository: &Repository, (id, index): &Place, saved: &Partition) -> Result<bool, Error> {
+    let mut next_offset = saved.start_offset;
+    for chunk in &saved.chunks {
+        let bytes = repository.read_chunk(&chunk.key(id, *index), chunk).await?;
+        for batch in batches(&bytes).map_while(Result::ok) {
+            if next_offset < saved.end_offset && batch.last_offset() >= next_offset {
+                if batch.base_offset() > next_offset || batch.is_compacted() {
+                    return Ok(true);
+                }
+                next_offset = batch.last_offset().saturating_add(1);
+            }
+        }
+    }
+    Ok(next_offset < saved.end_offset)
+}

@@ -1,0 +1,86 @@
+"""Logs, groups and defaults change between a backup and the state that its restore stands for."""
+
+import shutil
+import subprocess
+import time
+
+from harness import acls
+from harness.backups import Backups, commit, committed, destroy, records
+from harness.commands import INCOMPLETE
+from harness.compaction import COMPACT, compact
+from harness.configs import config_values
+from harness.context import equal, eventually
+from harness.records import deliver, produce_all
+from harness.registry import case
+from harness.store import Directory
+from harness.topics import delete_before
+
+BROKER = 4
+HOUR_MS = 3_600_000
+
+
+@case(fresh=True, only_chronik=True)
+def until_names_losses_and_skips_no_input(cx):
+    backups, producer = Backups(cx, Directory(cx)), cx.producer(linger_ms=0)
+    purged, trimmed, source, output = (cx.topic(name=name) for name in ("purged", "trimmed", "in", "out"))
+    table = cx.topic(name="table", configs=COMPACT)
+    for topic in purged, trimmed, source, table:
+        produce_all(producer, topic, [(key, "old") for key in "abc"])
+    delete_before(cx, trimmed, 1)
+    commit(cx, "known", source, 1)
+    earlier = backups("create")["backup"]
+    until_ms = int(time.time() * 1000)
+    eventually(lambda: time.time() * 1000 > until_ms + 1, "the time has passed")
+    delete_before(cx, purged, 2)
+    deliver(producer, output, value="result")
+    for group in "known", "new":
+        commit(cx, group, source, 3)
+    deliver(producer, table, key="a", value="new")
+    eventually(lambda: (compact(cx, cx.broker), len(records(cx, table)))[1] == 3, "the old value is gone")
+    backups("create")
+    restore = ("restore", "--until", until_ms, "--prefix", "old.")
+    [lacks] = backups(*restore, purged, code=INCOMPLETE)["lacks"]
+    assert "were deleted" in lacks and f"--backup {earlier}" in lacks, lacks
+    assert "compacted away" in backups(*restore, table, code=INCOMPLETE)["lacks"][0]
+    assert "may be repeated" in backups.run(*restore, trimmed, source, output).error
+    equal((records(cx, "old.out"), [committed(cx, group, "old.in")[0] for group in ("old.known", "old.new")]), ([], [1, 0]))
+
+
+@case({"log.cleaner.min.compaction.lag.ms": "604800000"}, fresh=True, only_chronik=True)
+def a_restore_keeps_the_defaults_of_compaction_and_names_an_old_batch(cx):
+    backups, producer = Backups(cx, Directory(cx)), cx.producer(linger_ms=0)
+    topic = cx.topic(name="orders", configs={"retention.ms": 9 * HOUR_MS})
+    acls.anonymous(cx.broker).do("IncrementalAlterConfigs", acls.config(BROKER, "", "log.cleaner.delete.retention.ms", "604800001"))
+    deliver(producer, topic, value="old", timestamp=int(time.time() * 1000) - 9 * HOUR_MS + HOUR_MS // 2)
+    deliver(producer, topic, value="new")
+    backups("create")
+    destroy(cx, [cx.broker])
+    del cx.broker.settings["log.cleaner.min.compaction.lag.ms"]
+    cx.broker.start()
+    warnings = backups.run("restore", topic).error
+    found = config_values(cx, "topic", topic)
+    equal((found["min.compaction.lag.ms"], found["delete.retention.ms"], "retention will delete" in warnings), ("604800000", "604800001", True))
+
+
+@case(fresh=True, only_chronik=True)
+def an_equal_last_batch_hides_no_replaced_record(cx):
+    backups, node, time_ms = Backups(cx, Directory(cx)), cx.broker, int(time.time() * 1000)
+    topics, older = [cx.topic(name=name) for name in ("whole", "trimmed")], node.directory / "older"
+    node.stop()
+    subprocess.run(["cp", "-a", node.data_dir, older], check=True)
+    for value in "old", "new":
+        shutil.rmtree(node.data_dir)
+        subprocess.run(["cp", "-a", older, node.data_dir], check=True)
+        vars(cx).pop("_admin", None)
+        node.start()
+        producer = cx.producer(linger_ms=0, enable_idempotence=False)
+        for topic in topics:
+            for text in "first", value, "last":
+                deliver(producer, topic, value=text, timestamp=time_ms)
+        if value == "new":
+            delete_before(cx, "trimmed", 1)
+        backups("create")
+        if value == "old":
+            node.stop()
+    backups("restore", "--prefix", "r.")
+    equal([[record.value for record in records(cx, f"r.{topic}")] for topic in topics], [[b"first", b"new", b"last"], [b"new", b"last"]])
