@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
+use chronik_iceberg::Field;
 
 use crate::chunk::{Cell, Chunk};
 use crate::error::FileError;
@@ -16,10 +17,13 @@ use crate::layout::{Layout, Leaf, parquet_schema};
 use crate::limits::CHUNKS_MAX;
 use crate::mapping::{ERROR_FIELD_ID, Mapping};
 use crate::merge::Route;
-use crate::placeholder::{PLACEHOLDER, Unchanged, is_placeholder_json, properties};
+use crate::placeholder::{Unchanged, has_placeholder, property};
 
 /// The rows whose earlier values are in memory together. These come from one row group.
 const ROWS_MAX: usize = 1024;
+
+/// The beginning of the reason for an unknown value. It follows any other reason of the row.
+const LEFT_OUT: &str = "Debezium has left out the unchanged value of";
 
 /// A row of a file that the caller has numbered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,6 +52,13 @@ struct Gathered {
     chunk: Chunk,
     /// The entries of each row, and the index of its first value.
     rows: BTreeMap<RowPlace, (Range<usize>, usize)>,
+}
+
+/// The first leaf of a column, which says whether a row has its value.
+struct FirstLeaf {
+    index: usize,
+    /// The definition level at which the column is not null.
+    definition: u8,
 }
 
 /// The changes of one stub.
@@ -106,32 +117,36 @@ impl Completer {
     fn write(&mut self, stubs: &[&Stub]) -> Result<(), FileError> {
         let (targets, leaves) =
             (paths(&*parquet_schema(&self.mapping.fields)?, &[])?, Layout::of(&self.mapping.fields).leaves);
-        let column_of = |leaf: usize| targets[leaf][0].id.unwrap_or_default();
+        let level_of = |leaf: usize, column: i32| targets[leaf].iter().find(|level| level.id == Some(column)).copied();
         let gather = |leaf: usize| {
             let values =
-                stubs.iter().flat_map(|stub| &stub.values).filter(|(value, _)| value.column == column_of(leaf));
+                stubs.iter().flat_map(|stub| &stub.values).filter(|(value, _)| level_of(leaf, value.column).is_some());
             let rows = values.filter_map(|(_, source)| *source).chain(stubs.iter().map(|stub| stub.row));
             self.gather(&leaves[leaf], &targets[leaf], &rows.collect())
         };
-        // The first leaf of a column says whether a row has its value.
-        let mut first_leaves = BTreeMap::new();
-        for (value, _) in stubs.iter().flat_map(|stub| &stub.values) {
-            if let std::collections::btree_map::Entry::Vacant(entry) = first_leaves.entry(value.column) {
-                let leaf = (0..leaves.len()).find(|leaf| column_of(*leaf) == value.column);
-                entry.insert(gather(leaf.ok_or_else(|| FileError::other_type(value.column))?)?);
-            }
+        let columns = stubs.iter().flat_map(|stub| &stub.values).map(|(value, _)| value.column);
+        let (mut first_leaves, mut by_leaf) = (BTreeMap::new(), BTreeMap::new());
+        for column in BTreeSet::from_iter(columns.chain([ERROR_FIELD_ID])) {
+            let first = (0..leaves.len()).find_map(|index| level_of(index, column).map(|level| (index, level)));
+            let (index, level) = first.ok_or_else(|| FileError::other_type(column))?;
+            first_leaves.insert(column, FirstLeaf { index, definition: level.definition as u8 });
+            by_leaf.insert(index, gather(index)?);
         }
-        let completions = Vec::from_iter(stubs.iter().map(|stub| self.complete(stub, &first_leaves)));
+        let completions = Vec::from_iter(stubs.iter().map(|stub| self.complete(stub, &first_leaves, &by_leaf)));
         let mut chunks = Vec::new();
         for (index, leaf) in leaves.iter().enumerate() {
-            // Of the leaves of a column, the first one takes its entries.
-            let gathered = first_leaves.remove(&column_of(index)).map_or_else(|| gather(index), Ok)?;
+            let gathered = by_leaf.remove(&index).map_or_else(|| gather(index), Ok)?;
             let mut chunk = Chunk::new(leaf);
             for (stub, completion) in stubs.iter().zip(&completions) {
-                let copied = match (completion.texts.get(&leaf.id), completion.sources.get(&column_of(index))) {
+                let source = targets[index]
+                    .iter()
+                    .find_map(|level| Some((*completion.sources.get(&level.id?)?, level.definition as u8)));
+                let copied = match (completion.texts.get(&leaf.id), source) {
                     (Some(text), _) => chunk.push(Cell::Bytes(text.as_bytes()), 0),
-                    (None, Some(None)) => Some(chunk.push_levels(0, 0)),
-                    (None, source) => gathered.copy(source.copied().flatten().unwrap_or(stub.row), &mut chunk),
+                    // The structs around a null stay.
+                    (None, Some((None, definition))) => Some(chunk.push_levels(definition - 1, 0)),
+                    (None, Some((Some(row), _))) => gathered.copy(row, &mut chunk),
+                    (None, None) => gathered.copy(stub.row, &mut chunk),
                 };
                 copied.ok_or_else(|| FileError::other_type(leaf.id))?;
             }
@@ -141,31 +156,49 @@ impl Completer {
         self.file.insert(file).write_chunks(chunks)
     }
 
-    fn complete(&self, stub: &Stub, first_leaves: &BTreeMap<i32, Gathered>) -> Completion {
-        let (mut completion, mut unknown) = (Completion::default(), Vec::<&str>::new());
-        for (Unchanged { column, property }, source) in &stub.values {
-            let gathered = &first_leaves[column];
-            let Some(name) = property else {
-                // Earlier versions have written the placeholder as the value.
-                let source = source.filter(|row| gathered.is_present(*row) && gathered.text(*row) != PLACEHOLDER);
-                let field = self.mapping.fields.iter().find(|field| field.id == *column && source.is_none());
-                unknown.extend(field.map(|field| field.name.as_str()));
+    fn complete(
+        &self,
+        stub: &Stub,
+        first_leaves: &BTreeMap<i32, FirstLeaf>,
+        by_leaf: &BTreeMap<usize, Gathered>,
+    ) -> Completion {
+        let (mut completion, mut unknown) = (Completion::default(), Vec::<String>::new());
+        for (Unchanged { column, path }, source) in &stub.values {
+            let first = &first_leaves[column];
+            let gathered = &by_leaf[&first.index];
+            let mut names = field_names(Vec::from_iter(&self.mapping.fields), *column).unwrap_or_default();
+            names.retain(|name| path.is_empty() || *name != "_text");
+            names.extend(path.iter().map(String::as_str));
+            // The `before` of the earlier change event is one change too old.
+            let source = source.filter(|_| !names.iter().rev().skip(1).any(|name| *name == "before"));
+            // Earlier versions have written the placeholder as the value.
+            let is_known = if path.is_empty() {
+                let source = source.filter(|row| {
+                    gathered.definition(*row) >= first.definition && !has_placeholder(gathered.text(*row))
+                });
                 completion.sources.insert(*column, source);
-                continue;
+                source.is_some()
+            } else {
+                let earlier = source.and_then(|row| property(gathered.text(row), path));
+                let earlier = earlier.filter(|json| *json != "null" && !has_placeholder(json));
+                let text = completion.texts.entry(*column).or_insert_with(|| gathered.text(stub.row).to_owned());
+                replace_property(text, path, earlier.unwrap_or("null"));
+                earlier.is_some()
             };
-            let earlier = source.and_then(|row| properties(gathered.text(row)).remove(name)).map(|value| value.get());
-            let earlier = earlier.filter(|json| *json != "null" && !is_placeholder_json(json));
-            unknown.extend(earlier.is_none().then_some(name.as_str()));
-            let text = completion.texts.entry(*column).or_insert_with(|| gathered.text(stub.row).to_owned());
-            replace_property(text, name, earlier.unwrap_or("null"));
+            if !is_known {
+                unknown.push(names.join("."));
+            }
         }
-        if unknown.is_empty() {
-            // A row that is completed a second time may have been bad.
+        // A row that is completed a second time may have lacked other values.
+        let before = by_leaf[&first_leaves[&ERROR_FIELD_ID].index].text(stub.row);
+        let mut error = before.split(LEFT_OUT).next().unwrap_or_default().trim_end_matches("; ").to_owned();
+        if !unknown.is_empty() {
+            let (separator, names) = (if error.is_empty() { "" } else { "; " }, unknown.join(", "));
+            error = format!("{error}{separator}{LEFT_OUT} {names}, and no earlier row of the key has it");
+        }
+        if error.is_empty() {
             completion.sources.insert(ERROR_FIELD_ID, None);
         } else {
-            let names = unknown.join(", ");
-            let error =
-                format!("Debezium has left out the unchanged value of {names}, and no earlier row of the key has it");
             completion.texts.insert(ERROR_FIELD_ID, error);
         }
         completion
@@ -214,9 +247,9 @@ impl Completer {
 }
 
 impl Gathered {
-    /// Returns whether the top-level column of the leaf is not null in a row.
-    fn is_present(&self, row: RowPlace) -> bool {
-        self.chunk.definitions[self.rows[&row].0.start] > 0
+    /// Returns the definition level of the first entry of a row.
+    fn definition(&self, row: RowPlace) -> u8 {
+        self.chunk.definitions[self.rows[&row].0.start]
     }
 
     /// Returns the first value of a row if that is text, and otherwise an empty one.
@@ -244,9 +277,18 @@ impl Gathered {
     }
 }
 
+/// Returns the names on the path to the field with this ID.
+fn field_names(fields: Vec<&Field>, id: i32) -> Option<Vec<&str>> {
+    fields.into_iter().find_map(|field| {
+        let mut names = if field.id == id { Vec::new() } else { field_names(field.kind.children(), id)? };
+        names.insert(0, field.name.as_str());
+        Some(names)
+    })
+}
+
 /// Keeps all other text of the object.
-fn replace_property(object: &mut String, name: &str, json: &str) {
-    let old = properties(object).remove(name).map(|old| (old.get().as_ptr().addr(), old.get().len()));
+fn replace_property(object: &mut String, path: &[String], json: &str) {
+    let old = property(object, path).map(|old| (old.as_ptr().addr(), old.len()));
     if let Some((address, length)) = old {
         let start = address - object.as_ptr().addr();
         object.replace_range(start..start + length, json);

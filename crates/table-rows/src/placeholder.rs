@@ -2,16 +2,21 @@
 //!
 //! Text and bytes have the placeholder itself. An array of them has it as its only item, and a map as its only key and value.
 //! An array of UUIDs has the UUID of that name. An array of numbers, decimals or times has one item for each of its bytes.
+//!
+//! A field of nested structs, or a property of nested objects, has its counterpart in the earlier row. A part of a list, a map
+//! or a union has none, so a placeholder there is a stray one, and makes the record bad.
 
 use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use chronik_schema::Scalar;
+use chronik_schema::{RecordError, Scalar};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::chunk::from_big_endian;
+use crate::layout::ROOT_ID;
+use crate::limits::DEPTH_MAX;
 
 /// The default of Debezium's `unavailable.value.placeholder`.
 pub(crate) const PLACEHOLDER: &str = "__debezium_unavailable_value";
@@ -20,24 +25,39 @@ const AS_HEX: &str = "5f5f646562657a69756d5f756e617661696c61626c655f76616c7565";
 const AS_UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 /// No form of it is longer in JSON.
 const JSON_BYTES_MAX: usize = 2048;
+/// The memory of the paths to the placeholders in one JSON value.
+const PATHS_BYTES_MAX: usize = 256 << 10;
 
 /// A value for which a row has only the placeholder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unchanged {
-    /// The field ID of a top-level column.
+    /// The field ID of a column, or of a field that has only structs around it.
     pub(crate) column: i32,
-    /// The property, if the column has the whole row as JSON.
-    pub(crate) property: Option<String>,
+    /// The properties that lead to the value in the column's JSON; none for the whole column.
+    pub(crate) path: Vec<String>,
 }
 
 /// Gets the scalars of a row, column by column.
 #[derive(Default)]
 pub(crate) struct Placeholders {
-    pub(crate) found: Vec<Unchanged>,
-    pub(crate) column: Option<i32>,
+    found: Vec<Unchanged>,
+    column: i32,
     seen: Seen,
+    /// The innermost list or map, while it is open.
+    items: Option<Seen>,
+    /// The present column contains a placeholder.
+    has_part: bool,
+    has_stray: bool,
     /// The next scalar describes a decimal, and is no item.
     skips_next: bool,
+}
+
+/// The placeholders in one JSON value.
+#[derive(Default)]
+struct Search {
+    paths: Vec<Vec<String>>,
+    paths_bytes: usize,
+    has_stray: bool,
 }
 
 /// The beginning of a value.
@@ -55,30 +75,111 @@ enum Seen {
 }
 
 impl Placeholders {
-    /// Ends the present column, and begins the next.
-    pub(crate) fn move_to(&mut self, next: Option<i32>) {
-        if let Some(column) = std::mem::replace(&mut self.column, next).filter(|_| self.seen.is_placeholder()) {
-            self.found.push(Unchanged { column, property: None });
-        }
-        (self.seen, self.skips_next) = (Seen::Nothing, false);
-    }
-
     /// Notes a field within the present column.
     pub(crate) fn field(&mut self, name: &str) {
         self.skips_next = describes_decimal(name);
     }
 
-    pub(crate) fn scalar(&mut self, value: Scalar<'_>) {
-        if !std::mem::take(&mut self.skips_next) {
-            self.seen = self.seen.after(value);
+    pub(crate) fn begin_items(&mut self) {
+        self.items = Some(Seen::Nothing);
+    }
+
+    pub(crate) fn end_items(&mut self) {
+        self.has_part |= self.items.take().is_some_and(Seen::is_placeholder);
+        self.skips_next = false;
+    }
+
+    /// Takes the only scalar of a column.
+    pub(crate) fn whole(&mut self, column: i32, value: Scalar<'_>) {
+        self.move_to(column);
+        self.skips_next = false;
+        match value {
+            Scalar::Text(json) | Scalar::Json(json) if begins_as_json(json) => {
+                let Search { paths, has_stray, .. } = Search::of(json);
+                self.found.extend(paths.into_iter().map(|path| Unchanged { column, path }));
+                self.has_stray |= has_stray;
+            }
+            Scalar::Text(_) | Scalar::Bytes(_) => self.seen = Seen::Nothing.after(value),
+            _ => {}
         }
     }
 
-    /// Notes a column that has the whole row as text.
-    pub(crate) fn row(&mut self, column: i32, json: &str) {
-        if ["[", PLACEHOLDER, AS_BASE64, AS_HEX].into_iter().any(|form| json.contains(form)) {
-            let names = properties(json).into_iter().filter(|(_, value)| is_placeholder_json(value.get()));
-            self.found.extend(names.map(|(name, _)| Unchanged { column, property: Some(name) }));
+    /// Takes one of the scalars of a column.
+    pub(crate) fn part(&mut self, column: i32, value: Scalar<'_>) {
+        self.move_to(column);
+        self.has_part |= match value {
+            Scalar::Text(text) | Scalar::Json(text) => has_placeholder(text),
+            Scalar::Bytes(bytes) => bytes == PLACEHOLDER.as_bytes(),
+            _ => false,
+        };
+        if !std::mem::take(&mut self.skips_next) {
+            self.seen = self.seen.after(value);
+            self.items = self.items.map(|items| items.after(value));
+        }
+    }
+
+    pub(crate) fn finish(mut self) -> Result<Vec<Unchanged>, RecordError> {
+        self.move_to(ROOT_ID);
+        if self.has_stray {
+            return Err(RecordError::new(
+                "Debezium has left out an unchanged value in a place that the table cannot find in the earlier row, such as an item of a list or map",
+            ));
+        }
+        Ok(self.found)
+    }
+
+    /// Ends the present column, unless it is `next`.
+    fn move_to(&mut self, next: i32) {
+        if self.column == next {
+            return;
+        }
+        if self.seen.is_placeholder() {
+            self.found.push(Unchanged { column: self.column, path: Vec::new() });
+        } else {
+            self.has_stray |= self.has_part;
+        }
+        (self.column, self.seen, self.has_part) = (next, Seen::Nothing, false);
+    }
+}
+
+impl Search {
+    fn of(json: &str) -> Self {
+        let mut search = Self::default();
+        if begins_as_json(json) {
+            search.visit(json.trim_ascii(), &mut Vec::new(), 0);
+        }
+        search
+    }
+
+    /// `path` is shorter than `depth` within an array or a string.
+    fn visit(&mut self, json: &str, path: &mut Vec<String>, depth: usize) {
+        let has_text = [PLACEHOLDER, AS_BASE64, AS_HEX, AS_UUID].into_iter().any(|form| json.contains(form));
+        let may_have_numbers = || json.contains('[') && json.split(',').nth(PLACEHOLDER.len() - 1).is_some();
+        if self.has_stray || !(has_text || may_have_numbers()) {
+            return;
+        }
+        if depth > DEPTH_MAX {
+            self.has_stray = has_text;
+            return;
+        }
+        let members = if json.starts_with('{') { properties(json) } else { BTreeMap::new() };
+        if (members.is_empty() || members.contains_key(PLACEHOLDER)) && is_placeholder_json(json) {
+            self.paths_bytes += path.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>();
+            self.has_stray = path.len() < depth || self.paths_bytes > PATHS_BYTES_MAX;
+            self.paths.push(path.clone());
+        } else if json.starts_with('[') {
+            for item in serde_json::from_str::<Vec<&RawValue>>(json).unwrap_or_default() {
+                self.visit(item.get(), path, depth + 1);
+            }
+        } else if json.starts_with('"') {
+            let text = serde_json::from_str::<String>(json).unwrap_or_default();
+            self.visit(text.trim_ascii(), path, depth + 1);
+        } else {
+            for (name, value) in members {
+                path.push(name);
+                self.visit(value.get(), path, depth + 1);
+                path.pop();
+            }
         }
     }
 }
@@ -157,13 +258,28 @@ impl Seen {
     }
 }
 
+/// Returns whether a text is the placeholder, or is JSON that has it at any depth.
+pub(crate) fn has_placeholder(text: &str) -> bool {
+    let search = Search::of(text);
+    search.has_stray || !search.paths.is_empty() || matches!(text, PLACEHOLDER | AS_BASE64 | AS_HEX | AS_UUID)
+}
+
+/// Returns the value at the end of a path of properties, as a part of the text.
+pub(crate) fn property<'a>(json: &'a str, path: &[String]) -> Option<&'a str> {
+    path.iter().try_fold(json, |object, name| properties(object).remove(name).map(RawValue::get))
+}
+
 /// Returns the properties of an object, as parts of its text; none for other text.
-pub(crate) fn properties(json: &str) -> BTreeMap<String, &RawValue> {
+fn properties(json: &str) -> BTreeMap<String, &RawValue> {
     serde_json::from_str(json).unwrap_or_default()
 }
 
-pub(crate) fn is_placeholder_json(json: &str) -> bool {
-    json.starts_with(['"', '[', '{']) && Seen::Nothing.after(Scalar::Json(json)).is_placeholder()
+fn begins_as_json(text: &str) -> bool {
+    text.trim_ascii_start().starts_with(['"', '[', '{'])
+}
+
+fn is_placeholder_json(json: &str) -> bool {
+    begins_as_json(json) && Seen::Nothing.after(Scalar::Json(json)).is_placeholder()
 }
 
 fn describes_decimal(name: &str) -> bool {

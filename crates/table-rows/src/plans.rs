@@ -242,7 +242,7 @@ impl Plans {
 
 impl Plan {
     pub(crate) fn shred<'a>(&'a self, payload: Payload<'_>, shredder: &mut Shredder<'a>) -> Result<(), RecordError> {
-        let place = Place { step: &self.step, repetition: 0 };
+        let place = Place::of(&self.step);
         match &self.encoding {
             Encoding::Registered(schema) => schema.visit(&self.tree, payload, shredder, place),
             Encoding::Connect | Encoding::Change => visit_json(&self.tree, payload.bytes, shredder, place),

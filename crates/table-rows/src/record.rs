@@ -15,6 +15,15 @@ pub struct Record<'a> {
     pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
 }
 
+impl Record<'_> {
+    /// Returns the reason why a row lacks a part of the record besides its value.
+    pub(crate) fn flaw(&self) -> Option<String> {
+        let time_ms = self.timestamp_ms;
+        let reason = || format!("the record's timestamp, {time_ms} ms, is outside the range of `_timestamp`");
+        time_ms.checked_mul(1000).is_none().then(reason)
+    }
+}
+
 /// A schema of the registry.
 #[derive(Clone, Debug)]
 pub struct Registered {

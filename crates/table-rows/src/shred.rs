@@ -4,7 +4,7 @@ use chronik_schema::{Container, Primitive, RecordError, Scalar, Visitor};
 
 use crate::chunk::Cell;
 use crate::convert::{self, Conversion, Parts, out_of_range};
-use crate::layout::ROOT;
+use crate::layout::{ROOT, ROOT_ID};
 use crate::limits::ROW_BYTES_MAX;
 use crate::placeholder::{PLACEHOLDER, Placeholders, Unchanged};
 use crate::row_group::RowGroup;
@@ -21,12 +21,25 @@ pub(crate) struct Shredder<'a> {
     conversion: Conversion,
     /// Only in an upsert table.
     placeholders: Option<Placeholders>,
+    /// A column of times has null for a placeholder.
+    lacks_time: bool,
 }
 
 #[derive(Clone, Copy)]
 pub(crate) struct Place<'a> {
-    pub(crate) step: &'a Step,
-    pub(crate) repetition: u8,
+    step: &'a Step,
+    repetition: u8,
+    /// The field that a placeholder here stands for: the outermost list, map or union, or else the innermost field.
+    column: i32,
+    /// The place lies within a list, a map, a union, or a struct that fills one primitive column.
+    is_part: bool,
+}
+
+impl<'a> Place<'a> {
+    /// Returns the place of a whole value, or of a field that has only structs around it.
+    pub(crate) fn of(step: &'a Step) -> Self {
+        Self { step, repetition: 0, column: step.column(), is_part: false }
+    }
 }
 
 impl<'a> Shredder<'a> {
@@ -39,6 +52,7 @@ impl<'a> Shredder<'a> {
             parts: Parts::default(),
             conversion: Conversion::default(),
             placeholders: is_upsert.then(Placeholders::default),
+            lacks_time: false,
         }
     }
 
@@ -48,9 +62,14 @@ impl<'a> Shredder<'a> {
     }
 
     /// Returns the values for which the record has Debezium's placeholder. The read of a snapshot has all values.
-    pub(crate) fn into_unchanged(self) -> Vec<Unchanged> {
-        let is_snapshot = self.operation == Some(b'r');
-        self.placeholders.filter(|_| !is_snapshot).map(|placeholders| placeholders.found).unwrap_or_default()
+    pub(crate) fn into_unchanged(self) -> Result<Vec<Unchanged>, RecordError> {
+        match (self.placeholders, self.operation) {
+            (_, Some(b'r')) if self.lacks_time => {
+                Err(RecordError::new("the read of a snapshot has Debezium's placeholder in the place of a time"))
+            }
+            (None, _) | (_, Some(b'r')) => Ok(Vec::new()),
+            (Some(placeholders), _) => placeholders.finish(),
+        }
     }
 
     /// Returns whether a change event of Debezium deletes its row. An event that changes no single row is an error.
@@ -63,14 +82,11 @@ impl<'a> Shredder<'a> {
         }
     }
 
-    fn look_for_placeholder(&mut self, step: &Step, value: Scalar<'_>) {
-        let Some(placeholders) = &mut self.placeholders else { return };
-        match value {
-            _ if placeholders.column.is_some() => placeholders.scalar(value),
-            Scalar::Text(json) | Scalar::Json(json)
-                if step.node != ROOT && self.group.layout.nodes[ROOT].children.contains(&step.node) =>
-            {
-                placeholders.row(step.id, json);
+    fn look_for_placeholder(&mut self, place: Place<'_>, value: Scalar<'_>) {
+        match &mut self.placeholders {
+            Some(placeholders) if place.is_part => placeholders.part(place.column, value),
+            Some(placeholders) if place.column != ROOT_ID && place.step.id == place.column => {
+                placeholders.whole(place.column, value);
             }
             _ => {}
         }
@@ -94,12 +110,12 @@ impl<'a> Visitor for Shredder<'a> {
     #[inline]
     fn scalar(&mut self, place: Place<'a>, value: Scalar<'_>) -> Result<(), RecordError> {
         if self.placeholders.is_some() {
-            self.look_for_placeholder(place.step, value);
+            self.look_for_placeholder(place, value);
         }
         match (place.step.action, value) {
             (_, Scalar::Null | Scalar::Json("null")) => {}
             (Action::Primitive(Primitive::TimeText(_)), Scalar::Text(PLACEHOLDER)) if self.placeholders.is_some() => {
-                self.conversion.is_lossy = true;
+                (self.conversion.is_lossy, self.lacks_time) = (true, true);
             }
             (Action::Primitive(primitive), _) => {
                 write(self.group, place, convert::cell(primitive, value, &mut self.conversion)?)?
@@ -117,17 +133,14 @@ impl<'a> Visitor for Shredder<'a> {
     #[inline]
     fn field(&mut self, place: Place<'a>, position: usize, name: &str) -> Result<Place<'a>, RecordError> {
         let step = place.step.child(position);
-        match &mut self.placeholders {
-            Some(placeholders) if place.step.action == Action::Struct && place.step.node == ROOT => {
-                placeholders.move_to(Some(step.column()));
-            }
-            Some(placeholders) => placeholders.field(name),
-            None => {}
+        let is_part = place.is_part || matches!(place.step.action, Action::Compound(_));
+        if let Some(placeholders) = self.placeholders.as_mut().filter(|_| is_part) {
+            placeholders.field(name);
         }
         if self.group.is_written(step.node) {
             return Err(RecordError::new("the object has this property twice"));
         }
-        self.count_value().map(|()| Place { step, ..place })
+        self.count_value().map(|()| if is_part { Place { step, is_part, ..place } } else { Place::of(step) })
     }
 
     fn undeclared(&mut self, place: Place<'a>, _: &[u8]) {
@@ -144,21 +157,25 @@ impl<'a> Visitor for Shredder<'a> {
             return Ok(place);
         }
         let repetition = self.group.begin_item(place.step.node, index, place.repetition);
+        let place = Place { repetition, is_part: true, ..place };
+        if let Some(placeholders) = self.placeholders.as_mut().filter(|_| index == 0) {
+            placeholders.begin_items();
+        }
         match key {
             None => {}
             Some(Scalar::Null) => return Err(RecordError::new("a key of the map is null")),
-            Some(key) => self.scalar(Place { step: place.step.child(0), repetition }, key)?,
+            Some(key) => self.scalar(Place { step: place.step.child(0), ..place }, key)?,
         }
-        Ok(Place { step: place.step.child(usize::from(key.is_some())), repetition })
+        Ok(Place { step: place.step.child(usize::from(key.is_some())), ..place })
     }
 
     fn end(&mut self, place: Place<'a>, container: Container, items: usize) -> Result<(), RecordError> {
         let Step { action, node, .. } = *place.step;
+        if let Some(placeholders) = self.placeholders.as_mut().filter(|_| action == Action::Items) {
+            placeholders.end_items();
+        }
         match action {
-            Action::Struct if node == ROOT => {
-                self.has_row = true;
-                self.placeholders.iter_mut().for_each(|placeholders| placeholders.move_to(None));
-            }
+            Action::Struct if node == ROOT => self.has_row = true,
             Action::Struct => self.group.end_struct(node, place.repetition),
             // Readers fail on such a map, or choose different values.
             Action::Items if container == Container::Map && !self.group.has_distinct_keys(node, items) => {
@@ -179,11 +196,13 @@ impl<'a> Visitor for Shredder<'a> {
 
     #[inline]
     fn branch(&mut self, place: Place<'a>, position: usize) -> Place<'a> {
-        Place { step: place.step.child(position), ..place }
+        let step = place.step.child(position);
+        let is_part = place.is_part || (place.step.action == Action::Struct && place.step.node != ROOT);
+        if is_part { Place { step, is_part, ..place } } else { Place::of(step) }
     }
 
     #[inline]
-    fn end_branch(&mut self, Place { step, repetition }: Place<'a>, _: usize) {
+    fn end_branch(&mut self, Place { step, repetition, .. }: Place<'a>, _: usize) {
         if step.node != ROOT && self.group.has_written_child(step.node) {
             self.group.end_struct(step.node, repetition);
         }

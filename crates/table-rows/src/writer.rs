@@ -86,7 +86,7 @@ impl RowWriter {
             Ok(Value::Deletion) | Err(Obstacle::Binary) => (true, None),
         };
         let error = error.map(|error| error.to_string());
-        self.end_row(record, &Remarks { schema_id: lookup.schema_id, keeps_raw, error })
+        self.end_row(record, Remarks { schema_id: lookup.schema_id, keeps_raw, error })
     }
 
     /// Adds a bad row for a record that was not read whole. A tombstone still deletes the row of its key.
@@ -97,7 +97,7 @@ impl RowWriter {
         if self.options.is_upsert && record.key.is_some() && record.value.is_none() {
             return Ok(Pushed::Deleted);
         }
-        self.end_row(record, &Remarks { error: Some(reason.to_owned()), ..Remarks::default() })
+        self.end_row(record, Remarks { error: Some(reason.to_owned()), ..Remarks::default() })
     }
 
     /// Takes the values for which the last row of an upsert table has only Debezium's placeholder. Such a row must not be
@@ -139,18 +139,21 @@ impl RowWriter {
             return Ok(Value::Deletion);
         }
         let keeps_raw = shredder.is_lossy();
-        self.unchanged = shredder.into_unchanged();
+        self.unchanged = shredder.into_unchanged()?;
         Ok(Value::Written { keeps_raw })
     }
 
-    fn end_row(&mut self, record: &Record<'_>, remarks: &Remarks) -> Result<Pushed, FileError> {
-        let is_bad = remarks.error.is_some();
-        if is_bad {
+    fn end_row(&mut self, record: &Record<'_>, mut remarks: Remarks) -> Result<Pushed, FileError> {
+        if remarks.error.is_some() {
             self.unchanged.clear();
             self.group.discard_row();
         }
+        // A flaw outside the value leaves the value's columns as they are.
+        remarks.error =
+            [remarks.error, record.flaw()].into_iter().flatten().reduce(|one, other| format!("{one}; {other}"));
+        let is_bad = remarks.error.is_some();
         let headers = record.headers.get(..HEADERS_MAX).unwrap_or(record.headers);
-        self.group.end_row(&Record { headers, ..*record }, remarks);
+        self.group.end_row(&Record { headers, ..*record }, &remarks);
         self.rows += 1;
         if self.group.bytes >= self.group_bytes() {
             self.flush()?;

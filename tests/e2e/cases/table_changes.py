@@ -66,6 +66,22 @@ def debezium_keeps_the_values_that_an_update_leaves_out(cx):
 
 
 @case(**OWN)
+def an_envelope_keeps_its_values_and_a_lost_timestamp_is_reported(cx):
+    node, topic = cx.broker, cx.topic(configs={**UPSERT, "message.timestamp.after.max.ms": str(2**63 - 1)})
+    fields = [{"field": "n", "type": "int32"}, {"field": "body", "type": "string"}]
+    schema = {"type": "struct", "fields": [{"field": "after", "type": "struct", "optional": True, "fields": fields}]}
+    for n, value in enumerate(["large", PLACEHOLDER, PLACEHOLDER]):
+        event = {"after": {"n": n, "body": value}}
+        send(cx, topic, [(b"typed", json.dumps({"schema": schema, "payload": event})), (b"text", json.dumps(event))])
+    send(cx, topic, [(b"late", "kept")], timestamp=2**62)
+    tables.until(node, topic, behind_offsets=0, rows=3, bad_rows=1)
+    rows = {row["_key"]: row for row in Readers.of(node).pyiceberg(topic)}
+    equal([rows[b"typed"]["after"], json.loads(rows[b"text"]["_text"])["after"]], [{"n": 2, "body": "large"}] * 2)
+    equal((rows[b"late"]["_text"], rows[b"late"]["_timestamp"]), ("kept", None))
+    assert "timestamp" in rows[b"late"]["_error"], rows
+
+
+@case(**OWN)
 def keys_follow_their_records_into_added_partitions(cx):
     node, topic = cx.broker, cx.topic(2, UPSERT)
     keys = [b"%d" % key for key in range(60)]

@@ -1,12 +1,13 @@
 //! Debezium's placeholders for unchanged values, in each of their forms, get the values of the earlier row.
 
 use chronik_schema::Format;
-use chronik_table_rows::{Completer, Options, RowPlace, Stub};
+use chronik_table_rows::{Completer, Options, Pushed, Record, RowPlace, Stub};
 use serde_json::{Value, json};
 
 use crate::{APPEND, Table, avro, values};
 
 const UNWRAP: Options = Options { is_upsert: true, unwraps_debezium: true, ..APPEND };
+const UPSERT: Options = Options { is_upsert: true, ..APPEND };
 const TEXT: &str = "__debezium_unavailable_value";
 
 /// Completes the row that was sent last, which has a file of its own, from a row of the first file.
@@ -114,9 +115,7 @@ fn a_value_that_no_row_has_is_null_and_makes_the_row_bad() {
 #[test]
 fn json_without_a_schema_keeps_its_properties() {
     let (numbers, bytes) = (json!(TEXT.as_bytes()), "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==");
-    for (options, head, tail) in
-        [(UNWRAP, r#"{"op":"u","after":"#, "}"), (Options { is_upsert: true, ..APPEND }, "", "")]
-    {
+    for (options, head, tail) in [(UNWRAP, r#"{"op":"u","after":"#, "}"), (UPSERT, "", "")] {
         let mut table = Table::new(options);
         table.send_bytes(format!(r#"{head}{{"a":"large","b":[1.10],"c":"/w==","n":1}}{tail}"#));
         table.commit();
@@ -129,16 +128,98 @@ fn json_without_a_schema_keeps_its_properties() {
 }
 
 #[test]
+fn a_field_of_nested_structs_keeps_the_earlier_value() {
+    let row =
+        avro("n: 'int'; a: ['null','string']; b: {'type':'array','items':'int'}; c: 'bytes'").replace("'R'", "'Value'");
+    let proto = "syntax = 'proto3'; message E { Value after = 1; } \
+                 message Value { int32 n = 1; string a = 2; repeated int32 b = 3; bytes c = 4; }";
+    for (format, schema, old_bytes, new_bytes) in [
+        (Format::Avro, avro(&format!("after: ['null',{row}]")), "ÿ", TEXT),
+        (Format::Protobuf, proto.to_owned(), "/w==", "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="),
+    ] {
+        let error = "Debezium has left out the unchanged value of after.a, after.b, after.c, and no earlier row of the key has it";
+        for (position, expected) in [
+            (Some(0), json!({"after": {"n": 2, "a": "large", "b": [7], "c": "ÿ"}})),
+            (None, json!({"after": {"n": 2}, "_error": error})),
+        ] {
+            let mut table = Table::new(UPSERT);
+            table.register(format, &schema);
+            table.send(1, json!({"after": {"n": 1, "a": "large", "b": [7], "c": old_bytes}}));
+            table.commit();
+            table.send(1, json!({"after": {"n": 2, "a": TEXT, "b": TEXT.as_bytes(), "c": new_bytes}}));
+            assert_eq!(completed(&mut table, position), expected, "{format}");
+        }
+    }
+}
+
+#[test]
+fn json_keeps_its_values_at_any_depth_except_in_before() {
+    let error = "Debezium has left out the unchanged value of before.a, and no earlier row of the key has it";
+    for (old, new, expected) in [
+        ("large", "@", json!({"_text": "large"})),
+        (
+            r#"{"x":{"y":{"a":[1]}}}"#,
+            r#" {"x":{"n":2,"y":{"a":"@"}}}"#,
+            json!({"_text": r#" {"x":{"n":2,"y":{"a":[1]}}}"#}),
+        ),
+        (
+            r#"{"before":{"a":0},"after":{"a":1}}"#,
+            r#"{"before":{"a":"@"},"after":{"a":"@"}}"#,
+            json!({"_text": r#"{"before":{"a":null},"after":{"a":1}}"#, "_error": error}),
+        ),
+    ] {
+        let mut table = Table::new(UPSERT);
+        table.send_bytes(old);
+        table.commit();
+        table.send_bytes(new.replace('@', TEXT));
+        assert_eq!(completed(&mut table, Some(0)), expected);
+    }
+}
+
+#[test]
+fn a_placeholder_in_an_item_makes_the_record_bad() {
+    let objects =
+        |kind: &str| format!("{{'type':'array','items':{{'properties':{{'n':{{'type':'integer'}},'v':{kind}}}}}}}");
+    for (kind, value) in [
+        ("{'type':'array','items':{'type':'string'}}".to_owned(), json!([TEXT, "x"])),
+        ("{'type':'object','additionalProperties':{'type':'string'}}".to_owned(), json!({"k": TEXT})),
+        (objects("{'type':'string'}"), json!([{"n": 1, "v": TEXT}])),
+        (objects("{'type':'array','items':{'type':'integer'}}"), json!([{"n": 1, "v": TEXT.as_bytes()}])),
+    ] {
+        for is_typed in [true, false] {
+            let mut table = Table::new(UPSERT);
+            // Without a schema, a map is an object, whose properties have their counterparts.
+            if is_typed || value.is_object() {
+                table.register(Format::Json, &format!("{{'properties':{{'a':{kind}}}}}"));
+            }
+            table.send_bytes(json!({"a": value}).to_string());
+            assert!(table.errors()[0].contains("such as an item of a list or map"), "{value} {is_typed}");
+        }
+    }
+}
+
+#[test]
+fn a_complete_row_keeps_the_error_of_its_timestamp() {
+    let mut table = Table::new(UPSERT);
+    table.send_bytes("large");
+    table.commit();
+    table.push(Record { timestamp_ms: 1 << 62, key: Some(b"key"), value: Some(TEXT.as_bytes()), ..Record::default() });
+    let error = "the record's timestamp, 4611686018427387904 ms, is outside the range of `_timestamp`";
+    assert_eq!(completed(&mut table, Some(0)), json!({"_text": "large", "_error": error}));
+}
+
+#[test]
 fn similar_values_and_those_of_a_snapshot_are_values() {
     let mut table = Table::new(UNWRAP);
     table.register(Format::Avro, &envelope("a: {'type':'array','items':'string'}; b: {'type':'array','items':'int'}"));
     let shifted = Vec::from_iter(TEXT.bytes().map(|byte| byte + 1));
     for (a, b, operation) in [
-        (json!([TEXT, "x"]), json!(TEXT.as_bytes()[1..]), "u"),
+        (json!([TEXT[1..]]), json!(TEXT.as_bytes()[1..]), "u"),
         (json!([format!("{TEXT}!")]), json!(shifted), "u"),
         (json!([TEXT]), json!(TEXT.as_bytes()), "r"),
     ] {
-        table.send(1, json!({"after": {"a": a, "b": b}, "op": operation}));
+        let pushed = table.send(1, json!({"after": {"a": a, "b": b}, "op": operation}));
+        assert!(matches!(pushed, Pushed::Row { is_bad: false, .. }), "{a} {b}");
         assert_eq!(table.writer.take_unchanged(), [], "{a} {b}");
     }
 }

@@ -159,5 +159,9 @@ fn a_row_has_all_parts_of_its_record() {
     table.push(Record { timestamp_ms: i64::MAX, ..Record::default() });
     let headers = json!([{"key": "a"}, {"key": VALUE_HEADER, "value": "\0\0\0\0\u{1}"}]);
     let full = json!({"value": 7, "_partition_id": 3, "_offset": 0, "_timestamp": 5000, "_key": "k", "_headers": headers, "_schema_id": 1});
-    assert_eq!(rows(&table.merged()), [full, json!({"_partition_id": 0, "_offset": 1, "_headers": []})]);
+    let error = "the record's timestamp, 9223372036854775807 ms, is outside the range of `_timestamp`";
+    assert_eq!(
+        rows(&table.merged()),
+        [full, json!({"_partition_id": 0, "_offset": 1, "_headers": [], "_error": error})]
+    );
 }
