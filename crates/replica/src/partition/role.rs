@@ -239,7 +239,7 @@ impl Partition {
     }
 
     /// Whether [`Partition::prepare_log`] waits for the disk, and `role` may end before that. A leader that only gets a new epoch
-    /// keeps its role while it writes its batches, so that its producers need not retry.
+    /// keeps its role, and leaves its batches to their round.
     fn prepares_at_disk(&self, role: &Role, assignment: &Assignment<'_>) -> bool {
         if self.tail_offset(assignment.cut).is_some() {
             return true;
@@ -251,8 +251,8 @@ impl Partition {
     }
 
     /// Changes the log as the next role needs it. Returns the leader, which is none after a failure, and the new end of a
-    /// restarted log.
-    fn prepare_log(&self, assignment: &Assignment<'_>) -> (BrokerId, Option<Offset>) {
+    /// restarted log. `is_leader`: the present role is a leader's, and it lasts until the next one begins.
+    fn prepare_log(&self, assignment: &Assignment<'_>, is_leader: bool) -> (BrokerId, Option<Offset>) {
         if let Err(error) = self.cut_tail(assignment.cut) {
             tracing::error!(partition = %self.id, "the replica stays offline until this node restarts: its log cannot be truncated: {error}");
             return (NO_LEADER, None);
@@ -267,7 +267,7 @@ impl Partition {
                 return (NO_LEADER, None);
             }
         };
-        if self.settings().confirms() == SyncPolicy::Interval {
+        if !is_leader && self.settings().confirms() == SyncPolicy::Interval {
             // A new leader counts its whole log as written. A disk that fails here has stopped the storage.
             let _ = self.log.write_references();
         }
@@ -280,9 +280,9 @@ impl Partition {
     fn take(&self, role: &mut MutexGuard<'_, Role>, assignment: Assignment<'_>) -> Option<Proposal> {
         let (leader, restarted) = if self.prepares_at_disk(role, &assignment) {
             **role = Role::nobody(role.leader_epoch(), role.durable_end_offset());
-            self.without_role(role, || self.prepare_log(&assignment))
+            self.without_role(role, || self.prepare_log(&assignment, false))
         } else {
-            self.prepare_log(&assignment)
+            self.prepare_log(&assignment, matches!(**role, Role::Leader(_)))
         };
         let role = &mut **role;
         let Assignment { broker_id, broker_epoch, agreed, unclean_epoch, .. } = assignment;
@@ -293,7 +293,7 @@ impl Partition {
         if leader == broker_id {
             // Before anyone is answered: an epoch without a record still ends the one before it.
             self.log.begin_epoch(leader_epoch);
-            let (leader, effects) = Leader::elect(Election {
+            let election = Election {
                 broker_id,
                 broker_epoch,
                 leader_epoch,
@@ -309,7 +309,12 @@ impl Partition {
                 high_watermark,
                 rules: self.rules(&self.settings()),
                 now_ms: steady_ms(),
-            });
+            };
+            let (leader, effects) = match &*role {
+                // The confirmations of these batches are still to come.
+                Role::Leader(leader) if self.log.has_unwritten_references() => leader.elect_again(election),
+                _ => Leader::elect(election),
+            };
             if let Some(link) = self.link.get() {
                 link.led_since_ms.store(steady_ms(), Ordering::Relaxed);
                 if !matches!(role, Role::Leader(_)) {

@@ -425,6 +425,33 @@ fn a_new_leader_first_writes_its_large_unsynced_batches() {
     });
 }
 
+#[test]
+fn a_new_epoch_of_the_same_leader_neither_writes_nor_commits_its_waiting_batches() {
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let (partition, storage) = (partition(fixture), &fixture.storage);
+        let configs = ConfigMap::from([("chronik.sync".to_owned(), "interval".to_owned())]);
+        partition.configure(Arc::new(TopicSettings::resolve(&configs, BrokerLayers::of_node(&ConfigMap::new()))));
+        assign_with(fixture, &partition, (SELF, 0), &[1], None);
+        let mut large = BatchBuilder::new();
+        (0..LARGE).for_each(|_| large.record(1, None, Some(b"x"), &[]));
+        let large = large.build();
+        let append = || partition.append_internal(large.as_valid(), now_ms(), false, 0).unwrap();
+        let first = append();
+        storage.commit_segments(false, 1).unwrap();
+        partition.confirm(first.position.lsn, first.end_offset, false, &LazyCell::new(steady_ms));
+        let second = append();
+        for leader_epoch in [1, 2] {
+            assign_with(fixture, &partition, (SELF, leader_epoch), &[1], None);
+            assert!(partition.log.has_unwritten_references(), "the change of the role has waited for the disk");
+            assert_eq!((partition.epoch_as_leader(), partition.high_watermark()), (Some(leader_epoch), first.end_offset));
+            assert_eq!(partition.committed(second.end_offset, 0), None);
+        }
+        storage.commit_segments(false, 1).unwrap();
+        partition.confirm(second.position.lsn, second.end_offset, false, &LazyCell::new(steady_ms));
+        assert_eq!(partition.committed(second.end_offset, 0), Some(Ok(())), "the producer need not retry");
+    });
+}
+
 /// Begins a session in the first leadership.
 fn follow(fixture: &ReplicaFixture, partition: &Arc<Partition>) -> SessionId {
     let session = SessionId { leader_epoch: 0, number: 1 };

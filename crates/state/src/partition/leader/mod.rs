@@ -176,6 +176,17 @@ pub struct Leader {
 impl Leader {
     /// Takes on leadership. The effects may already advance the high watermark: a sole replica confirms its own log.
     pub fn elect(election: Election) -> (Leader, Effects) {
+        let written_end_offset = election.log_end_offset;
+        Leader::begin(election, written_end_offset)
+    }
+
+    /// Goes on in a new epoch with the same log. Records that are not written yet count after [`Leader::on_append`], as before.
+    pub fn elect_again(&self, election: Election) -> (Leader, Effects) {
+        let written_end_offset = self.own.written.min(election.log_end_offset);
+        Leader::begin(election, written_end_offset)
+    }
+
+    fn begin(election: Election, written_end_offset: Offset) -> (Leader, Effects) {
         let Election { broker_id, replicas, in_sync, log_end_offset, durable_end_offset, now_ms, .. } = election;
         assert!(
             in_sync.contains(&broker_id) && in_sync.iter().all(|id| replicas.contains_key(id)),
@@ -192,7 +203,7 @@ impl Leader {
             broker_epoch: election.broker_epoch,
             leader_epoch: election.leader_epoch,
             partition_epoch: election.partition_epoch,
-            own: Confirmed { written: log_end_offset, durable: durable_end_offset },
+            own: Confirmed { written: written_end_offset, durable: durable_end_offset },
             followers: replicas.into_iter().filter(|(id, _)| *id != broker_id).map(follower).collect(),
             pending: None,
             probes: None,
