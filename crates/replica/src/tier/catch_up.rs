@@ -96,10 +96,18 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         timeout(ROOM_TIMEOUT, worker.manager.stores.at(partition.store).wait_for_room(bytes))
             .await
             .map_err(|_| Unavailable)?;
-        let Some((position, end_offset)) = partition.append_from_store(leader_epoch, &pieces)? else { break };
+        let (shared, is_empty) = (Arc::clone(partition), partition.log.log_start_offset() == offset);
+        let append = move || {
+            let appended = shared.append_from_store(leader_epoch, &pieces);
+            // They keep their room in the cache until then.
+            drop(pieces);
+            appended
+        };
+        // An empty log is reset if the first batch spans its start.
+        let appended = if is_empty { on_reader_thread(IoClass::Commit, append).await } else { append() };
+        let Some((position, end_offset)) = appended? else { break };
         worker.appender.confirm_at(position, partition, end_offset);
         worker.tier.copied_bytes.add(bytes as u64);
-        drop(pieces);
         // One step is written while the next is read.
         if let Some(earlier) = unconfirmed.replace(position) {
             worker.appender.until(earlier).await.map_err(|_| Unavailable)?;
