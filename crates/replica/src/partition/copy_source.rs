@@ -17,7 +17,7 @@ use super::Partition;
 use super::follow::{FollowError, Followed, Following};
 use super::role::Role;
 
-/// A source that keeps growing is saved this often: each time costs two syncs, for which all partitions of that leader wait.
+/// A source that keeps growing is saved this often: each time costs two syncs, for which the next records of the log wait.
 const SAVE_EVERY_MS: i64 = 5_000;
 
 /// A follower's knowledge of its source in one leadership.

@@ -13,6 +13,7 @@ use chronik_state::partition::lanes::Load;
 use chronik_state::partition::stream::{Answer, Frame, Verdict};
 use rustc_hash::FxHashMap;
 
+use super::backlog::{Backlog, Queued};
 use super::connection::{Connection, Disconnect, End};
 use super::echo::Echoes;
 use super::frame::{self, Bundle, Message};
@@ -28,6 +29,7 @@ const ROUND_PARTITIONS_MAX: usize = 4096;
 pub(super) struct FollowerEnd {
     pub(super) connection: Connection,
     replicas: RefCell<Replicas>,
+    backlog: Rc<Backlog>,
     echoes: Echoes,
     /// The last number of lanes that the leader was asked for on this connection.
     requested_lanes: Cell<Option<u8>>,
@@ -52,6 +54,7 @@ struct Replica {
 impl FollowerEnd {
     pub(super) fn new(connection: Connection) -> Rc<Self> {
         Rc::new(FollowerEnd {
+            backlog: Backlog::new(&connection),
             connection,
             replicas: RefCell::default(),
             echoes: Echoes::default(),
@@ -126,7 +129,7 @@ impl FollowerEnd {
         Ok(())
     }
 
-    /// Appends the records of one partition. `time_ms` is read again after a wait.
+    /// Appends the records of one partition, or leaves them to the backlog. `time_ms` is read again after a wait.
     async fn append(
         &self,
         thread: &Rc<ReplicationThread>,
@@ -142,18 +145,10 @@ impl FollowerEnd {
             store.wait_for_room(needed_bytes).await;
             *time_ms = now_ms();
         }
-        if !partition.syncs_before_append(frame, batches) {
-            return thread.on_followed(&partition, leader, partition.on_frame(leader, frame, batches, *time_ms));
+        if self.backlog.contains(partition.id) || partition.syncs_before_append(frame, batches) {
+            return self.backlog.push(thread, partition.id, Queued::Records(frame.clone(), bytes.to_vec()));
         }
-        let (mut frame, bytes) = (frame.clone(), bytes.to_vec());
-        let append = move |partition: &Arc<Partition>| {
-            let mut batches = Vec::new();
-            frame::verify(&bytes, &mut batches, &mut frame.batches).expect("these bytes were verified");
-            partition.on_frame(leader, &frame, &batches, now_ms())
-        };
-        // The next entries wait, because they may follow these records.
-        let _ = thread.hand_off(partition, leader, append).await;
-        *time_ms = now_ms();
+        thread.on_followed(&partition, leader, partition.on_frame(leader, frame, batches, *time_ms));
     }
 
     /// Takes the messages of the next ready partition. Those that the cumulative ack does not stand for go to `messages`.
@@ -227,10 +222,13 @@ impl End for FollowerEnd {
                 thread.partition(id).into_iter().for_each(|partition| self.on_answer(thread, partition, answer));
             }
             Message::Purged(id, session, offset) => {
-                let Some(partition) = thread.partition(id) else { return Ok(()) };
-                let adopt = move |partition: &Arc<Partition>| partition.on_purged_offset(leader, session, offset);
-                // The next frames wait: their records must not reach the disk before this offset.
-                let _ = thread.hand_off(partition, leader, adopt).await;
+                if thread.partition(id).is_some() {
+                    // The next records of this log must not reach the disk before this offset.
+                    self.backlog.push(thread, id, Queued::Purged(session, offset));
+                }
+            }
+            Message::SessionEnded(id, session) if self.backlog.contains(id) => {
+                self.backlog.push(thread, id, Queued::SessionEnded(session));
             }
             Message::SessionEnded(id, session) => {
                 thread.partition(id).into_iter().for_each(|partition| partition.on_session_ended(leader, session));
@@ -265,6 +263,7 @@ impl End for FollowerEnd {
     }
 
     fn on_disconnected(self: &Rc<Self>, thread: &ReplicationThread) {
+        self.backlog.clear();
         thread.remove_follower_end(self);
     }
 }

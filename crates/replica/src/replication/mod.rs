@@ -12,6 +12,7 @@
 //!
 //! [`docs/replication.md`]: ../../../../docs/replication.md
 
+mod backlog;
 mod connect;
 mod connection;
 mod delay;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use chronik_log::batch::batches;
-use chronik_log::records::BatchBuilder;
+use chronik_log::records::{BatchBuilder, filler};
 use chronik_state::ids::LogId;
 use chronik_state::partition::lanes::Lane;
-use chronik_state::partition::stream::{Ack, Frame, Replicate, SessionId, Verdict};
+use chronik_state::partition::stream::{Ack, BatchBounds, Frame, Replicate, SessionId, Verdict};
 
 use super::node::{Cluster, Producer};
 use crate::partition::bounds;
@@ -235,6 +235,60 @@ fn a_truncation_that_waits_for_the_disk_delays_no_other_partition() {
     drop(role);
     let (log, asked) = led.leader.hears_replicate();
     assert_eq!((log, asked.log_end_offset), (other, 7));
+}
+
+#[test]
+fn the_save_of_a_purged_offset_delays_only_the_messages_of_its_partition() {
+    for ends_session in [false, true] {
+        let mut led = led();
+        let (session, other) = (led.session, led.cluster.create("other", &[1, 2], &[]));
+        let (_, asked) = led.leader.hears_replicate();
+        let slow = SessionId { number: 7, ..session };
+        let say_slow_records = |leader: &mut Peer, offset: i64| {
+            let (frame, bytes) = one_record(slow, offset, "slow");
+            leader.say(&Message::Records(other, frame, &bytes));
+        };
+        led.leader.say(&Message::Answer(other, asked.answer(Verdict::Stream(slow))));
+        say_slow_records(&mut led.leader, 0);
+        assert_eq!(led.leader.hears_ack().session, slow);
+
+        let partition = led.cluster.partition(2, other);
+        let role = partition.hold_role();
+        led.leader.say(&Message::Purged(other, slow, 1));
+        say_slow_records(&mut led.leader, 1);
+        if ends_session {
+            led.leader.say(&Message::SessionEnded(other, slow));
+        }
+        led.say_records(session, 0, "first");
+        assert_eq!(led.leader.hears_ack(), Ack { session, written_end_offset: 1, durable_end_offset: 1 });
+        assert_eq!((partition.log.purged_offset().unwrap(), partition.log.log_end_offset()), (0, 1));
+        drop(role);
+        if ends_session {
+            let (log, asked) = led.leader.hears_replicate();
+            assert_eq!((log, asked.log_end_offset), (other, 2));
+        } else {
+            // No new session is needed, in which the leader could name a later purged offset.
+            assert_eq!(led.leader.hears_ack(), Ack { session: slow, written_end_offset: 2, durable_end_offset: 2 });
+        }
+        assert_eq!(partition.log.purged_offset().unwrap(), 1);
+    }
+}
+
+#[test]
+fn the_records_behind_a_batch_that_spans_the_log_start_follow_its_reset() {
+    let mut led = led();
+    led.leader.say(&Message::SessionEnded(led.log, led.session));
+    let (_, asked) = led.leader.hears_replicate();
+    led.leader.say(&Message::Answer(led.log, asked.answer(Verdict::OutOfRange { log_start_offset: 1 })));
+    let (_, asked) = led.leader.hears_replicate();
+    let session = SessionId { number: 2, ..led.session };
+    led.leader.say(&Message::Answer(led.log, asked.answer(Verdict::Stream(session))));
+    let spanning = filler(BatchBounds { base_offset: 0, last_offset: 2, epoch: 0 });
+    let (frame, _) = one_record(session, 1, "only its frame is sent");
+    led.leader.say(&Message::Records(led.log, frame, spanning.bytes()));
+    (3..6).for_each(|offset| led.say_records(session, offset, "later"));
+    while led.leader.hears_ack().written_end_offset < 6 {}
+    assert_eq!(led.log_end_offset(), 6);
 }
 
 /// However much else there is to do.
