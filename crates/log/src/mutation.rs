@@ -28,6 +28,8 @@ pub enum Mutation {
     RemovalBeforeDiscard,
     /// A small batch is acknowledged before an earlier large one of its log is durable.
     SmallBeforeLarge,
+    /// A small batch waits for segments, but not for the last reference of its log.
+    OwnReferenceIgnored,
     /// A segment takes references before its name and the segments before it are durable.
     ReferenceToNewSegment,
     /// A segment rolls although a reference has placed a batch in it.

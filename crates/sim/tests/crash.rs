@@ -86,6 +86,7 @@ fn it_is_noticed_when_any_rule_of_references_is_left_out() {
         Mutation::VerifiedUnsynced,
         Mutation::TornUnrecorded,
         Mutation::SmallBeforeLarge,
+        Mutation::OwnReferenceIgnored,
         Mutation::ReferenceToNewSegment,
         Mutation::RollBeforeReference,
     ] {

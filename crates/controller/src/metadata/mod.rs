@@ -318,10 +318,7 @@ impl Metadata {
     async fn settle(&self, raft: &mut MetadataRaft, reactor: &Reactor) -> Result<(), SubmitError> {
         let unfinished = Unfinished { shutdown: &self.shutdown };
         let sync = async |lsn: Lsn| {
-            reactor
-                .until(Position { store: FIRST_STORE, lsn, durable: true, needs_segments: false })
-                .await
-                .map_err(|_| MetadataRaftError::NodeStops)
+            reactor.until(Position::synced(FIRST_STORE, lsn, false)).await.map_err(|_| MetadataRaftError::NodeStops)
         };
         let settled = raft.settle(now_ms(), sync, async |applied| self.take_in(applied).await).await;
         std::mem::forget(unfinished);

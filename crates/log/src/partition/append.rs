@@ -74,6 +74,9 @@ pub struct Appended {
     /// It is written to its segment only, or follows such a batch of its log. If not, it need not wait for those of other logs:
     /// [`Storage::entries_lsn`](crate::Storage::entries_lsn) is enough.
     pub needs_segments: bool,
+    /// No reference of its log before `lsn` ends later than this. The batch is durable once its entry is, and `durable_lsn` has
+    /// reached this.
+    pub reference_lsn: Lsn,
     /// The broker's time that was put into the batch; −1 where the producer's stands.
     pub log_append_time_ms: TimestampMs,
     /// The producer had sent it before; offsets are those of the first time (KIP-98).
@@ -214,6 +217,7 @@ impl PartitionLog {
             None => None,
         };
         let needs_segments = referred.is_some() || (self.needs_segments(state, append.sync) && !overtakes);
+        let ignores_reference = self.shared.options.lacks(Mutation::OwnReferenceIgnored) && referred.is_none();
         let written = match referred {
             Some(written) => written,
             None => {
@@ -247,6 +251,7 @@ impl PartitionLog {
             last_offset,
             lsn: written.end_lsn,
             needs_segments,
+            reference_lsn: if ignores_reference { 0 } else { state.referring.last_lsn },
             log_append_time_ms,
             duplicate: false,
         })
@@ -307,11 +312,13 @@ impl State {
     /// The answer to a batch that is in the log already: durable when the log's last entry is, if not before.
     fn duplicate(&self, original: producers::Appended, needs_segments: bool) -> Appended {
         let in_tail = self.tail.binary_search_by_key(&original.base_offset, |batch| batch.base_offset);
+        let lsn = in_tail.map_or(self.last_lsn, |index| self.tail[index].end_lsn);
         Appended {
             base_offset: original.base_offset,
             last_offset: original.last_offset,
-            lsn: in_tail.map_or(self.last_lsn, |index| self.tail[index].end_lsn),
+            lsn,
             needs_segments,
+            reference_lsn: self.referring.last_lsn.min(lsn),
             log_append_time_ms: if self.config.log_append_time { original.timestamp } else { -1 },
             duplicate: true,
         }

@@ -28,6 +28,17 @@ impl Storage {
         self.shared.references.unwritten_bytes() > 0
     }
 
+    /// Whether a reference of [`SyncClass::Commit`] is not synced yet. If none is, a round with a sync would only sync batches of
+    /// `interval`, and could wait for their background sync.
+    pub fn needs_synced_round(&self) -> bool {
+        self.shared.needs_synced_round()
+    }
+
+    /// Whether the rounds sync the references before `lsn` without being asked. Takes no lock.
+    pub fn rounds_sync_up_to(&self, lsn: Lsn) -> bool {
+        lsn <= self.shared.references.synced_class_lsn()
+    }
+
     /// Whether [`Storage::reserve_space`] has something to do. Takes no lock.
     pub fn wants_space(&self) -> bool {
         self.shared.references.wants_space.load(Ordering::Relaxed)

@@ -73,7 +73,7 @@ impl Partition {
         self.show(&role);
         self.wake_readers();
         let needs_segments = self.log.needs_segments_before(lsn);
-        Readiness::At(Position { store: self.store, lsn, durable: true, needs_segments })
+        Readiness::At(Position::synced(self.store, lsn, needs_segments))
     }
 }
 

@@ -52,7 +52,7 @@ impl Partition {
             ProduceError::Invalid(format!("the restored batches do not continue the log at offset {base_offset}"))
         })?;
         // A repetition does not wait for the disk. The command checks the high watermark before it ends the restore.
-        let mut position = Position { store: self.store, lsn: 0, durable: true, needs_segments: false };
+        let mut position = Position::synced(self.store, 0, false);
         let replicate = Replicate { now_ms, sync: SyncClass::Commit, privileged: false, catches_up: false };
         let result = batches[present..].iter().try_for_each(|batch| {
             let appended = self.log.append_replica(restored_in_epoch(batch, leader_epoch).as_valid(), replicate);

@@ -107,7 +107,7 @@ fn by_age_on_disk(partition: &Partition, files: Vec<Span>) -> Vec<Span> {
 
 async fn remove_files(worker: &Worker, store: StoreIndex, lsn: Option<Lsn>) {
     if let Some(lsn) = lsn
-        && worker.appender.until_synced(Position { store, lsn, durable: true, needs_segments: true }).await.is_ok()
+        && worker.appender.until_synced(Position::synced(store, lsn, true)).await.is_ok()
     {
         worker.manager.stores.at(store).maintenance.wake();
     }

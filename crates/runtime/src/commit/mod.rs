@@ -36,8 +36,8 @@ pub struct GroupCommit {
     reserver: WriterThread,
     /// Allocates the next file of the write-ahead log if none is ready.
     allocator: WriterThread,
-    /// Syncs early the records that wait for no sync.
-    flusher: WriterThread,
+    /// Syncs the records that have asked for no sync: early, or for a task that needs them durable.
+    pub(crate) flusher: WriterThread,
     /// Notified whenever the storage may have room again.
     room: Notify,
     /// Notified after each attempt of the flusher to sync all appends.

@@ -6,7 +6,7 @@
 //! | `segments` | rounds of batches that are written once (ADR 0026) |
 //! | `reserve` | space in segments for such batches |
 //! | `wal-file` | the next file of the write-ahead log, if upkeep has not prepared one in time (ADR 0095) |
-//! | `flush` | early syncs of records that do not wait for one, and syncs that no producer waits for (ADR 0117) |
+//! | `flush` | early syncs of records that do not wait for one, and syncs of such records for tasks that need them (ADR 0117) |
 //!
 //! The storage wakes the reactors whenever a position has advanced (see `signal.rs`).
 
@@ -176,7 +176,8 @@ fn spawn_thread(
 
 fn write_segments(commit: &GroupCommit) -> Result<(), Fatal> {
     while let Some(sync) = commit.segment_writer.asked() {
-        commit_segments(commit, sync)?;
+        // The reactor may wait only for the write-ahead log, or an earlier round may have synced its references.
+        commit_segments(commit, sync && commit.storage.needs_synced_round())?;
         if commit.storage.has_unwritten_batches() && !commit.shutdown.has_failed() {
             commit.segment_writer.ask(false);
         }
@@ -217,8 +218,11 @@ fn sync_appended(commit: &GroupCommit) -> Result<(), Fatal> {
     match commit.storage.sync_appended() {
         Ok(()) => {}
         Err(UpkeepError::Fatal(fatal)) => return Err(fatal),
-        // The waiting tasks ask again.
-        Err(UpkeepError::Full | UpkeepError::NoDescriptor) => std::thread::sleep(DESCRIPTOR_PAUSE),
+        // The waiting tasks and reactors ask again.
+        Err(UpkeepError::Full | UpkeepError::NoDescriptor) => {
+            std::thread::sleep(DESCRIPTOR_PAUSE);
+            commit.wake_reactors();
+        }
     }
     commit.synced.notify_waiters();
     commit.maintenance.wake_if_needed(&commit.storage);

@@ -12,7 +12,7 @@ use std::time::Instant;
 use chronik_log::{Begun, Fatal, Lsn, UpkeepError};
 use tokio::task::JoinHandle;
 
-use super::waiting::Waiting;
+use super::waiting::{Awaited, Reached, Waiting};
 use super::{Position, Reactor};
 use crate::clock::{now_ms, steady_ms};
 use crate::commit::writer::{self, LARGE_GROUP_BYTES};
@@ -122,12 +122,9 @@ impl<P: Confirm> CommitQueue<P> {
     /// As [`CommitQueue::commit`], with the writer threads only.
     fn hand_over(&self) {
         self.release();
-        let (storage, sync) = (&self.commit.storage, self.first_durable(true).is_some());
-        if let Some(lsn) = self.first_durable(false) {
-            storage.ask_for_sync(lsn);
-        }
+        let (storage, sync) = (&self.commit.storage, self.ask_for_syncs());
         let has_round = (sync || storage.has_unwritten_batches()) && self.commit.segment_writer.ask(sync);
-        if self.waits(false) || !has_round && storage.unwritten_bytes() > 0 {
+        if self.waits(Awaited::Commit) || !has_round && storage.unwritten_bytes() > 0 {
             self.commit.committer.ask(false);
         }
         self.has_looked.set(true);
@@ -155,15 +152,10 @@ impl<P: Confirm> CommitQueue<P> {
     pub fn commit(&self) -> Result<(), Fatal> {
         // Before the hand-over: what it leaves is still said to wait, and so is woken.
         self.release();
-        let storage = &self.commit.storage;
-        // Such an append may not have asked for a sync: its topic has changed, it is a retry's original, or it shares a
-        // request with records that are synced.
-        if let Some(lsn) = self.first_durable(false) {
-            storage.ask_for_sync(lsn);
-        }
+        let (storage, sync) = (&self.commit.storage, self.ask_for_syncs());
         // A round commits the write-ahead log too.
-        let has_round = self.commit_segments()?;
-        if self.waits(false) || !has_round && storage.unwritten_bytes() > 0 {
+        let has_round = self.commit_segments(sync)?;
+        if self.waits(Awaited::Commit) || !has_round && storage.unwritten_bytes() > 0 {
             self.commit_entries()?;
         }
         self.release();
@@ -171,9 +163,22 @@ impl<P: Confirm> CommitQueue<P> {
         writer::after_commit(&self.commit)
     }
 
+    /// Requests the syncs that waiting appends need. Returns whether they need a round with a sync.
+    ///
+    /// An append may not have asked for a sync itself: its topic has changed, it is a retry's original, or it shares a request with
+    /// records that are synced.
+    fn ask_for_syncs(&self) -> bool {
+        let after_round = self.first_durable(Awaited::Round);
+        if let Some(lsn) = self.first_durable(Awaited::Commit).max(after_round) {
+            self.commit.storage.ask_for_sync(lsn);
+        }
+        let lacks_flusher = self.waits(Awaited::Flush) && !self.commit.flusher.ask(true);
+        after_round.is_some() || lacks_flusher
+    }
+
     /// Writes the batches of references, or hands them over. Returns whether a round has done or will do that.
-    fn commit_segments(&self) -> Result<bool, Fatal> {
-        let (storage, sync) = (&self.commit.storage, self.first_durable(true).is_some());
+    fn commit_segments(&self, sync: bool) -> Result<bool, Fatal> {
+        let storage = &self.commit.storage;
         if !sync && !storage.has_unwritten_batches() {
             return Ok(false);
         }
@@ -220,24 +225,23 @@ impl<P: Confirm> CommitQueue<P> {
         Ok(())
     }
 
-    fn waits(&self, needs_segments: bool) -> bool {
-        !self.partitions.is_empty(needs_segments) || !self.waiters.is_empty(needs_segments)
+    fn waits(&self, awaited: Awaited) -> bool {
+        !self.partitions.is_empty(awaited) || !self.waiters.is_empty(awaited)
     }
 
     /// Returns the first position that has to be synced.
-    fn first_durable(&self, needs_segments: bool) -> Option<Lsn> {
-        let (partition, waiter) =
-            (self.partitions.first(true, needs_segments), self.waiters.first(true, needs_segments));
+    fn first_durable(&self, awaited: Awaited) -> Option<Lsn> {
+        let (partition, waiter) = (self.partitions.first(true, awaited), self.waiters.first(true, awaited));
         partition.into_iter().chain(waiter).min()
     }
 
     /// Releases all that the log has covered. The rest waits for the thread that is committing now, which wakes this one.
     fn release(&self) {
         let mut left = false;
-        for needs_segments in [true, false] {
-            if self.waits(needs_segments) {
-                left |= self.release_queue(true, needs_segments);
-                left |= self.release_queue(false, needs_segments);
+        for awaited in [Awaited::Flush, Awaited::Round, Awaited::Commit] {
+            if self.waits(awaited) {
+                left |= self.release_queue(true, awaited);
+                left |= self.release_queue(false, awaited);
             }
         }
         if !left {
@@ -246,13 +250,13 @@ impl<P: Confirm> CommitQueue<P> {
     }
 
     /// Returns whether something is left in the queue.
-    fn release_queue(&self, durable: bool, needs_segments: bool) -> bool {
-        let reached =
-            Position { store: self.store, lsn: self.commit.reached(durable, needs_segments), durable, needs_segments };
+    fn release_queue(&self, durable: bool, awaited: Awaited) -> bool {
+        let reached = Reached::of(&self.commit, durable, awaited != Awaited::Commit);
         // Partitions first: a producer that gets its acknowledgement may fetch the record at once.
         let clock: LazyCell<i64> = LazyCell::new(steady_ms);
         let confirm = |lsn, (partition, end_offset): (Arc<P>, i64)| partition.confirm(lsn, end_offset, durable, &clock);
-        self.partitions.release(reached, confirm) | self.waiters.release(reached, |_, waiter| waiter.notify_one())
+        self.partitions.release(durable, awaited, reached, confirm)
+            | self.waiters.release(durable, awaited, reached, |_, waiter| waiter.notify_one())
     }
 }
 
@@ -267,7 +271,7 @@ impl<P> Appends<'_, P> {
     /// Confirms the records of `partition` below `end_offset` ([`Confirm`]) once the log has reached `position`.
     pub fn confirm_at(&mut self, position: Position, partition: &Arc<P>, end_offset: i64) {
         let queue = position.store.checked_sub(1).map_or(self.queue, |other| &*self.queue.others[usize::from(other)]);
-        queue.partitions.push(position, (Arc::clone(partition), end_offset));
+        queue.partitions.push(Awaited::of(position, &queue.commit), position, (Arc::clone(partition), end_offset));
         self.stores |= 1 << position.store;
     }
 }

@@ -3,7 +3,7 @@
 //! Appends of one turn share one sync. A task that has appended waits here by log position. The commit task, which queues behind
 //! all that the same turn made ready, writes and syncs inline on a fast disk, or hands that to a writer thread, and releases exactly what the
 //! sync covers. When another thread is committing, this one is woken as soon as that ends and looks again. Appends that need their segment wait apart, for the
-//! segment writer, and hold up no others.
+//! segment writer or the flusher, and hold up no others.
 //!
 //! Each store has its own queues and commit task. Those of the first store pass the positions of other stores on.
 
@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering;
 use chronik_log::{Appended, Lsn};
 use tokio::sync::Notify;
 
-use self::waiting::Waiting;
+use self::waiting::{Awaited, Reached, Waiting};
 use crate::commit::{GroupCommit, Signal};
 use crate::metrics::ThreadMetrics;
 use crate::stores::{FIRST_STORE, Store, StoreIndex, Stores};
@@ -34,17 +34,25 @@ pub struct Position {
     pub lsn: Lsn,
     /// The log must be synced up to there. Otherwise written is enough.
     pub durable: bool,
-    /// The large batches before the position must have come as far in their segments.
+    /// The large batches before `lsn` must be written to their segments, and if `durable`, those before `reference_lsn` synced.
     pub needs_segments: bool,
+    /// The end of the last reference that has to be synced, or any later position up to `lsn`.
+    pub reference_lsn: Lsn,
 }
 
 impl Position {
     /// Returns the position that covers `appended`.
     pub fn of(store: StoreIndex, appended: &Appended, durable: bool) -> Self {
-        Position { store, lsn: appended.lsn, durable, needs_segments: appended.needs_segments }
+        let Appended { lsn, needs_segments, reference_lsn, .. } = *appended;
+        Position { store, lsn, durable, needs_segments, reference_lsn }
     }
 
-    /// Returns a position that is reached only when both are. They must be of one store.
+    /// Returns the position at which the entries before `lsn` are synced, and with `needs_segments` all large batches before it.
+    pub fn synced(store: StoreIndex, lsn: Lsn, needs_segments: bool) -> Self {
+        Position { store, lsn, durable: true, needs_segments, reference_lsn: lsn }
+    }
+
+    /// Joins the positions of two appends to one log. If one of them is `durable`, the result waits for the sync of both.
     pub fn and(self, other: Position) -> Self {
         assert_eq!(self.store, other.store, "positions of two stores have no order");
         Position {
@@ -52,7 +60,22 @@ impl Position {
             lsn: self.lsn.max(other.lsn),
             durable: self.durable || other.durable,
             needs_segments: self.needs_segments || other.needs_segments,
+            reference_lsn: self.reference_lsn.max(other.reference_lsn),
         }
+    }
+
+    /// Returns a position that is reached only when both are, for the response to a request. They must be of one store. A large
+    /// batch of `interval` is only written by then, so the result must not confirm a partition.
+    #[inline]
+    pub fn and_separately(self, other: Position) -> Self {
+        let synced_lsn = |part: Position| if part.durable && part.needs_segments { part.reference_lsn } else { 0 };
+        Position { reference_lsn: synced_lsn(self).max(synced_lsn(other)), ..self.and(other) }
+    }
+
+    /// Returns whether the log has reached the position. `commit` is that of its store.
+    #[inline]
+    pub fn is_reached(self, commit: &GroupCommit) -> bool {
+        Reached::of(commit, self.durable, self.needs_segments).covers(self.lsn, self.reference_lsn)
     }
 }
 
@@ -101,14 +124,14 @@ impl Reactor {
     /// Wakes `waiter` once the log has reached `position`, or its store is offline.
     pub fn wake_at(&self, position: Position, waiter: &Rc<Notify>) {
         let reactor = self.of(position.store);
-        reactor.waiters.push(position, Rc::clone(waiter));
+        reactor.waiters.push(Awaited::of(position, &reactor.commit), position, Rc::clone(waiter));
         reactor.ask_for_commit();
     }
 
     /// Returns whether the log has reached `position`.
     #[inline]
     pub fn reached(&self, position: Position) -> bool {
-        position.lsn <= self.of(position.store).commit.reached(position.durable, position.needs_segments)
+        position.is_reached(&self.of(position.store).commit)
     }
 
     /// Waits until the log has reached `position`.
@@ -132,8 +155,8 @@ impl Reactor {
         Ok(())
     }
 
-    /// As [`Reactor::until`], for a durable position behind batches that may have asked for no sync. A round for them could wait
-    /// for a background sync, and delay the large batches of all partitions.
+    /// As [`Reactor::until`], for a durable position behind batches that may have asked for no sync. The flusher syncs
+    /// everything before it.
     ///
     /// # Errors
     /// As those of [`Reactor::until`].

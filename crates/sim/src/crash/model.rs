@@ -32,6 +32,8 @@ pub(super) struct Decision {
     may_tear: bool,
     /// An append that is acknowledged by its entry alone, and in which class.
     entry_suffices: Option<SyncClass>,
+    /// A synced append is acknowledged when its entry is durable, and all batches before this position are.
+    reference_lsn: Option<Lsn>,
 }
 
 /// How far the storage has said it is: for all appends, and for those that need only their entry.
@@ -50,14 +52,16 @@ pub(super) struct Model {
 impl Model {
     /// Notes a decision that ends at `lsn`.
     pub(super) fn decide(&mut self, log: LogId, lsn_min: Lsn, lsn: Lsn, after: Option<LogView>) {
-        self.logs.entry(log).or_default().push(Decision { lsn, lsn_min, after, may_tear: false, entry_suffices: None });
+        let decision = Decision { lsn, lsn_min, after, may_tear: false, entry_suffices: None, reference_lsn: None };
+        self.logs.entry(log).or_default().push(decision);
     }
 
     /// Notes an append.
     pub(super) fn append(&mut self, log: LogId, appended: &Appended, class: SyncClass, after: LogView) {
         let (lsn, may_tear) = (appended.lsn, appended.needs_segments);
-        let decision =
-            Decision { lsn, lsn_min: lsn, after: Some(after), may_tear, entry_suffices: (!may_tear).then_some(class) };
+        let entry_suffices = (!may_tear).then_some(class);
+        let reference_lsn = (class == SyncClass::Commit).then_some(appended.reference_lsn);
+        let decision = Decision { lsn, lsn_min: lsn, after: Some(after), may_tear, entry_suffices, reference_lsn };
         self.logs.entry(log).or_default().push(decision);
     }
 
@@ -85,6 +89,7 @@ impl Model {
         let is_promised = |decision: &Decision| {
             decision.lsn <= durable.all.max(written.all)
                 || (decision.entry_suffices == Some(SyncClass::Commit) && decision.lsn <= durable.entries)
+                || (decision.reference_lsn.is_some_and(|end| end <= durable.all) && decision.lsn <= durable.entries)
                 || (decision.entry_suffices.is_some() && decision.lsn <= written.entries)
         };
         let first_open = decisions.iter().rposition(is_promised).map_or(0, |index| index + 1);

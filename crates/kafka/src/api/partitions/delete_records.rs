@@ -172,7 +172,7 @@ async fn delete(request: &Request<'_, PartitionApis>, image: &Image, plan: Plan)
     // The metadata holds the start of a tiered partition.
     let waits = image.is_level_6() && partition.is_replicated() && partition.settings().tier.is_none();
     let needs_segments = partition.log.needs_segments_before(lsn);
-    let position = Position { store: partition.store, lsn, durable: true, needs_segments };
+    let position = Position::synced(partition.store, lsn, needs_segments);
     Ok(Deletion { low_watermark, position, followers: waits.then(|| partition.probe(Proof::LogStart, leader_epoch)) })
 }
 

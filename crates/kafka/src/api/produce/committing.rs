@@ -136,7 +136,7 @@ impl Committing {
 
     fn decide_unwritten(&mut self, is_given_up: impl Fn(&Store) -> bool) {
         self.waits.unwritten.retain(|Unwritten { index, store, position }| {
-            let waits = position.lsn > store.commit.reached(position.durable, position.needs_segments);
+            let waits = !position.is_reached(&store.commit);
             let fails = waits && is_given_up(store);
             if fails {
                 let partition = &mut self.response.partitions[*index];

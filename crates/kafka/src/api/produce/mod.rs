@@ -522,13 +522,13 @@ impl Work<'_> {
         }
     }
 
-    /// Remembers the furthest position. What must be on disk is further than anything only written.
+    /// Adds a batch's position to those that the response waits for.
     fn wait_for(&mut self, position: Position) {
         if position.store != FIRST_STORE {
             let store = Arc::clone(self.thread.store(position.store));
             return self.unwritten.push(Unwritten { index: self.partitions.len(), store, position });
         }
-        self.position = Some(self.position.map_or(position, |before| before.and(position)));
+        self.position = Some(self.position.map_or(position, |before| before.and_separately(position)));
     }
 
     fn answer(

@@ -40,6 +40,8 @@ pub(crate) struct References {
     pub(crate) queue: Mutex<Queue>,
     pub(super) unwritten_bytes: AtomicU64,
     pub(super) unsynced_bytes: AtomicU64,
+    /// The end of the last reference that waits for a sync. It changes only under the lock of the queue.
+    synced_class_lsn: AtomicU64,
     pub(super) last_round_bytes: AtomicU64,
     /// The end of the last round that producers waited for, by the scheduler's clock; 0 before the first.
     pub(super) round_ended_us: AtomicU64,
@@ -63,6 +65,11 @@ impl References {
         self.unsynced_bytes.load(Ordering::Relaxed)
     }
 
+    /// Returns the end of the last reference that waits for a sync. The rounds sync all references up to it.
+    pub(crate) fn synced_class_lsn(&self) -> Lsn {
+        self.synced_class_lsn.load(Ordering::Acquire)
+    }
+
     pub(crate) fn ask_for_space(&self, log: LogId) {
         let mut queue = self.queue.lock();
         queue.wanting_space.push(log);
@@ -78,7 +85,9 @@ impl References {
     }
 
     pub(crate) fn clear(&self) {
-        *self.queue.lock() = Queue::default();
+        let mut queue = self.queue.lock();
+        *queue = Queue::default();
+        self.synced_class_lsn.store(0, Ordering::Release);
     }
 
     pub(crate) fn take_wanting_space(&self) -> Vec<LogId> {
@@ -93,8 +102,7 @@ pub(crate) struct Queue {
     /// Both in the order of their entries; the unsynced ones are older.
     pub(super) unwritten: VecDeque<Pending>,
     pub(super) unsynced: VecDeque<Pending>,
-    /// The ends of the last references that wait for a sync: of any, and of one that a producer waits for.
-    pub(super) synced_class_lsn: Lsn,
+    /// The end of the last reference whose sync a producer waits for.
     pub(super) awaited_lsn: Lsn,
     /// Logs whose segment has no reserved space, or little.
     wanting_space: Vec<LogId>,
@@ -174,7 +182,7 @@ impl Shared {
         self.references.unwritten_bytes.fetch_add(batch.bytes, Ordering::SeqCst);
         let (lsn, class, appended_ms) = (reserved.lsn(), entry.class, entry.now_ms);
         if class == SyncClass::Commit {
-            queue.synced_class_lsn = reserved.end_lsn();
+            self.references.synced_class_lsn.store(reserved.end_lsn(), Ordering::Release);
             if !batch.catches_up {
                 queue.awaited_lsn = reserved.end_lsn();
             }

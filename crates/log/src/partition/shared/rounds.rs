@@ -102,8 +102,7 @@ impl Shared {
     pub(crate) fn write_round(&self, sync: bool) -> Result<Commit, UpkeepError> {
         let began = self.disk.scheduler().map(|scheduler| scheduler.now_us());
         let is_awaited = self.is_awaited();
-        let catches_up =
-            !is_awaited && self.references.queue.lock().synced_class_lsn > self.wal.segment_marks.synced_lsn();
+        let catches_up = !is_awaited && self.needs_synced_round();
         let (class, share) = if catches_up { (IoClass::Replication, CATCH_UP_SHARE) } else { (IoClass::Commit, 1) };
         let _detour = if catches_up { self.detour_for_catch_up() } else { None };
         // The backlog of replicas that catch up would soon make producers wait for room.
@@ -164,7 +163,7 @@ impl Shared {
         let Some(_writing) = references.writing.try_lock() else { return Ok(false) };
         self.wal.check()?;
         let queue = references.queue.lock();
-        if queue.synced_class_lsn > self.wal.segment_marks.written_lsn() {
+        if references.synced_class_lsn() > self.wal.segment_marks.written_lsn() {
             return Ok(false);
         }
         let round = Round::of(&queue, SHORT_ROUND_BYTES);
@@ -200,6 +199,12 @@ impl Shared {
         }
         references.last_round_bytes.store(round.bytes, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// See [`Storage::needs_synced_round`](crate::Storage::needs_synced_round).
+    pub(crate) fn needs_synced_round(&self) -> bool {
+        let _queue = self.references.queue.lock();
+        self.references.synced_class_lsn() > self.wal.segment_marks.synced_lsn()
     }
 
     /// Whether a producer waits for the sync of a reference.

@@ -36,7 +36,7 @@ impl Shared {
     /// Whether a written batch waits for its sync.
     pub(crate) fn is_sync_due(&self) -> bool {
         let queue = self.references.queue.lock();
-        queue.unsynced.front().is_some_and(|first| first.lsn < queue.synced_class_lsn)
+        queue.unsynced.front().is_some_and(|first| first.lsn < self.references.synced_class_lsn())
     }
 
     pub(super) fn sync_segments(&self) -> Result<(), Fatal> {

@@ -21,6 +21,8 @@ use crate::partition::Partition;
 use crate::partition::appender::Appender;
 use crate::testing::ReplicaFixture;
 
+mod both_kinds;
+
 /// Too large for a reactor to write it without a round.
 const LARGE: usize = 700_000;
 
@@ -28,7 +30,7 @@ const LARGE: usize = 700_000;
 fn a_wait_for_the_sync_of_a_log_delays_no_round() {
     beside_held_sync(async |fixture, reactor, partition| {
         let lsn = partition.log.last_lsn();
-        let position = Position { store: partition.store, lsn, durable: true, needs_segments: true };
+        let position = Position::synced(partition.store, lsn, true);
         reactor.until_synced(position).await.unwrap();
         assert!(fixture.storage.durable_lsn() >= lsn);
     });
