@@ -87,10 +87,12 @@ async fn write_all(apis: &TransactionApis, thread: &ThreadContext, markers: &[Wr
         }
         for pending in begun {
             let result = match pending {
-                Ok(Pending::Appended(partition, taken)) => match synced(thread, taken.position, deadline).await {
-                    Ok(()) => committed(apis, &partition, taken, deadline).await,
-                    failed => failed,
-                },
+                Ok(Pending::Appended(partition, taken)) => {
+                    match synced(thread, &partition, taken.position, deadline).await {
+                        Ok(()) => committed(apis, &partition, taken, deadline).await,
+                        failed => failed,
+                    }
+                }
                 Ok(Pending::Needless) => Ok(()),
                 Ok(Pending::Offsets(task)) => task.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
                 Err(code) => Err(code),
@@ -145,12 +147,19 @@ fn offsets_error(error: CoordinatorError) -> ErrorCode {
 
 /// Waits for the sync of a marker on a node with several disks, also with `sync = "interval"`. A power cut could otherwise
 /// lose it and keep the coordinator's completion on another disk, and the transaction would stay open.
-async fn synced(thread: &ThreadContext, position: Position, deadline: Instant) -> Result<(), ErrorCode> {
+async fn synced(
+    thread: &ThreadContext,
+    partition: &Partition,
+    position: Position,
+    deadline: Instant,
+) -> Result<(), ErrorCode> {
     let reactor = thread.reactor();
     if position.durable || reactor.stores().others().is_empty() {
         return Ok(());
     }
-    let synced = tokio::time::timeout_at(deadline, reactor.until_synced(Position { durable: true, ..position })).await;
+    // The marker's own position ignores large batches that are written and not synced. A torn one would take the marker with it.
+    let position = Position::synced(position.store, position.lsn, partition.log.needs_segments_before(position.lsn));
+    let synced = tokio::time::timeout_at(deadline, reactor.until_synced(position)).await;
     synced.map_err(|_| ErrorCode::RequestTimedOut)?.map_err(|_| ErrorCode::NotLeaderOrFollower)
 }
 
