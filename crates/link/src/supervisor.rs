@@ -100,7 +100,9 @@ fn update_copies(link: &Link, copies: &mut BTreeMap<LogId, Rc<PartitionCopy>>) -
         for (index, agreed) in topic.partitions.iter().filter(|(_, agreed)| agreed.leader == link.links.config.node_id)
         {
             let log = LogId { topic: topic.id, partition: *index };
-            let Some(partition) = link.links.partitions.partition(log) else { continue };
+            // A replica that is behind the metadata may still have the records that a reversal has given up.
+            let held = link.links.partitions.partition(log).filter(|held| held.epoch_as_leader().is_some());
+            let Some(partition) = held else { continue };
             let known = before.remove(&log).filter(|copy| copy.leader_epoch() == agreed.leader_epoch);
             has_new |= known.is_none();
             copies.insert(

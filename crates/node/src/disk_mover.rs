@@ -272,6 +272,10 @@ impl Move<'_> {
     /// Gives the closed replica its new log if it can. In any case it lets the replica return, which deletes the other log.
     async fn switch(&self, copy: &mut Option<LogCopy>) -> Result<(), Stays> {
         let (publisher, id) = (&self.mover.publisher, self.replica.id);
+        // A step of the closed replica may still change its log.
+        while self.is_behind().await {
+            sleep(LOOK_EVERY).await;
+        }
         // A replica that opens takes all its records for durable, and this one may have to open with its old log.
         let lsn = self.replica.log.last_lsn();
         let is_synced = || {
@@ -307,6 +311,11 @@ impl Move<'_> {
         self.stop_node_on_error(publisher.set_switching(id, false));
         self.target.maintenance.wake();
         switched
+    }
+
+    async fn is_behind(&self) -> bool {
+        let _no_change = self.mover.publisher.metadata.lock_raft().await;
+        self.mover.publisher.replicas.is_behind(self.replica.id)
     }
 
     fn switch_ledger(&self, log: &Arc<PartitionLog>) -> Result<(), Stays> {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use chronik_controller::metadata::LoadError;
 use chronik_runtime::config::Config;
@@ -21,18 +20,18 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::{error, info};
 
+use self::behind::{Behind, Wait, Waited};
 use crate::partition::append::log_config;
+use crate::partition::deferred::{Pace, RoleWait};
 use crate::partition::registry::PartitionRegistry;
 use crate::partition::{Assignment, Partition};
 use crate::replication::Replication;
 use crate::tier_cache::{TierCache, Tiered};
 
+mod behind;
 mod stores;
 #[cfg(test)]
 mod tests;
-
-/// After this time, a deletion blocks its thread for the sync, so that the node notices a disk that hangs (ADR 0084).
-const SYNC_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Keeps this node's replicas as the metadata says, as the part of Kafka's `ReplicaManager` that applies a metadata delta does.
 pub struct ReplicaManager {
@@ -48,6 +47,7 @@ pub struct ReplicaManager {
     has_changes: Notify,
     /// The closed replicas whose role a call to a disk still holds.
     unretired: Mutex<Vec<Arc<Partition>>>,
+    behind: Behind,
 }
 
 /// Is called after a replica of an internal topic has got its role, and after any replica was retired. Coordinators load and
@@ -74,6 +74,7 @@ impl ReplicaManager {
             changes: Mutex::default(),
             has_changes: Notify::new(),
             unretired: Mutex::default(),
+            behind: Behind::default(),
         }
     }
 
@@ -107,13 +108,14 @@ impl ReplicaManager {
                         .partition(id)
                         .into_iter()
                         .for_each(|held| self.reconfigure(image, &held, &settings));
-                    self.update(image, id, partition, &settings, &online)?;
+                    self.update(image, id, partition, &settings, &online, Waited::default())?;
                     if topic_name::is_internal(&topic.name) {
                         on_role(id);
                     }
                 }
             }
         }
+        self.behind.note_loaded();
         Ok(())
     }
 
@@ -180,7 +182,7 @@ impl ReplicaManager {
         if partition.replicas.contains(&self.config.node_id) {
             let settings = last.of(topic, || self.topic_settings(image, topic));
             let id = LogId { topic: topic_id, partition: index };
-            self.update(image, id, partition, settings, online)?;
+            self.update(image, id, partition, settings, online, Waited::default())?;
             if topic_name::is_internal(&topic.name) {
                 on_role(id);
             }
@@ -218,13 +220,18 @@ impl ReplicaManager {
         partition: &state::Partition,
         settings: &Arc<TopicSettings>,
         online: &[OnlineStore],
+        waited: Waited,
     ) -> Result<(), LoadError> {
         match self.stores.directories.step(id, partition, self.config.node_id, online) {
             Step::Open(store) => {
                 self.changes.lock().remove(&id);
+                if self.is_behind(id) && self.partitions.partition(id).is_none() {
+                    // Its earlier log may still be in use, or wait for its deletion.
+                    return Ok(());
+                }
                 self.delete_spares(id, partition, store);
-                if let Some(held) = self.open(id, store, settings)? {
-                    self.assign(image, &held, partition, settings);
+                if let Some(held) = self.open(id, store, settings, waited)? {
+                    self.assign(image, &held, partition, settings, waited);
                 }
                 Ok(())
             }
@@ -235,17 +242,22 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns `None` if the store has just failed, which [`ReplicaManager::load`] follows up.
+    /// Returns `None` if the store has just failed, which [`ReplicaManager::load`] follows up, or if the replica is behind.
     fn open(
         &self,
         id: LogId,
         index: StoreIndex,
         settings: &Arc<TopicSettings>,
+        waited: Waited,
     ) -> Result<Option<Arc<Partition>>, LoadError> {
         if let Some(held) = self.partitions.partition(id) {
             return Ok(Some(held));
         }
         let store = self.stores.at(index);
+        if self.behind.is_allowed() && !waited.for_files && store.storage.is_deleting(id) {
+            self.behind.mark(id, index, Wait::Files);
+            return Ok(None);
+        }
         let log = stores::survive(store, store.storage.create(id, log_config(settings)))?;
         let held = log.map(|log| Partition::open(id, index, log, Arc::clone(settings)));
         Ok(held.inspect(|held| self.partitions.insert(Arc::clone(held))))
@@ -255,12 +267,21 @@ impl ReplicaManager {
     fn close(&self, id: LogId) -> bool {
         let Some(partition) = self.partitions.remove(id) else { return false };
         self.replication.remove(id);
-        if !self.stores.at(partition.store).is_offline() || !partition.is_stuck() {
+        self.retire(partition);
+        true
+    }
+
+    fn retire(&self, partition: Arc<Partition>) {
+        let is_online = !self.stores.at(partition.store).is_offline();
+        if is_online && self.behind.is_allowed() {
+            if !partition.try_retire() {
+                self.behind.mark_closed(partition);
+            }
+        } else if is_online || !partition.is_stuck() {
             partition.retire();
         } else {
             self.unretired.lock().push(partition);
         }
-        true
     }
 
     /// Takes the role that the metadata says, or goes on in it by what is agreed now.
@@ -270,6 +291,7 @@ impl ReplicaManager {
         held: &Arc<Partition>,
         partition: &state::Partition,
         settings: &Arc<TopicSettings>,
+        waited: Waited,
     ) {
         let id = held.id;
         if partition.replicas.len() > 1 {
@@ -283,7 +305,7 @@ impl ReplicaManager {
         let was_replicated = held.is_replicated();
         // A configured leader is chosen by an operator, who gives up the records that it lacks.
         let notes_losses = image.is_level_6() && self.config.cluster.is_some();
-        held.assign(Assignment {
+        let assignment = Assignment {
             broker_id,
             broker_epoch: image.broker(broker_id).map_or(-1, |broker| broker.epoch),
             leader,
@@ -291,7 +313,13 @@ impl ReplicaManager {
             unclean_epoch: if notes_losses { partition.unclean_epoch } else { LeaderEpoch::MAX },
             cut: image.links().partition(id).cut,
             queue: self.replication.queue(),
-        });
+        };
+        let pace = if self.behind.is_allowed() { Pace::Defers(waited.preparation) } else { Pace::Blocks };
+        match held.assign_at(assignment, pace) {
+            Some(RoleWait::Step) => self.behind.mark(id, held.store, Wait::Step(Arc::clone(held))),
+            Some(RoleWait::Preparation(work)) => self.behind.mark(id, held.store, Wait::Preparation(work)),
+            None => {}
+        }
         // Below the minimum, producers wait for the new replica.
         let is_throttled =
             || image.move_origin(id).is_some() && partition.in_sync.len() >= partition.required_in_sync();
@@ -338,7 +366,7 @@ impl ReplicaManager {
             if !agreed.replicas.contains(&self.config.node_id) {
                 return;
             }
-            self.assign(image, held, agreed, settings);
+            self.assign(image, held, agreed, settings, Waited::default());
         }
         held.configure(Arc::clone(settings));
     }
@@ -346,22 +374,8 @@ impl ReplicaManager {
     /// Removes this node's replicas of a deleted topic.
     pub async fn remove_topic(&self, topic: &Topic, turns: &mut Turns, on_role: RoleListener<'_>) {
         for (index, _) in topic.partitions.iter() {
-            self.close_and_sync(LogId { topic: topic.id, partition: *index }, on_role).await;
             self.remove_partition(topic.id, *index, on_role);
             turns.step().await;
-        }
-    }
-
-    /// Closes a replica, and waits for the sync of its large batches. The deletion of its log would otherwise block this thread,
-    /// which may serve clients, behind a background sync.
-    async fn close_and_sync(&self, id: LogId, on_role: RoleListener<'_>) {
-        let Some(partition) = self.partitions.partition(id) else { return };
-        if self.close(id) {
-            on_role(id);
-        }
-        let lsn = partition.log.last_lsn();
-        if partition.log.needs_segments_before(lsn) {
-            let _ = tokio::time::timeout(SYNC_WAIT_MAX, self.stores.at(partition.store).wait_for_sync(lsn)).await;
         }
     }
 
@@ -373,8 +387,21 @@ impl ReplicaManager {
         }
         self.changes.lock().remove(&id);
         self.stores.directories.forget(id);
-        for store in self.stores.online().filter(|store| store.storage.log(id).is_some()) {
-            if let Err(error) = store.storage.delete(id) {
+        self.delete_logs(id, Waited::default());
+    }
+
+    /// Deletes the logs of a removed replica, or leaves that to its task if it is behind or needs a sync first.
+    fn delete_logs(&self, id: LogId, waited: Waited) {
+        if self.behind.note_removal(id) {
+            return;
+        }
+        for store in self.stores.online() {
+            let Some(log) = store.storage.log(id) else { continue };
+            let lsn = log.last_lsn();
+            if self.behind.is_allowed() && !waited.for_sync && log.needs_segments_before(lsn) {
+                self.behind.mark(id, store.index, Wait::Sync(lsn));
+                self.behind.note_removal(id);
+            } else if let Err(error) = store.storage.delete(id) {
                 error!(partition = %id, "the files of a removed replica could not be deleted: {error}");
             }
         }

@@ -163,6 +163,11 @@ impl Metadata {
         self.published.subscribe()
     }
 
+    /// Signals the subscribers without a new image, because a replica has followed the current one late.
+    pub fn wake_subscribers(&self) {
+        self.published.send_replace(());
+    }
+
     /// Locks the Raft member. No metadata change is written or applied on this node while the guard is held.
     pub async fn lock_raft(&self) -> MutexGuard<'_, MetadataRaft> {
         self.raft.lock().await

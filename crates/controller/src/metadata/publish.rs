@@ -1,7 +1,7 @@
 //! Publishes a new image in a fixed order: replicas, then the image, then the tasks that wait for it.
 //!
 //! Replicas come first, so that a reader that sees a partition in the image finds its log, in the role that the image says. When a
-//! topic is deleted, the image comes first for the same reason.
+//! topic is deleted, the image comes first for the same reason. A replica that waits for the disk has no role until it follows (ADR 0119).
 
 use std::sync::{Arc, Weak};
 

@@ -34,8 +34,17 @@ impl Storage {
         self.shared.leaving.load(Ordering::Relaxed)
     }
 
-    /// Makes sure that nothing of an earlier log with this id is left.
-    pub(super) fn finish_deleting(&self, id: LogId) -> Result<(), UpkeepError> {
+    /// Returns whether a deleted log with this id still has its files, so that [`Storage::create`] would wait for the disk.
+    pub fn is_deleting(&self, id: LogId) -> bool {
+        if self.log(id).is_some() {
+            return false;
+        }
+        let lists = self.shared.lists.lock();
+        lists.removing.contains(&id) || lists.deleted.contains_key(&id)
+    }
+
+    /// Makes sure that nothing of an earlier log with this id is left. It waits for the disk.
+    pub fn finish_deleting(&self, id: LogId) -> Result<(), UpkeepError> {
         let mut lists = self.shared.lists.lock();
         while lists.removing.contains(&id) {
             self.shared.removed_one.wait(&mut lists);

@@ -108,6 +108,7 @@ impl Node {
     ) -> impl Future<Output = ()> + use<> {
         if dispatcher.thread().index() == 0 {
             spawn_local(Arc::clone(&self.coordinator.coordinators).run(dispatcher.thread().clone()));
+            spawn_local(Arc::clone(&self.observed.publisher).keep_catching_up(Arc::clone(&self.runtime.shutdown)));
             spawn_local(
                 Arc::clone(&self.observed.tables).serve_changes(Rc::clone(dispatcher.thread().appender().reactor())),
             );

@@ -1,5 +1,6 @@
 //! Applies committed metadata to the replicas, coordinators, quotas and ACLs, in a fixed order.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use chronik_controller::metadata::{LoadError, Metadata, MetadataPublisher};
@@ -12,7 +13,9 @@ use chronik_runtime::config::Config;
 use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::ids::format_id;
 use chronik_runtime::live::LiveConfig;
+use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::stores::{Store, Stores};
+use chronik_runtime::task::catch_panic;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
@@ -58,6 +61,17 @@ impl Publisher {
         stores.directories.note_return(store.index);
         store.set_stall(None);
         self.load_replicas().map(|()| true)
+    }
+
+    /// See [`ReplicaManager::keep_catching_up`]. A panic fails the node.
+    pub(crate) async fn keep_catching_up(self: Arc<Self>, shutdown: Arc<Shutdown>) {
+        let on_role = |id: LogId| {
+            self.coordinators.on_role(id);
+            self.cleaner.on_metadata_change();
+        };
+        if let Err(why) = catch_panic(pin!(self.replicas.keep_catching_up(&self.metadata, &on_role))).await {
+            shutdown.fail(&format_args!("the task that gives replicas their roles panicked; this is a bug: {why}"));
+        }
     }
 
     /// See [`ReplicaManager::set_switching`]. The caller holds the lock of the Raft member.

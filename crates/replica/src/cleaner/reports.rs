@@ -3,6 +3,7 @@
 //! After a heartbeat the leader sends a follower the lowest clean offset of all other replicas, and the follower answers with its own.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use chronik_state::metadata::Partition;
@@ -44,8 +45,10 @@ impl LogCleaner {
         let mut ids: Vec<_> = self.status.lock().partitions.keys().copied().collect();
         self.others.iter().for_each(|other| ids.extend(other.status.lock().partitions.keys()));
         let entry = |id: LogId| {
-            let (partition, log) =
-                (image.partition(id.topic, id.partition)?, self.partitions.partition(id)?.log.clone());
+            let partition = image.partition(id.topic, id.partition)?;
+            // A replica that is behind the metadata may still have to truncate its log for this epoch.
+            let held = self.partitions.partition(id).filter(|held| held.leader_epoch() >= partition.leader_epoch)?;
+            let log = Arc::clone(&held.log);
             let own =
                 Some(log).filter(|log| log.log_end_offset() > 0)?.clean_offset().ok().filter(|offset| *offset > 0)?;
             let offset = own.min(self.lowest_reported(id, partition, Some(receiver)));

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use chronik_log::{CutError, Fatal};
 use chronik_runtime::reactor::Position;
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::partition::follower::{Follower, Misfit};
 use chronik_state::partition::stream::{Ack, Replicate, SessionId};
 use thiserror::Error;
@@ -18,6 +19,7 @@ use super::{Aftermath, Partition};
 
 /// A partition that another node leads.
 pub(super) struct Following {
+    /// [`NO_LEADER`] after [`Following::end`].
     pub(super) leader: BrokerId,
     pub(super) follower: Follower,
     pub(super) source: Source,
@@ -142,6 +144,16 @@ impl Following {
         (self.ask, self.is_ack_due, self.last_ack) = (None, false, None);
     }
 
+    /// Ends the role during a step. No peer is its leader any more, and it copies nothing from the store.
+    pub(super) fn end(&mut self) {
+        self.disconnect();
+        (self.leader, self.source) = (NO_LEADER, Source::OnlyLeader);
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.leader == NO_LEADER
+    }
+
     fn next_message(&mut self) -> Option<FollowerMessage> {
         if let Some(ack) = self.last_ack.take() {
             return Some(FollowerMessage::Ack(ack));
@@ -159,7 +171,7 @@ impl Partition {
     /// Returns the leader, if this replica follows one.
     pub fn follows(&self) -> Option<BrokerId> {
         match &*self.role.lock() {
-            Role::Follower(following) => Some(following.leader),
+            Role::Follower(following) if !following.has_ended() => Some(following.leader),
             _ => None,
         }
     }
@@ -167,7 +179,9 @@ impl Partition {
     /// As [`Partition::follows`], and whether the follower knows of no connection to that leader.
     pub(crate) fn leader_and_is_disconnected(&self) -> Option<(BrokerId, bool)> {
         match &*self.role.lock() {
-            Role::Follower(following) => Some((following.leader, following.follower.is_apart())),
+            Role::Follower(following) if !following.has_ended() => {
+                Some((following.leader, following.follower.is_apart()))
+            }
             _ => None,
         }
     }
@@ -175,7 +189,9 @@ impl Partition {
     /// As [`Partition::follows`], with the leader epoch.
     pub fn leader(&self) -> Option<(BrokerId, LeaderEpoch)> {
         match &*self.role.lock() {
-            Role::Follower(following) => Some((following.leader, following.follower.leader_epoch())),
+            Role::Follower(following) if !following.has_ended() => {
+                Some((following.leader, following.follower.leader_epoch()))
+            }
             _ => None,
         }
     }

@@ -10,6 +10,7 @@ mod append_replica;
 pub mod appender;
 pub mod cold;
 mod copy_source;
+pub(crate) mod deferred;
 mod drain;
 pub mod validate;
 pub(crate) mod feed;

@@ -97,7 +97,7 @@ impl Partition {
         compare_epochs(wanted.current_leader_epoch, role.leader_epoch())?;
         match &*role {
             Role::Leader(_) => Ok(true),
-            Role::Follower(_) if wanted.of_any_replica => Ok(false),
+            Role::Follower(following) if wanted.of_any_replica && !following.has_ended() => Ok(false),
             Role::Follower(_) | Role::Nobody { .. } => Err(FetchError::NotLeaderOrFollower),
         }
     }

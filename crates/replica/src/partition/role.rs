@@ -14,6 +14,7 @@ use chronik_state::partition::follower::{Follower, Following as Begins};
 use chronik_state::partition::leader::{AgreedPartition, Election, Leader, Proposal, Standing};
 use parking_lot::MutexGuard;
 
+use super::deferred::{Pace, RoleWait};
 use super::follow::Following;
 use super::leader_events::NO_PROPOSAL;
 use super::queue::ReplicationQueue;
@@ -33,6 +34,8 @@ pub(super) enum Role {
         durable_end_offset: Offset,
         /// The log is being prepared for the next role: see [`Partition::without_role`].
         is_at_disk: bool,
+        /// The metadata has a later role, which waits for the disk: see [`Role::end`].
+        is_behind: bool,
     },
 }
 
@@ -72,7 +75,22 @@ impl Role {
     }
 
     fn nobody(leader_epoch: LeaderEpoch, durable_end_offset: Offset) -> Self {
-        Role::Nobody { leader_epoch, durable_end_offset, is_at_disk: false }
+        Role::Nobody { leader_epoch, durable_end_offset, is_at_disk: false, is_behind: false }
+    }
+
+    /// Leaves a replica that serves no request, sends no message, reports no log and begins no step. A running step goes on.
+    pub(super) fn end(&mut self) {
+        let (leader_epoch, durable_end_offset) = (self.leader_epoch(), self.durable_end_offset());
+        match self {
+            Role::Follower(following) if following.is_at_disk => following.end(),
+            Role::Nobody { is_behind, .. } => *is_behind = true,
+            _ => *self = Role::Nobody { leader_epoch, durable_end_offset, is_at_disk: false, is_behind: true },
+        }
+    }
+
+    /// No role follows this one. The caller has found that no step runs.
+    pub(super) fn retire(&mut self) {
+        *self = Role::nobody(LeaderEpoch::MAX, self.durable_end_offset());
     }
 
     pub(super) fn leader_epoch(&self) -> LeaderEpoch {
@@ -110,8 +128,8 @@ impl Role {
     fn is(&self, assignment: &Assignment<'_>) -> bool {
         let same_leader = match self {
             Role::Leader(_) => assignment.leader == assignment.broker_id,
-            Role::Follower(following) => assignment.leader == following.leader,
-            Role::Nobody { is_at_disk, .. } => assignment.leader == NO_LEADER && !*is_at_disk,
+            Role::Follower(following) => assignment.leader == following.leader && !following.has_ended(),
+            Role::Nobody { is_at_disk, is_behind, .. } => assignment.leader == NO_LEADER && !*is_at_disk && !*is_behind,
         };
         same_leader && self.leader_epoch() == assignment.agreed.leader_epoch
     }
@@ -129,6 +147,11 @@ impl Partition {
     /// Takes the role that the metadata assigns, or keeps the current one. A leadership that has ended does not come
     /// back, and its waiters are woken.
     pub fn assign(self: &Arc<Self>, assignment: Assignment<'_>) {
+        self.assign_at(assignment, Pace::Blocks);
+    }
+
+    /// As [`Partition::assign`]. If `pace` defers the role, the old one has ended, and the caller assigns again after the wait.
+    pub(crate) fn assign_at(self: &Arc<Self>, assignment: Assignment<'_>, pace: Pace) -> Option<RoleWait> {
         let was_alone = self.link.get().is_none();
         if assignment.agreed.replicas.len() > 1 {
             self.link.get_or_init(|| Box::new(Link::to(assignment.queue)));
@@ -138,11 +161,16 @@ impl Partition {
             let _ = self.copy_source();
         }
         let mut role = self.role.lock();
-        if !role.is(&assignment) {
+        if matches!(pace, Pace::Blocks) && !role.is(&assignment) {
             self.await_disk(&mut role);
         }
         // A partition without a leader keeps its leader epoch when it is reversed.
         let goes_on = role.is(&assignment) && (assignment.cut.is_none() || assignment.leader != NO_LEADER);
+        if !goes_on && let Some(wait) = self.defer(&mut role, &assignment, pace) {
+            drop(role);
+            self.finish(Aftermath { wake: true, ready: true, propose: None });
+            return Some(wait);
+        }
         let after = if goes_on {
             match &mut *role {
                 Role::Leader(leader) => {
@@ -157,7 +185,7 @@ impl Partition {
                 _ => Aftermath::default(),
             }
         } else if role.leader_epoch() <= assignment.agreed.leader_epoch {
-            let propose = self.take(&mut role, assignment);
+            let propose = self.take(&mut role, assignment, pace);
             self.show(&role);
             Aftermath { wake: true, ready: true, propose }
         } else {
@@ -169,13 +197,14 @@ impl Partition {
             // It gets its first follower: how long that may lag is of interest from now on.
             self.configure(Arc::clone(&self.settings()));
         }
+        None
     }
 
     /// This node is no replica of it any more, or it is gone.
     pub fn retire(self: &Arc<Self>) {
         let mut role = self.role.lock();
         self.await_disk(&mut role);
-        *role = Role::nobody(LeaderEpoch::MAX, role.durable_end_offset());
+        role.retire();
         drop(role);
         self.finish(Aftermath { wake: true, ready: true, propose: None });
     }
@@ -216,7 +245,9 @@ impl Partition {
     /// Describes the log for an election, if the partition has no leader here. The log does not change until it has one.
     pub fn report_log(&self) -> Option<LogReport> {
         let role = self.role.lock();
-        let Role::Nobody { leader_epoch, durable_end_offset, is_at_disk: false } = *role else { return None };
+        let Role::Nobody { leader_epoch, durable_end_offset, is_at_disk: false, is_behind: false } = *role else {
+            return None;
+        };
         let (log_start_offset, log_end_offset) = (self.log.log_start_offset(), self.log.log_end_offset());
         let end_offset = match self.settings().confirms() {
             SyncPolicy::Commit => self.log.durable_end_offset().unwrap_or(durable_end_offset),
@@ -240,7 +271,7 @@ impl Partition {
 
     /// Whether [`Partition::prepare_log`] waits for the disk, and `role` may end before that. A leader that only gets a new epoch
     /// keeps its role, and leaves its batches to their round.
-    fn prepares_at_disk(&self, role: &Role, assignment: &Assignment<'_>) -> bool {
+    pub(super) fn prepares_at_disk(&self, role: &Role, assignment: &Assignment<'_>) -> bool {
         if self.tail_offset(assignment.cut).is_some() {
             return true;
         }
@@ -252,7 +283,7 @@ impl Partition {
 
     /// Changes the log as the next role needs it. Returns the leader, which is none after a failure, and the new end of a
     /// restarted log. `is_leader`: the present role is a leader's, and it lasts until the next one begins.
-    fn prepare_log(&self, assignment: &Assignment<'_>, is_leader: bool) -> (BrokerId, Option<Offset>) {
+    pub(super) fn prepare_log(&self, assignment: &Assignment<'_>, is_leader: bool) -> (BrokerId, Option<Offset>) {
         if let Err(error) = self.cut_tail(assignment.cut) {
             tracing::error!(partition = %self.id, "the replica stays offline until this node restarts: its log cannot be truncated: {error}");
             return (NO_LEADER, None);
@@ -277,8 +308,10 @@ impl Partition {
         (assignment.leader, restarted)
     }
 
-    fn take(&self, role: &mut MutexGuard<'_, Role>, assignment: Assignment<'_>) -> Option<Proposal> {
-        let (leader, restarted) = if self.prepares_at_disk(role, &assignment) {
+    fn take(&self, role: &mut MutexGuard<'_, Role>, assignment: Assignment<'_>, pace: Pace) -> Option<Proposal> {
+        let (leader, restarted) = if let Some(leader) = pace.leader_after_failure(&assignment) {
+            (leader, None)
+        } else if self.prepares_at_disk(role, &assignment) {
             **role = Role::nobody(role.leader_epoch(), role.durable_end_offset());
             self.without_role(role, || self.prepare_log(&assignment, false))
         } else {

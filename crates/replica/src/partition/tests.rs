@@ -10,10 +10,12 @@ use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::link::Cut;
 use chronik_state::metadata::configs::{BrokerLayers, ConfigMap, TopicSettings};
+use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::partition::leader::{AgreedPartition, Leader, Standing};
 use chronik_state::partition::producers::Producers;
 use chronik_state::partition::stream::{Ack, BatchBounds, Frame, Replicate, SessionId, Verdict};
 
+use super::deferred::{Pace, RoleWait};
 use super::follow::{Followed, FollowerMessage};
 use super::probe::Readiness;
 use super::role::Role;
@@ -61,7 +63,11 @@ fn assign(fixture: &ReplicaFixture, partition: &Arc<Partition>, leader: i32, lea
     assign_with(fixture, partition, (leader, leader_epoch), &[1, 2, 3], None);
 }
 
-fn assign_with(fixture: &ReplicaFixture, partition: &Arc<Partition>, (leader, leader_epoch): (i32, i32), in_sync: &[i32], cut: Option<Cut>) {
+fn assign_with(fixture: &ReplicaFixture, partition: &Arc<Partition>, leadership: (i32, i32), in_sync: &[i32], cut: Option<Cut>) {
+    partition.assign(assignment(fixture, leadership, in_sync, cut));
+}
+
+fn assignment<'a>(fixture: &'a ReplicaFixture, (leader, leader_epoch): (i32, i32), in_sync: &[i32], cut: Option<Cut>) -> Assignment<'a> {
     let standing = Standing { broker_epoch: 1, eligible: true };
     let agreed = AgreedPartition {
         leader_epoch,
@@ -72,7 +78,7 @@ fn assign_with(fixture: &ReplicaFixture, partition: &Arc<Partition>, (leader, le
         min_in_sync_replicas: 1,
         quorum: Default::default(),
     };
-    partition.assign(Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, cut, queue: fixture.replication.queue() });
+    Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, cut, queue: fixture.replication.queue() }
 }
 
 fn asked(partition: &Partition) -> Replicate {
@@ -218,6 +224,47 @@ fn a_reversed_replica_has_no_role_while_it_truncates() {
         });
         assert_eq!((partition.epoch_as_leader(), partition.log.log_end_offset()), (Some(1), 1));
         assert!(!partition.leads_since(0));
+    });
+}
+
+/// Without a leader, a reversal keeps the leader epoch, so a report of the old log would count.
+#[test]
+fn a_deferred_reversal_reports_no_log_until_it_has_its_role() {
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
+        let session = follow(fixture, &partition);
+        feed(&partition, session, 0, 1);
+        feed(&partition, session, 1, 1);
+        assign(fixture, &partition, NO_LEADER, 1);
+        assert!(partition.report_log().is_some());
+        let cut = Some(Cut { offset: 1, leader_epoch: 1 });
+        let reverse = || partition.assign_at(assignment(fixture, (NO_LEADER, 1), &[1, 2, 3], cut), Pace::Defers(None));
+        let Some(RoleWait::Preparation(preparation)) = reverse() else { panic!("the role was not deferred") };
+        assert!(partition.report_log().is_none() && partition.log.log_end_offset() == 2);
+        let failed = hold(&partition, || preparation.run(), |partition| assert!(partition.report_log().is_none()));
+        assert!(failed.is_none() && partition.report_log().is_none());
+        assert!(reverse().is_none());
+        assert!(partition.report_log().is_some() && partition.log.log_end_offset() == 1);
+    });
+}
+
+#[test]
+fn a_deferred_leader_appends_nothing_and_its_preparation_ends_with_the_replica() {
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
+        let mut batch = BatchBuilder::new();
+        batch.record(1, None, Some(b"x"), &[]);
+        let batch = batch.build();
+        let append = |leader_epoch: i32| partition.append_internal(batch.as_valid(), 1, false, leader_epoch).is_ok();
+        assign(fixture, &partition, SELF, 0);
+        assert!(append(0) && append(0));
+        let reversed = assignment(fixture, (SELF, 1), &[1, 2, 3], Some(Cut { offset: 1, leader_epoch: 1 }));
+        let Some(RoleWait::Preparation(preparation)) = partition.assign_at(reversed, Pace::Defers(None)) else {
+            panic!("the role was not deferred")
+        };
+        assert!(!append(0) && !append(1) && partition.committed(2, 0).unwrap().is_err());
+        assert!(partition.try_retire() && preparation.run().is_none());
+        assert_eq!(partition.log.log_end_offset(), 2);
     });
 }
 

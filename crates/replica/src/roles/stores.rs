@@ -14,6 +14,7 @@ use chronik_state::stores::{HeldCopy, OnlineStore, may_return};
 use tokio::time::{Duration, sleep};
 use tracing::{error, warn};
 
+use super::behind::Waited;
 use super::{ReplicaManager, RoleListener};
 
 /// The requests in one heartbeat or decision.
@@ -58,6 +59,9 @@ impl ReplicaManager {
     /// Returns whether a stalled store, whose disk answers again, may be used. Call it until it may, while no change of the
     /// metadata is under way.
     pub fn prepare_return(&self, store: &Store) -> bool {
+        if self.behind.has_closed_in(store.index) {
+            return false;
+        }
         let mut unretired = self.unretired.lock();
         while let Some(at) = unretired.iter().position(|partition| partition.store == store.index) {
             if unretired[at].is_stuck() {
@@ -79,6 +83,7 @@ impl ReplicaManager {
     }
 
     /// Closes a replica that is to change its store, or lets it return. No change of the metadata may be under way.
+    /// The log of the closed replica may change for as long as [`ReplicaManager::is_behind`] is true.
     pub fn set_switching(
         &self,
         image: &Image,
@@ -90,7 +95,7 @@ impl ReplicaManager {
         let held = image.partition(id.topic, id.partition).filter(|held| held.replicas.contains(&self.config.node_id));
         let Some((topic, partition)) = image.topic_by_id(id.topic).zip(held) else { return Ok(()) };
         let settings = Arc::new(self.topic_settings(image, topic));
-        self.update(image, id, partition, &settings, &self.online(image))?;
+        self.update(image, id, partition, &settings, &self.online(image), Waited::default())?;
         on_role(id);
         Ok(())
     }
@@ -166,7 +171,8 @@ impl ReplicaManager {
             };
             let keeps =
                 |id| id == LogId::METADATA || is_held(&id) && (directories.keeps(store.index, id) || is_spare(id));
-            survive(store, store.storage.retain(keeps))?;
+            // The task of a replica that is behind deletes its logs.
+            survive(store, store.storage.retain(|id| keeps(id) || self.is_behind(id)))?;
         }
         if directories.has_ledger() {
             directories.place(image, own, &Vec::from_iter(image.partitions().map(|(log, _)| log)), &online)?;
@@ -200,7 +206,7 @@ impl ReplicaManager {
     }
 
     /// Returns the online stores, after it has given them the formats of `image`. The metadata does that for the first.
-    fn online(&self, image: &Image) -> Vec<OnlineStore> {
+    pub(super) fn online(&self, image: &Image) -> Vec<OnlineStore> {
         for store in self.stores.online().skip(1) {
             store.storage.allow_references(image.allows_references());
             store.storage.allow_producer_changes(image.is_level_11());

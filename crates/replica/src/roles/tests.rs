@@ -1,12 +1,13 @@
 //! What a change of metadata does to the partitions of a running node, without sockets.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
 use chronik_log::records::BatchBuilder;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Reactor;
 use chronik_state::ids::{LogId, TopicId};
-use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
+use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, NO_LEADER};
 use chronik_state::metadata::{
     ConfigChange, ConfigOperation, CreatableTopic, CreateTopics, IncrementalAlterConfigs, ResourceChanges,
 };
@@ -132,4 +133,74 @@ fn a_mirror_that_opens_accepts_no_record_in_its_old_leader_epoch() {
         fixture.replicas.apply(&image, &records, &mut Default::default(), &|_| {}).await.unwrap();
         assert_eq!(append().unwrap().leader_epoch, 1);
     });
+}
+
+/// Begins a step of a follower. It lasts until the returned function is called.
+fn hold_step(partition: &Arc<Partition>) -> impl FnOnce() + use<> {
+    let ((release, released), own) = (mpsc::channel::<()>(), Arc::clone(partition));
+    let thread = std::thread::spawn(move || own.run_step(|| _ = released.recv_timeout(Duration::from_secs(60))));
+    while !partition.has_step() {
+        assert!(!thread.is_finished());
+        std::thread::yield_now();
+    }
+    move || {
+        drop(release);
+        thread.join().unwrap();
+    }
+}
+
+#[test]
+fn a_step_delays_only_the_role_of_its_replica_which_then_takes_the_newest() {
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, reactor| {
+        let (held, other) = (partition(fixture, reactor, "held").await, partition(fixture, reactor, "other").await);
+        let test = async {
+            fixture.reassign(held.id, &[1, 2], 2).await;
+            held.on_connected(2, false);
+            let end_step = hold_step(&held);
+            let mut newest = 0;
+            for leader in [NO_LEADER, 2, 1] {
+                newest = fixture.reassign(held.id, &[1, 2], leader).await;
+                held.on_connected(2, true);
+                assert_eq!((held.follows(), held.epoch_as_leader(), held.next_message_for(2)), (None, None, None));
+                assert!(held.report_log().is_none() && held.leader_epoch() < newest);
+            }
+            let epoch = fixture.reassign(other.id, &[1], 1).await;
+            assert_eq!((other.epoch_as_leader(), held.has_step()), (Some(epoch), true));
+            end_step();
+            held.on_connected(2, true);
+            assert_eq!(held.next_message_for(2), None, "the old role does not return with the end of the step");
+            fixture.until_caught_up(held.id).await;
+            assert_eq!(held.epoch_as_leader(), Some(newest));
+        };
+        fixture.beside_catch_up(test).await;
+    });
+}
+
+#[test]
+fn a_replica_that_is_removed_during_a_step_returns_with_a_new_log() {
+    for is_snapshot in [false, true] {
+        on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, reactor| {
+            let held = partition(fixture, reactor, "held").await;
+            let test = async {
+                fixture.reassign(held.id, &[1, 2], 2).await;
+                let end_step = hold_step(&held);
+                let mut newest = 0;
+                for (replicas, leader) in [(&[2][..], 2), (&[1, 2][..], 1)] {
+                    newest = fixture.reassign(held.id, replicas, leader).await;
+                    if is_snapshot {
+                        fixture.replicas.load(&fixture.metadata.image(), &|_| {}).unwrap();
+                    }
+                    assert!(held.has_step() && held.follows().is_none() && fixture.partitions.partition(held.id).is_none());
+                    assert!(fixture.storage.holds(&held.log), "the step still uses the log");
+                }
+                end_step();
+                fixture.until_caught_up(held.id).await;
+                let returned = fixture.partitions.partition(held.id).unwrap();
+                assert_eq!((returned.epoch_as_leader(), held.leader_epoch()), (Some(newest), i32::MAX));
+                assert!(fixture.storage.holds(&returned.log) && !fixture.storage.holds(&held.log));
+            };
+            fixture.beside_catch_up(test).await;
+            assert!(!fixture.shutdown.has_failed());
+        });
+    }
 }

@@ -1,5 +1,7 @@
 //! Builds the parts of this layer for a single node, on the layers below, for its own tests and those above it.
 
+#[cfg(test)]
+mod changes;
 pub mod cluster;
 pub(crate) mod proxy;
 

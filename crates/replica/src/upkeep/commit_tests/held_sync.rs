@@ -13,7 +13,7 @@ use chronik_controller::testing::{self, MetadataFixture};
 use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, RealDisk};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Position;
-use chronik_runtime::turn::Turns;
+use chronik_state::metadata::record::{Record, RemoveTopicRecord};
 use futures_util::FutureExt;
 
 use super::{FOR_EVER, append_large, create, on_reactor, reaches};
@@ -37,16 +37,57 @@ fn a_wait_for_the_sync_of_a_log_delays_no_round() {
 }
 
 #[test]
-fn the_deletion_of_a_topic_does_not_block_its_reactor() {
-    beside_held_sync(async |fixture, _, partition| {
-        let (image, mut turns) = (fixture.metadata.image(), Turns::default());
-        fixture.replicas.remove_topic(image.topic("held").unwrap(), &mut turns, &|_| {}).await;
-        assert!(fixture.storage.log(partition.id).is_none());
+fn the_deletion_of_a_topic_delays_no_later_change() {
+    with_held_sync(async |fixture, _, [held, other], hold| {
+        let test = async {
+            fixture.publish(Record::RemoveTopic(RemoveTopicRecord { topic_id: held.id.topic })).await;
+            let epoch = fixture.reassign(other.id, &[1], 1).await;
+            assert_eq!((other.epoch_as_leader(), held.epoch_as_leader()), (Some(epoch), None));
+            assert!(fixture.storage.holds(&held.log), "its references are not durable yet");
+            hold.is_on.store(false, Ordering::SeqCst);
+            fixture.until_caught_up(held.id).await;
+            assert!(fixture.storage.log(held.id).is_none());
+        };
+        fixture.beside_catch_up(test).await;
+    });
+}
+
+#[test]
+fn a_replica_that_moves_away_and_back_delays_no_later_change() {
+    with_held_sync(async |fixture, _, [held, other], hold| {
+        let test = async {
+            fixture.reassign(held.id, &[2], 2).await;
+            let newest = fixture.reassign(held.id, &[1], 1).await;
+            let epoch = fixture.reassign(other.id, &[1], 1).await;
+            assert_eq!((other.epoch_as_leader(), held.epoch_as_leader()), (Some(epoch), None));
+            assert!(fixture.storage.holds(&held.log) && fixture.partitions.partition(held.id).is_none());
+            hold.is_on.store(false, Ordering::SeqCst);
+            fixture.until_caught_up(held.id).await;
+            let returned = fixture.partitions.partition(held.id).unwrap();
+            assert_eq!((returned.epoch_as_leader(), returned.log.log_end_offset()), (Some(newest), 0));
+        };
+        fixture.beside_catch_up(test).await;
     });
 }
 
 /// Runs `work` on the partition whose sync is held.
 fn beside_held_sync(work: impl AsyncFnOnce(&ReplicaFixture, &Appender, &Partition)) {
+    with_held_sync(async |fixture, reactor, [held, other], hold| {
+        let mut waiting = pin!(work(fixture, reactor, held.as_ref()));
+        assert!(waiting.as_mut().now_or_never().is_none(), "the work does not wait for the sync, or blocks its thread");
+        // A round writes the first batch before it would wait for the sync.
+        for index in 0..2 {
+            let position = append_large(&other, LARGE);
+            assert!(position.needs_segments || index > 0);
+            assert!(reaches(reactor, position).await, "batch {index} waits for the sync");
+        }
+        hold.is_on.store(false, Ordering::SeqCst);
+        tokio::time::timeout(FOR_EVER, waiting).await.unwrap();
+    });
+}
+
+/// Runs `test` with the partition whose sync is held, and another one. It has to end the hold.
+fn with_held_sync(test: impl AsyncFnOnce(&ReplicaFixture, &Appender, [Arc<Partition>; 2], &Hold)) {
     let (data_dir, hold) = (tempfile::tempdir().unwrap(), Arc::<Hold>::default());
     let disk = Arc::new(HoldingDisk(Arc::clone(&hold)));
     let fixture = ReplicaFixture::on(MetadataFixture::on_disk(testing::config(data_dir.path()), 1, disk).unwrap());
@@ -68,16 +109,7 @@ fn beside_held_sync(work: impl AsyncFnOnce(&ReplicaFixture, &Appender, &Partitio
             std::thread::yield_now();
         }
         let writers = fixture.commit.spawn_writers().unwrap();
-        let mut waiting = pin!(work(&fixture, reactor, held.as_ref()));
-        assert!(waiting.as_mut().now_or_never().is_none(), "the work does not wait for the sync, or blocks its thread");
-        // A round writes the first batch before it would wait for the sync.
-        for index in 0..2 {
-            let position = append_large(&other, LARGE);
-            assert!(position.needs_segments || index > 0);
-            assert!(reaches(reactor, position).await, "batch {index} waits for the sync");
-        }
-        hold.is_on.store(false, Ordering::SeqCst);
-        tokio::time::timeout(FOR_EVER, waiting).await.unwrap();
+        test(&fixture, reactor, [held, other], hold.as_ref()).await;
         timer.join().unwrap();
         fixture.commit.stop_writers();
         for writer in writers {
