@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use chronik_log::disk::Disk;
+use chronik_log::disk::{Disk, OpenMode};
 use chronik_log::records::BatchBuilder;
 use chronik_log::*;
 use chronik_sim::disk::{Faults, SimDisk, Stop};
@@ -107,6 +107,23 @@ fn after_a_crash_the_target_has_the_whole_log_or_no_file_of_it() {
     assert_eq!(crash_at_each_call(None), Ok(()));
     for mutation in [Mutation::CopyUnsynced, Mutation::CopyNamesUnsynced, Mutation::CopyWithoutRow] {
         assert!(crash_at_each_call(Some(mutation)).is_err(), "{mutation:?} is not noticed");
+    }
+}
+
+#[test]
+fn a_power_cut_brings_no_file_of_an_earlier_attempt_back_under_an_empty_copy() {
+    let storage = open(&SimDisk::new(Random::new(1)), None);
+    let log = append(&storage, 0, 1);
+    // Both disks have the same paths.
+    let directory = log.directory();
+    for seed in 0..64 {
+        let disk = SimDisk::new(Random::new(seed));
+        let target = open(&disk, None);
+        disk.create_directory(&directory).unwrap();
+        disk.open(&directory.join(format!("{:020}.log", 0)), OpenMode::Write).unwrap();
+        directory.ancestors().for_each(|path| disk.sync_directory(path).unwrap());
+        LogCopy::new(Arc::clone(&log), target).finish(NOW_MS).unwrap();
+        assert_eq!(files(&disk.restart(Stop::PowerCut)), 0, "seed {seed}");
     }
 }
 

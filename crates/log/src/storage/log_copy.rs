@@ -410,7 +410,8 @@ impl LogCopy {
         let disk = self.target.disk();
         self.target.shared.remove_directory(directory)?;
         if self.files.is_empty() {
-            return Ok(());
+            // A start keeps the directory of a log with a row, so the files of an earlier attempt must not return.
+            return self.target.shared.sync_removed(&[self.source.id()]).map_err(io::Error::other);
         }
         disk.sync_directory(&self.staging)?;
         create_log_directory(disk, directory)?;
