@@ -157,10 +157,14 @@ async fn synced(
     if position.durable || reactor.stores().others().is_empty() {
         return Ok(());
     }
-    // The marker's own position ignores large batches that are written and not synced. A torn one would take the marker with it.
-    let position = Position::synced(position.store, position.lsn, partition.log.needs_segments_before(position.lsn));
-    let synced = tokio::time::timeout_at(deadline, reactor.until_synced(position)).await;
+    let synced = tokio::time::timeout_at(deadline, reactor.until_synced(durable_position(partition, position))).await;
     synced.map_err(|_| ErrorCode::RequestTimedOut)?.map_err(|_| ErrorCode::NotLeaderOrFollower)
+}
+
+/// Returns the position at which a marker survives a power cut. Its own position ignores large batches that are written and not
+/// synced, and a torn one would take the marker with it.
+fn durable_position(partition: &Partition, marker: Position) -> Position {
+    Position::synced(marker.store, marker.lsn, partition.log.needs_segments_before(marker.lsn))
 }
 
 async fn committed(
@@ -180,5 +184,60 @@ async fn committed(
             () = tokio::time::sleep_until(deadline) => return Err(ErrorCode::RequestTimedOut),
             _ = stopping.wait_for(|stopping| *stopping) => return Err(ErrorCode::NotLeaderOrFollower),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_log::records::BatchBuilder;
+    use chronik_state::ids::{LogId, TopicId};
+    use chronik_state::metadata::{CreatableTopic, CreateTopics};
+
+    use super::*;
+    use crate::testing::on_fixture;
+
+    #[test]
+    fn a_marker_is_durable_only_with_the_written_large_batches_before_it() {
+        on_fixture(&tempfile::tempdir().unwrap(), async |fixture| {
+            let (topic, storage) = (TopicId([7; 16]), &fixture.storage);
+            let creatable = CreatableTopic {
+                name: "t".to_owned(),
+                topic_id: topic,
+                partitions: 1,
+                replication_factor: 1,
+                assignments: Vec::new(),
+                configs: vec![("chronik.sync".to_owned(), Some("interval".to_owned()))],
+            };
+            let command = CreateTopics { topics: vec![creatable], validate_only: false };
+            fixture.metadata.submit(&fixture.thread, |controller| controller.create_topics(&command)).await.unwrap();
+            let partition = fixture.partitions.partition(LogId { topic, partition: 0 }).unwrap();
+            storage.allow_references(true);
+            let mut builder = BatchBuilder::new();
+            builder.record(now_ms(), None, Some(&vec![7; 700_000]), &[]);
+            let (large, leader_epoch) = (builder.build(), partition.epoch_as_leader().unwrap());
+            // The first batch of a log gets its segment space.
+            for is_referred in [false, true] {
+                let taken = partition.append_internal(large.as_valid(), now_ms(), false, leader_epoch).unwrap();
+                assert_eq!(taken.position.needs_segments, is_referred);
+                storage.commit_segments(false, now_ms()).unwrap();
+            }
+            let marker = Marker {
+                producer_id: 7,
+                producer_epoch: 0,
+                coordinator_epoch: 0,
+                commit: true,
+                transaction_version: 0,
+            };
+            let written = partition.append_marker(marker, now_ms(), None).unwrap().position;
+            assert!(!written.durable && !written.needs_segments);
+            let durable = durable_position(&partition, written);
+
+            storage.ask_for_sync(written.lsn);
+            storage.commit().unwrap();
+            assert!(storage.entries_lsn(true) >= written.lsn);
+            assert!(!fixture.thread.reached(durable), "the large batch is not synced");
+            tokio::time::timeout(TIMEOUT, fixture.thread.until_synced(durable)).await.unwrap().unwrap();
+            assert!(storage.durable_lsn() >= written.lsn);
+        });
     }
 }
