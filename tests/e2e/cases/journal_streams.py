@@ -1,6 +1,8 @@
 """The journal reads busy partitions between its points, continues a restored point, and notices a truncation and a lost mount."""
 
 import os
+import signal
+import subprocess
 import time
 from datetime import UTC, datetime
 
@@ -187,6 +189,30 @@ def a_store_without_room_for_a_base_loses_its_expired_bases(cx):
     journal.wait()
     equal(restored_values(cx, journal, "orders"), topic_values(cx, "orders"))
     equal(journal.backups("verify")["result"], "intact")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def an_older_copy_frees_no_full_store(cx):
+    """The entries of `follow` name no disk, so only a point shows that the copy is older."""
+    journal, node = Journal(cx, S3(cx), keep="1s"), cx.broker
+    keys, older = node.tables.pop("backup"), node.directory / "older"
+    node.start()
+    produce_lines(cx, cx.topic(name="orders"), "first")
+    node.stop()
+    subprocess.run(["cp", "-a", node.data_dir, older], check=True)
+    node.start()
+    process = journal.backups.start("follow", "-b", cx.bootstrap, "--base-interval", "1s")
+    eventually(lambda: produce_lines(cx, "orders", "later") or len(journal.store.keys("backups/manifests/")) > 3, "there are four bases", 90)
+    process.send_signal(signal.SIGINT)
+    process.wait(90)
+    destroy(cx, [node])
+    older.rename(node.data_dir)
+    before, node.tables["backup"] = journal.keys(), keys
+    journal.store.fail("full")
+    node.start()
+    journal.problem("BACKUP_STOPPED", "is ahead of this cluster")
+    equal(journal.keys(), before)
 
 
 @case(fresh=True, only_chronik=True)

@@ -156,10 +156,9 @@ impl<'a> Rounds<'a> {
         self.check_store().await?;
         if self.writer.must_read() {
             self.read_journal().await?;
-            // A full store fails this check, and can be freed only if its journal was read.
-            if self.store_checked.is_none() {
-                self.context.chain.journal.check_store().await?;
-                self.store_checked = Some(Instant::now());
+            // A full store fails this check. A second refusal frees it, so that one has to follow the comparison with the journal.
+            if self.room.expired_ids.is_none() {
+                self.check_conditions().await?;
             }
             self.report_point();
         }
@@ -213,6 +212,7 @@ impl<'a> Rounds<'a> {
         entry.parts = names;
 
         self.check_not_older(&mut entry.head, &copies).await?;
+        self.check_conditions().await?;
         let is_caught_up = copies.iter().all(LogCopy::is_complete);
         entry.caught_up_ms = if is_caught_up { began_ms } else { entry.caught_up_ms };
         let incomplete = copies.iter().filter(|copy| !copy.is_complete());
@@ -255,6 +255,15 @@ impl<'a> Rounds<'a> {
         if let Some(damage) = self.last.entry.damage.as_ref().filter(|_| !was_damaged) {
             self.context.monitor.state.send_modify(|state| state.add_gap(now_ms(), gaps::of_damage(damage)));
         }
+    }
+
+    /// Fails until the store has once shown that it keeps the condition of a write.
+    async fn check_conditions(&mut self) -> Result<(), Error> {
+        if self.store_checked.is_none() {
+            self.context.chain.journal.check_store().await?;
+            self.store_checked = Some(Instant::now());
+        }
+        Ok(())
     }
 
     /// Notices a dispute, a seal while the cluster is idle, and the deletion of the last entry or of the base.
