@@ -6,6 +6,7 @@ use base64::prelude::BASE64_STANDARD;
 use crate::binary::check_decoded_length;
 use crate::error::RecordError;
 use crate::json::{separate, write_display, write_float, write_key, write_string};
+use crate::limits::PART_BYTES_MAX;
 use crate::visitor::{Container, Scalar, Visitor};
 
 pub(crate) struct JsonWriter<'a> {
@@ -14,11 +15,25 @@ pub(crate) struct JsonWriter<'a> {
     pub(crate) undeclared_key: Option<&'static str>,
     start: usize,
     bytes_max: usize,
+    /// Otherwise U+FFFD replaces the bytes of a string that are not UTF-8.
+    refuses_invalid_text: bool,
 }
 
 impl<'a> JsonWriter<'a> {
     pub(crate) fn new(out: &'a mut String, bytes_max: usize) -> Self {
-        Self { start: out.len(), out, undeclared_key: None, bytes_max }
+        Self { start: out.len(), out, undeclared_key: None, bytes_max, refuses_invalid_text: false }
+    }
+
+    /// Writes a part of a record for another visitor, which could not tell a replaced string from a true one.
+    pub(crate) fn for_part(out: &'a mut String, bytes_max: usize) -> Self {
+        Self { refuses_invalid_text: true, ..Self::new(out, bytes_max.min(PART_BYTES_MAX)) }
+    }
+
+    fn check_text(&self, value: Scalar<'_>) -> Result<(), RecordError> {
+        if self.refuses_invalid_text && matches!(value, Scalar::InvalidText(_)) {
+            return Err(RecordError::new("the string is not UTF-8"));
+        }
+        Ok(())
     }
 
     fn write(&mut self, value: Scalar<'_>) {
@@ -45,6 +60,7 @@ impl Visitor for JsonWriter<'_> {
     type Place = ();
 
     fn scalar(&mut self, (): (), value: Scalar<'_>) -> Result<(), RecordError> {
+        self.check_text(value)?;
         self.write(value);
         self.check_length()
     }
@@ -68,6 +84,7 @@ impl Visitor for JsonWriter<'_> {
     fn item(&mut self, (): (), _: usize, key: Option<Scalar<'_>>) -> Result<(), RecordError> {
         separate(self.out);
         if let Some(key) = key {
+            self.check_text(key)?;
             let is_quoted = matches!(key, Scalar::Text(_) | Scalar::InvalidText(_) | Scalar::Bytes(_));
             let quote = if is_quoted { "" } else { "\"" };
             self.out.push_str(quote);

@@ -24,6 +24,8 @@ const ROWS_MAX: usize = 1024;
 
 /// The beginning of the reason for an unknown value. It follows any other reason of the row.
 const LEFT_OUT: &str = "Debezium has left out the unchanged value of";
+/// Its end, after the names of the values.
+const NO_SOURCE: &str = ", and no earlier row of the key has it";
 
 /// A row of a file that the caller has numbered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -119,8 +121,8 @@ impl Completer {
             (paths(&*parquet_schema(&self.mapping.fields)?, &[])?, Layout::of(&self.mapping.fields).leaves);
         let level_of = |leaf: usize, column: i32| targets[leaf].iter().find(|level| level.id == Some(column)).copied();
         let gather = |leaf: usize| {
-            let values =
-                stubs.iter().flat_map(|stub| &stub.values).filter(|(value, _)| level_of(leaf, value.column).is_some());
+            let needs_source = |column: i32| leaves[leaf].id == ERROR_FIELD_ID || level_of(leaf, column).is_some();
+            let values = stubs.iter().flat_map(|stub| &stub.values).filter(|(value, _)| needs_source(value.column));
             let rows = values.filter_map(|(_, source)| *source).chain(stubs.iter().map(|stub| stub.row));
             self.gather(&leaves[leaf], &targets[leaf], &rows.collect())
         };
@@ -163,6 +165,7 @@ impl Completer {
         by_leaf: &BTreeMap<usize, Gathered>,
     ) -> Completion {
         let (mut completion, mut unknown) = (Completion::default(), Vec::<String>::new());
+        let errors = &by_leaf[&first_leaves[&ERROR_FIELD_ID].index];
         for (Unchanged { column, path }, source) in &stub.values {
             let first = &first_leaves[column];
             let gathered = &by_leaf[&first.index];
@@ -185,16 +188,18 @@ impl Completer {
                 replace_property(text, path, earlier.unwrap_or("null"));
                 earlier.is_some()
             };
-            if !is_known {
-                unknown.push(names.join("."));
+            match source.filter(|_| is_known) {
+                // An object of a bad row may have null for an unknown property.
+                Some(row) => unknown.extend(unknown_within(errors.text(row), &names)),
+                None => unknown.push(names.join(".")),
             }
         }
         // A row that is completed a second time may have lacked other values.
-        let before = by_leaf[&first_leaves[&ERROR_FIELD_ID].index].text(stub.row);
+        let before = errors.text(stub.row);
         let mut error = before.split(LEFT_OUT).next().unwrap_or_default().trim_end_matches("; ").to_owned();
         if !unknown.is_empty() {
             let (separator, names) = (if error.is_empty() { "" } else { "; " }, unknown.join(", "));
-            error = format!("{error}{separator}{LEFT_OUT} {names}, and no earlier row of the key has it");
+            error = format!("{error}{separator}{LEFT_OUT} {names}{NO_SOURCE}");
         }
         if error.is_empty() {
             completion.sources.insert(ERROR_FIELD_ID, None);
@@ -284,6 +289,17 @@ fn field_names(fields: Vec<&Field>, id: i32) -> Option<Vec<&str>> {
         names.insert(0, field.name.as_str());
         Some(names)
     })
+}
+
+/// Returns the unknown values that the error of a row names within the value with the names `outer`.
+fn unknown_within(error: &str, outer: &[&str]) -> Vec<String> {
+    let Some((_, listed)) = error.split_once(LEFT_OUT) else { return Vec::new() };
+    let listed = format!(",{}", listed.trim_end_matches(NO_SOURCE));
+    // The names of its properties leave out `_text`.
+    let prefix = if matches!(outer, ["_text"]) { String::new() } else { format!("{}.", outer.join(".")) };
+    let start = format!(", {prefix}");
+    let inner = listed.split(start.as_str()).skip(1).filter_map(|rest| rest.split(", ").next());
+    inner.map(|name| format!("{prefix}{name}")).collect()
 }
 
 /// Keeps all other text of the object.

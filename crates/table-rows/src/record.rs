@@ -16,11 +16,15 @@ pub struct Record<'a> {
 }
 
 impl Record<'_> {
-    /// Returns the reason why a row lacks a part of the record besides its value.
-    pub(crate) fn flaw(&self) -> Option<String> {
+    /// Returns the reasons why a row lacks a part of the record besides its value.
+    pub(crate) fn flaws(&self) -> [Option<String>; 2] {
         let time_ms = self.timestamp_ms;
         let reason = || format!("the record's timestamp, {time_ms} ms, is outside the range of `_timestamp`");
-        time_ms.checked_mul(1000).is_none().then(reason)
+        let has_binary_key = self.headers.iter().any(|(key, _)| str::from_utf8(key).is_err());
+        [
+            time_ms.checked_mul(1000).is_none().then(reason),
+            has_binary_key.then(|| "the key of a header is not UTF-8, so `_headers` has U+FFFD in it".to_owned()),
+        ]
     }
 }
 

@@ -97,7 +97,7 @@ impl RowGroup {
         self.row_bytes = 0;
     }
 
-    /// Adds the columns that every table has. A timestamp that microseconds cannot count is null: see [`Record::flaw`].
+    /// Adds the columns that every table has. A timestamp that microseconds cannot count is null: see [`Record::flaws`].
     pub(crate) fn end_row(&mut self, record: &Record<'_>, remarks: &Remarks) {
         for (id, cell) in [
             (PARTITION_FIELD_ID, Some(Cell::Integer(record.partition.into()))),

@@ -149,8 +149,8 @@ impl RowWriter {
             self.group.discard_row();
         }
         // A flaw outside the value leaves the value's columns as they are.
-        remarks.error =
-            [remarks.error, record.flaw()].into_iter().flatten().reduce(|one, other| format!("{one}; {other}"));
+        let reasons = remarks.error.take().into_iter().chain(record.flaws().into_iter().flatten());
+        remarks.error = reasons.reduce(|one, other| format!("{one}; {other}"));
         let is_bad = remarks.error.is_some();
         let headers = record.headers.get(..HEADERS_MAX).unwrap_or(record.headers);
         self.group.end_row(&Record { headers, ..*record }, &remarks);

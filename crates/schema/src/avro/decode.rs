@@ -5,7 +5,7 @@ use super::to_json::ToJson;
 use crate::binary::{Input, check_decoded_length, decoded_length_max};
 use crate::error::RecordError;
 use crate::json_writer::JsonWriter;
-use crate::limits::{PART_BYTES_MAX, RECURSION_MAX};
+use crate::limits::RECURSION_MAX;
 use crate::visitor::{Container, Scalar, Visitor};
 
 impl Avro {
@@ -79,7 +79,7 @@ impl<'a> Decoder<'a> {
 
     fn json(&mut self, id: NodeId, depth: usize) -> Result<String, RecordError> {
         let mut text = String::new();
-        let json = JsonWriter::new(&mut text, self.bytes_max.min(PART_BYTES_MAX));
+        let json = JsonWriter::for_part(&mut text, self.bytes_max);
         self.value(id, &mut ToJson { nodes: self.nodes, is_exact: false, json }, (id, 0), depth)?;
         Ok(text)
     }

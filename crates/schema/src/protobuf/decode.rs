@@ -17,7 +17,7 @@ use crate::calendar::{NANOS_PER_SECOND, Notation, write_fraction};
 use crate::error::RecordError;
 use crate::json::write_display;
 use crate::json_writer::JsonWriter;
-use crate::limits::{DECODED_FIELDS_BYTES_MAX, PART_BYTES_MAX, RECURSION_MAX, VISITED_FIELDS_BYTES_MAX};
+use crate::limits::{DECODED_FIELDS_BYTES_MAX, RECURSION_MAX, VISITED_FIELDS_BYTES_MAX};
 use crate::visitor::{Container, Scalar, Visitor};
 
 /// Without `is_exact`, unknown fields and extensions are left out.
@@ -207,7 +207,7 @@ impl<V: Visitor> Decoder<'_, V> {
 
 fn json_of(layout: &Layout, id: MessageId, bytes: &[u8], room: Room) -> Result<String, RecordError> {
     let mut text = String::new();
-    let mut json = JsonWriter::new(&mut text, decoded_length_max(bytes).min(PART_BYTES_MAX));
+    let mut json = JsonWriter::for_part(&mut text, decoded_length_max(bytes));
     Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, bytes, (), room)?;
     Ok(text)
 }

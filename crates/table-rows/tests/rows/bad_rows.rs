@@ -4,7 +4,7 @@ use chronik_schema::Format;
 use chronik_table_rows::{Pushed, Record};
 use serde_json::json;
 
-use crate::{Table, avro, latin1};
+use crate::{APPEND, Table, avro, latin1};
 
 #[track_caller]
 fn check(format: Format, schema: &str, payload: &[u8], reason: &str) {
@@ -42,6 +42,27 @@ fn a_value_that_its_column_cannot_hold_is_bad() {
     ] {
         check(Format::Json, schema, payload.as_bytes(), reason);
     }
+}
+
+#[test]
+fn a_string_that_is_not_utf8_is_bad_in_a_recursive_type() {
+    let schema = avro("next: ['null','R']; a: {'type':'map','values':'string'}");
+    // The map of the inner record has the byte 255 in its key, and then in its value.
+    for payload in [[2, 0, 2, 2, 255, 0, 0, 0], [2, 0, 2, 0, 2, 255, 0, 0]] {
+        check(Format::Avro, &schema, &payload, "the string is not UTF-8");
+    }
+    let schema = "syntax = 'proto3'; message M { M next = 1; string a = 2; }";
+    check(Format::Protobuf, schema, &[0, 10, 3, 18, 1, 255], "the string is not UTF-8");
+}
+
+#[test]
+fn a_header_whose_key_is_not_utf8_makes_the_row_bad_and_keeps_its_value() {
+    let mut table = Table::new(APPEND);
+    let headers = &[(&b"a\xff"[..], None)];
+    let pushed = table.push(Record { value: Some(b"kept"), headers, ..Record::default() });
+    assert_eq!(pushed, Pushed::Row { position: 0, is_bad: true });
+    let error = "the key of a header is not UTF-8, so `_headers` has U+FFFD in it";
+    assert_eq!(table.values(), json!([{"_text": "kept", "_error": error}]));
 }
 
 #[test]

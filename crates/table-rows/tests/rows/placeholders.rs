@@ -1,7 +1,7 @@
 //! Debezium's placeholders for unchanged values, in each of their forms, get the values of the earlier row.
 
 use chronik_schema::Format;
-use chronik_table_rows::{Completer, Options, Pushed, Record, RowPlace, Stub};
+use chronik_table_rows::{Completer, Options, ParquetFile, Pushed, Record, RowPlace, Stub};
 use serde_json::{Value, json};
 
 use crate::{APPEND, Table, avro, values};
@@ -11,7 +11,7 @@ const UPSERT: Options = Options { is_upsert: true, ..APPEND };
 const TEXT: &str = "__debezium_unavailable_value";
 
 /// Completes the row that was sent last, which has a file of its own, from a row of the first file.
-fn completed(table: &mut Table, position: Option<u64>) -> Value {
+fn completed_file(table: &mut Table, position: Option<u64>) -> ParquetFile {
     let source = position.map(|position| RowPlace { file: 0, position });
     let unchanged = Vec::from_iter(table.writer.take_unchanged().into_iter().map(|value| (value, source)));
     table.commit();
@@ -19,7 +19,11 @@ fn completed(table: &mut Table, position: Option<u64>) -> Value {
     (0..).zip(&table.files).for_each(|(number, file)| completer.open(number, file.bytes.clone()).unwrap());
     let row = RowPlace { file: table.files.len() as u32 - 1, position: 0 };
     completer.append(&[Stub { row, values: unchanged }]).unwrap();
-    let mut row = values(&completer.finish().unwrap().unwrap()).remove(0);
+    completer.finish().unwrap().unwrap()
+}
+
+fn completed(table: &mut Table, position: Option<u64>) -> Value {
+    let mut row = values(&completed_file(table, position)).remove(0);
     row.as_object_mut().unwrap().remove("_raw");
     row
 }
@@ -171,6 +175,25 @@ fn json_keeps_its_values_at_any_depth_except_in_before() {
         let mut table = Table::new(UPSERT);
         table.send_bytes(old);
         table.commit();
+        table.send_bytes(new.replace('@', TEXT));
+        assert_eq!(completed(&mut table, Some(0)), expected);
+    }
+}
+
+#[test]
+fn an_object_from_a_bad_row_keeps_the_error_of_its_null() {
+    let earlier = r#"{"a":{"n":1,"x":null},"b":{"x":null},"c":null}"#;
+    let error = |names: &str| {
+        format!("Debezium has left out the unchanged value of {names}, and no earlier row of the key has it")
+    };
+    for (new, expected) in [
+        ("@", json!({"_text": earlier, "_error": error("a.x, c")})),
+        (r#"{"a":"@"}"#, json!({"_text": r#"{"a":{"n":1,"x":null}}"#, "_error": error("a.x")})),
+        (r#"{"a":{"n":"@"},"b":"@"}"#, json!({"_text": r#"{"a":{"n":1},"b":{"x":null}}"#})),
+    ] {
+        let mut table = Table::new(UPSERT);
+        table.send_bytes(r#"{"a":{"n":1,"x":"@"},"b":{"x":null},"c":"@"}"#.replace('@', TEXT));
+        table.files = vec![completed_file(&mut table, None)];
         table.send_bytes(new.replace('@', TEXT));
         assert_eq!(completed(&mut table, Some(0)), expected);
     }
