@@ -215,6 +215,8 @@ rules! {
         HighestLogStartBreaksTies,
         /// A leader that has lost records which an eligible leader never got resigns. Else no follower gets past them.
         UnreplicatedDamageResigns,
+        /// A leader that gets a new epoch keeps its written offset. Else it commits batches that are only in its memory.
+        NewEpochKeepsWrittenOffset,
     }
 
     /// The rules of elections by log ends.

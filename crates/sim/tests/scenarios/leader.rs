@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use chronik_state::ids::Offset;
 use chronik_state::metadata::Controller;
-use chronik_state::partition::leader::{AgreedPartition, Confirmation, Leader, Outcome, Rules};
+use chronik_state::partition::leader::{AgreedPartition, Confirmation, Election, Leader, Outcome, Rules};
 use chronik_state::partition::stream::Ack;
 use chronik_state::rule::Rule;
 
-use crate::people::{asks, effects_of_asking, leader_of, on, partition, send, two_of_three};
+use crate::people::{asks, effects_of_asking, election_of, leader_of, on, partition, send, two_of_three};
 use crate::told;
 
 fn agreed(controller: &Controller) -> AgreedPartition {
@@ -41,6 +41,31 @@ fn committed_by_a_lie() -> Offset {
 #[test]
 fn what_was_not_sent_is_not_confirmed() {
     told(Rule::ConfirmsWhatWasSent, committed_by_a_lie, 0, 10);
+}
+
+/// Node 1 is alone in sync, and gets two new epochs while five records wait for their write. Returns the high watermark after
+/// these epochs, after the write, and after the sync.
+fn committed_across_new_epochs(confirmation: Confirmation) -> [Offset; 3] {
+    let alone = AgreedPartition { in_sync: BTreeSet::from([1]), ..agreed(&two_of_three()) };
+    let mut election = election_of(alone, 1, 10);
+    election.rules.confirmation = confirmation;
+    let (mut leader, _) = Leader::elect(election.clone());
+    leader.on_log_end(15, 0);
+    for _ in 0..2 {
+        let leader_epoch = leader.leader_epoch() + 1;
+        leader = leader.elect_again(Election { leader_epoch, log_end_offset: 15, ..election.clone() }).0;
+    }
+    let unwritten = leader.high_watermark();
+    let _ = leader.on_append(15, 0);
+    let written = leader.high_watermark();
+    let _ = leader.on_durable(15, 0);
+    [unwritten, written, leader.high_watermark()]
+}
+
+#[test]
+fn a_new_epoch_commits_no_unwritten_or_unsynced_record() {
+    let both = || [Confirmation::Written, Confirmation::Durable].map(committed_across_new_epochs);
+    told(Rule::NewEpochKeepsWrittenOffset, both, [[10, 15, 15], [10, 10, 15]], [[15, 15, 15], [10, 10, 15]]);
 }
 
 /// Node 2 leaves the in-sync set for being slow, and has all records a moment later.

@@ -82,7 +82,12 @@ pub(crate) fn fence(controller: &mut Controller, id: BrokerId) {
 
 /// Node 1 is elected, with ten records.
 pub(crate) fn leader_of(agreed: AgreedPartition, min_in_sync_replicas: usize, high_watermark: Offset) -> (Leader, Effects) {
-    Leader::elect(Election {
+    Leader::elect(election_of(agreed, min_in_sync_replicas, high_watermark))
+}
+
+/// Returns the election of [`leader_of`].
+pub(crate) fn election_of(agreed: AgreedPartition, min_in_sync_replicas: usize, high_watermark: Offset) -> Election {
+    Election {
         broker_id: 1,
         broker_epoch: 1,
         leader_epoch: agreed.leader_epoch,
@@ -98,7 +103,7 @@ pub(crate) fn leader_of(agreed: AgreedPartition, min_in_sync_replicas: usize, hi
         high_watermark,
         rules: Rules { confirmation: Confirmation::Durable, lag_max_ms: 1000, lag_max_records: None },
         now_ms: 0,
-    })
+    }
 }
 
 /// Node 2 has so many records, and asks for more: its session.

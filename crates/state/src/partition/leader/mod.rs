@@ -182,7 +182,10 @@ impl Leader {
 
     /// Goes on in a new epoch with the same log. Records that are not written yet count after [`Leader::on_append`], as before.
     pub fn elect_again(&self, election: Election) -> (Leader, Effects) {
-        let written_end_offset = self.own.written.min(election.log_end_offset);
+        let written_end_offset = match upheld(Rule::NewEpochKeepsWrittenOffset) {
+            true => self.own.written.min(election.log_end_offset),
+            false => election.log_end_offset,
+        };
         Leader::begin(election, written_end_offset)
     }
 
