@@ -14,6 +14,7 @@ use chronik_runtime::task::spawn_local;
 use chronik_state::ids::{BrokerId, LogId, Offset};
 use chronik_state::partition::stream::{Frame, SessionId};
 use rustc_hash::FxHashMap;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::connection::Connection;
 use super::frame::{self, HEADER_BYTES};
@@ -25,6 +26,13 @@ const WINDOWS_MAX: usize = 4;
 /// A partition has room for a purged offset and a frame also in a full backlog, so that each session stores records.
 const MESSAGES_MIN: usize = 2;
 
+/// The part of the memory budget that all backlogs of a node share.
+#[derive(Clone)]
+pub(super) struct BacklogMemory {
+    free_bytes: Arc<Semaphore>,
+    bytes_max: usize,
+}
+
 /// The waiting messages of one connection from a leader.
 pub(super) struct Backlog {
     leader: BrokerId,
@@ -32,10 +40,9 @@ pub(super) struct Backlog {
 }
 
 /// A message of the leader that waits for its turn.
-#[derive(Debug, PartialEq, Eq)]
 pub(super) enum Queued {
-    /// The bytes are verified.
-    Records(Frame, Vec<u8>),
+    /// The bytes are verified. The permit is their part of [`BacklogMemory`].
+    Records(Frame, Vec<u8>, OwnedSemaphorePermit),
     Purged(SessionId, Offset),
     SessionEnded(SessionId),
 }
@@ -46,6 +53,22 @@ struct Queues {
     messages: FxHashMap<LogId, VecDeque<Queued>>,
     bytes: usize,
     bytes_max: usize,
+}
+
+impl BacklogMemory {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        let bytes_max = bytes_max.min(u32::MAX as usize);
+        BacklogMemory { free_bytes: Arc::new(Semaphore::new(bytes_max)), bytes_max }
+    }
+
+    /// Copies a frame as soon as there is memory for it. A frame that exceeds the whole part waits until it is alone.
+    ///
+    /// The connection waits with it. A refusal would only make the follower ask again at once.
+    pub(super) async fn copy(&self, frame: &Frame, bytes: &[u8]) -> Queued {
+        let needed_bytes = size_of::<Queued>() + size_of_val(frame.batches.as_slice()) + bytes.len();
+        let permit = Arc::clone(&self.free_bytes).acquire_many_owned(needed_bytes.min(self.bytes_max) as u32).await;
+        Queued::Records(frame.clone(), bytes.to_vec(), permit.expect("the semaphore is never closed"))
+    }
 }
 
 impl Backlog {
@@ -79,7 +102,10 @@ impl Backlog {
         while let Some(message) = self.pop(id) {
             let Some(partition) = thread.partition(id) else { continue };
             match message {
-                Queued::Records(frame, bytes) => self.append(&thread, partition, frame, bytes).await,
+                Queued::Records(frame, bytes, permit) => {
+                    self.append(&thread, partition, frame, bytes).await;
+                    drop(permit);
+                }
                 Queued::Purged(session, offset) => {
                     let adopt = move |partition: &Arc<Partition>| partition.on_purged_offset(leader, session, offset);
                     let _ = thread.hand_off(partition, leader, adopt).await;
@@ -123,10 +149,11 @@ impl Queues {
     fn push(&mut self, id: LogId, mut message: Queued) {
         let queue = self.messages.entry(id).or_default();
         if self.bytes >= self.bytes_max && queue.len() >= MESSAGES_MIN {
-            message = Queued::SessionEnded(message.session());
-            if queue.back() == Some(&message) {
+            let session = message.session();
+            if matches!(queue.back(), Some(Queued::SessionEnded(ended)) if *ended == session) {
                 return;
             }
+            message = Queued::SessionEnded(session);
         }
         self.bytes += message.bytes();
         queue.push_back(message);
@@ -146,13 +173,13 @@ impl Queues {
 impl Queued {
     fn session(&self) -> SessionId {
         match self {
-            Queued::Records(frame, _) => frame.session,
+            Queued::Records(frame, ..) => frame.session,
             Queued::Purged(session, _) | Queued::SessionEnded(session) => *session,
         }
     }
 
     fn bytes(&self) -> usize {
-        size_of::<Self>() + if let Queued::Records(_, bytes) = self { bytes.len() } else { 0 }
+        size_of::<Self>() + if let Queued::Records(_, bytes, _) = self { bytes.len() } else { 0 }
     }
 }
 
@@ -165,13 +192,15 @@ fn batches_of<'a>(bytes: &'a [u8], frame: &mut Frame) -> Vec<ValidBatch<'a>> {
 #[cfg(test)]
 mod tests {
     use chronik_state::ids::TopicId;
+    use futures_util::FutureExt;
 
     use super::*;
 
     const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
     const SESSION: SessionId = SessionId { leader_epoch: 0, number: 1 };
 
-    fn records(offset: Offset) -> Queued {
+    /// Returns none if the records have to wait for memory.
+    fn records(memory: &BacklogMemory, offset: Offset, bytes: usize) -> Option<Queued> {
         let frame = Frame {
             session: SESSION,
             expected_end_offset: offset,
@@ -180,19 +209,38 @@ mod tests {
             high_watermark: 0,
             log_start_offset: 0,
         };
-        Queued::Records(frame, vec![0; 1000])
+        memory.copy(&frame, &vec![0; bytes]).now_or_never()
+    }
+
+    #[test]
+    fn the_backlogs_of_all_threads_share_their_memory() {
+        let memory = BacklogMemory::new(25_000);
+        let (other_thread, mut queues) = (memory.clone(), Queues::default());
+        queues.push(LOG, records(&memory, 0, 10_000).unwrap());
+        let second = records(&other_thread, 0, 10_000).unwrap();
+        assert!(records(&memory, 1, 10_000).is_none());
+        drop(queues.pop(LOG));
+        assert!(records(&other_thread, 1, 10_000).is_some());
+
+        assert!(records(&memory, 1, 100_000).is_none());
+        drop(second);
+        assert!(records(&memory, 1, 100_000).is_some(), "a large frame would wait for ever");
     }
 
     #[test]
     fn a_full_backlog_ends_each_session_after_its_first_records() {
         let (mut queues, other) = (Queues { bytes_max: 1000, ..Queues::default() }, LogId { partition: 1, ..LOG });
+        let memory = BacklogMemory::new(10_000);
         for id in [LOG, other] {
             queues.push(id, Queued::Purged(SESSION, 8));
-            (0..100).for_each(|offset| queues.push(id, records(offset)));
+            (0..100).for_each(|offset| queues.push(id, records(&memory, offset, 1000).unwrap()));
         }
         for id in [LOG, other] {
             let messages: Vec<_> = std::iter::from_fn(|| queues.pop(id)).collect();
-            assert_eq!(messages, [Queued::Purged(SESSION, 8), records(0), Queued::SessionEnded(SESSION)]);
+            assert!(matches!(
+                messages.as_slice(),
+                [Queued::Purged(SESSION, 8), Queued::Records(first, ..), Queued::SessionEnded(SESSION)] if first.expected_end_offset == 0
+            ));
         }
         assert_eq!((queues.bytes, queues.messages.len()), (0, 0));
     }

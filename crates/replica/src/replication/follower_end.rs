@@ -146,7 +146,9 @@ impl FollowerEnd {
             *time_ms = now_ms();
         }
         if self.backlog.contains(partition.id) || partition.syncs_before_append(frame, batches) {
-            return self.backlog.push(thread, partition.id, Queued::Records(frame.clone(), bytes.to_vec()));
+            let records = thread.backlog_memory.copy(frame, bytes).await;
+            *time_ms = now_ms();
+            return self.backlog.push(thread, partition.id, records);
         }
         thread.on_followed(&partition, leader, partition.on_frame(leader, frame, batches, *time_ms));
     }

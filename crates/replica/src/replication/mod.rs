@@ -75,6 +75,7 @@ use crate::cleaner::LogCleaner;
 use crate::partition::queue::{Proposals, ReplicationQueue};
 use crate::partition::registry::PartitionRegistry;
 use crate::partition::{LAG_MAX_MS, Partition};
+use backlog::BacklogMemory;
 pub(crate) use observations::Observations;
 use peers::Peers;
 use requests::CreateRequestHandler;
@@ -383,6 +384,7 @@ pub fn spawn(
     }
     let count = handles.replication.thread_count();
     let (inboxes, receivers): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::channel(connect::UNKNOWN_MAX)).unzip();
+    let backlog_memory = BacklogMemory::new(handles.config.memory.shares().backlog_bytes);
     let mut threads = Vec::new();
     for (index, inbox) in (0..count).zip(receivers) {
         let reactor_index = first_reactor + usize::from(index);
@@ -392,6 +394,7 @@ pub fn spawn(
             times,
             inbox,
             inboxes: inboxes.clone(),
+            backlog_memory: backlog_memory.clone(),
             listener: listener.take(),
             requests: requests.take(),
         };

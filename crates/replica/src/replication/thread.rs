@@ -22,6 +22,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::backlog::BacklogMemory;
 use super::connect::AcceptedLane;
 use super::follower_end::FollowerEnd;
 use super::leader_end::LeaderEnd;
@@ -43,6 +44,7 @@ pub(super) struct Start {
     pub(super) times: Times,
     pub(super) inbox: mpsc::Receiver<AcceptedLane>,
     pub(super) inboxes: Vec<mpsc::Sender<AcceptedLane>>,
+    pub(super) backlog_memory: BacklogMemory,
     /// For the first thread.
     pub(super) listener: Option<TcpListener>,
     /// For the first thread.
@@ -55,6 +57,7 @@ pub(super) struct ReplicationThread {
     pub(super) index: u8,
     /// Hand an accepted lane to its thread.
     pub(super) inboxes: Vec<mpsc::Sender<AcceptedLane>>,
+    pub(super) backlog_memory: BacklogMemory,
     pub(super) config: Arc<Config>,
     pub(super) settings: Arc<Settings>,
     pub(super) stores: Arc<Stores>,
@@ -90,7 +93,7 @@ pub(super) struct ReplicationThread {
 
 /// Replicates until the node stops.
 pub(super) async fn run(handles: ReplicationHandles, start: Start) {
-    let Start { index, reactor_index, times, inbox, inboxes, listener, requests } = start;
+    let Start { index, reactor_index, times, inbox, inboxes, backlog_memory, listener, requests } = start;
     let ReplicationHandles {
         config,
         settings,
@@ -121,6 +124,7 @@ pub(super) async fn run(handles: ReplicationHandles, start: Start) {
         directory_id,
         index,
         inboxes,
+        backlog_memory,
         requests: requests.map(|create| create(&appender)),
         appender,
         times,

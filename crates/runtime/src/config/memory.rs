@@ -58,6 +58,8 @@ pub struct MemoryShares {
     pub client_bytes: usize,
     /// Entries of the metadata log, which live in the rest too.
     pub metadata_log_bytes: usize,
+    /// The records in the backlogs of followers, in the rest and in unused shares.
+    pub backlog_bytes: usize,
     /// The journal; 0 if it is off.
     pub journal_bytes: usize,
     /// Tables; 0 if they are off.
@@ -104,6 +106,7 @@ impl MemoryConfig {
             partition_bytes: self.total_bytes / 4,
             client_bytes: (self.total_bytes / 64).min(32 << 20),
             metadata_log_bytes: rest * unit / 2,
+            backlog_bytes: self.total_bytes / 16,
             journal_bytes: journal * unit,
             table_bytes: tables * unit,
         }
