@@ -113,6 +113,34 @@ def no_large_batch_waits_for_the_sync_timer(cx):
     streams.check_after_kill(cx)
 
 
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def no_topic_waits_for_the_sync_before_a_deletion(cx):
+    """The deleted replica falls behind the metadata alone (ADR 0119)."""
+    node = cx.use(cx.new_broker("node", limits={"threads": 1}).start())
+    with wire.Connection(node.port, timeout_s=60) as connection:
+        deleted, admin = cx.topic(configs={"chronik.sync": "interval"}), cx.admin()
+        streams, ends, now_ms = Streams(node, connection, [deleted]), {}, int(time.time() * 1000)
+        (segment,) = (node.data_dir / "topics").glob("*/0/*.log")
+
+        def is_done():
+            streams.keep_busy(deleted)
+            return False
+
+        with held_calls(node, "sync-timer") as calls_until:
+            next(call for call in calls_until(is_done) if call == ("fdatasync", str(segment.resolve())))
+            streams.send(streams.large)
+            try:
+                admin.delete_topics([deleted])[deleted].result(30)
+            except TimeoutError:
+                raise AssertionError("the deletion waits for the sync of the topic's large batches") from None
+            for topic in (cx.topic(), cx.topic(name=deleted)):
+                ends[topic] = produce_and_fetch(connection, topic, 0, now_ms)
+            assert segment.exists(), "the log was deleted before its large batches were durable"
+        eventually(lambda: not segment.exists(), "the files of the deleted topic are removed")
+    streams.ends = ends
+    streams.check_after_kill(cx)
+
+
 class Streams:
     """Topics whose large batches are written once, to their segments."""
 
