@@ -79,9 +79,15 @@ impl Storage {
                 return Ok(false);
             }
         }
-        self.continue_pass(ease, shared.options.step_bytes_min, now_ms)?;
+        self.continue_pass(ease, self.step_bytes(), now_ms)?;
         ease.is_drained = drain && ease.pass.is_none();
         Ok(true)
+    }
+
+    /// A step takes nine file calls whatever its size, so on a busy disk it fills a piece of the scheduler's window.
+    fn step_bytes(&self) -> u64 {
+        let busy = self.disk().scheduler().filter(|scheduler| scheduler.is_busy());
+        busy.map_or(0, |scheduler| scheduler.usage().window_bytes / 2).max(self.shared.options.step_bytes_min)
     }
 
     /// Lets each writer move `bytes_min`, or twice what has come in since the last step: the steps keep up with any load.
@@ -171,6 +177,22 @@ mod tests {
         let steps = (1..100).find(|_| !storage.flush_step(0, false).unwrap());
         assert_eq!(steps, Some(8), "4 MiB of zeros, in steps of 512 KiB");
         assert!(!storage.wants_prewritten_wal_file() && !storage.shared.wal.needs_spare());
+    }
+
+    #[test]
+    fn a_step_fills_a_piece_of_the_window_only_on_a_busy_disk() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = Arc::new(ScheduledDisk::new(Arc::new(RealDisk)));
+        let (storage, _) = Storage::open(disk, StorageOptions::new(directory.path()), 0).unwrap();
+        let scheduler = storage.disk().scheduler().unwrap();
+        scheduler.hurry();
+        let piece_bytes = scheduler.usage().window_bytes / 2;
+        assert!(storage.step_bytes() == 256 << 10 && piece_bytes >= 512 << 10);
+        while !scheduler.is_busy() {
+            std::thread::sleep(Duration::from_millis(100));
+            scheduler.on_round(8 << 20, 0);
+        }
+        assert_eq!(storage.step_bytes(), piece_bytes);
     }
 
     #[test]
