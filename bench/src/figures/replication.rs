@@ -54,14 +54,18 @@ fn busiest_thread(lab: &mut Lab) -> Result<Outcome> {
         if !lab.selects(name) {
             continue;
         }
-        let tables = |at| {
+        let tables = |at, peer| {
+            // At the ceiling the load has opened all lanes. A baseline may not know this key: 0.13 always uses all.
+            let lanes = if peer == Peer::Ours { "[replication]\nlanes_min = 8" } else { "[replication]" };
+            let patient = PATIENT.replace("[replication]", lanes);
             let tls = format!(
                 "[security]\ncluster_secret_file = '{certs}/cluster.secret'\n[tls]\nca_file = '{certs}/ca.crt'\n\
                  cert_file = '{certs}/node{at}.crt'\nkey_file = '{certs}/node{at}.key'\n"
             );
-            format!("{PATIENT}[limits]\nthreads = 16\n{}", if name.ends_with("-tls") { &tls } else { "" })
+            format!("{patient}[limits]\nthreads = 16\n{}", if name.ends_with("-tls") { &tls } else { "" })
         };
         let measured = turns(lab, PROGRAMS, 1, |lab, peer, _| {
+            let tables = |at| tables(at, peer);
             let trio = Trio::launch_on(lab, peer, &Options { network: None, tables: &tables, kafka_settings: &[] })?;
             let [total, busiest] = load.seconds_per_batch(lab, &trio, peer)?;
             let gigabytes = (load.records * RECORD_BYTES) as f64 / 1e9;
