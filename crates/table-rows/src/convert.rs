@@ -7,6 +7,9 @@ use crate::chunk::{Cell, from_big_endian};
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 const NANOS_PER_DAY: i128 = 86_400 * NANOS_PER_SECOND;
+/// 9999-12-31 and 0001-01-02 stand for the infinities. Their midnights have a year from 1 to 9999 in every time zone, as Python needs.
+const LAST_DAY: i128 = 2_932_896;
+const FIRST_DAY: i128 = -719_161;
 
 /// The fields of a struct that stands for one value.
 #[derive(Default)]
@@ -122,7 +125,12 @@ fn logical_cell<'a>(
             time_of_day(i128::from(count) * i128::from(unit_nanos), is_lossy)
         }
         (Primitive::Time { notation, unit_nanos }, Scalar::Integer(count)) => {
-            return Ok(instant(notation, i128::from(count) * i128::from(unit_nanos), is_lossy));
+            let count = i128::from(count);
+            let end = if notation == Notation::Date { infinite_date(count) } else { infinite_timestamp(count) };
+            return Ok(match end {
+                Some(day) => infinity(notation, day, is_lossy),
+                None => instant(notation, count * i128::from(unit_nanos), is_lossy),
+            });
         }
         (Primitive::TimeText(notation), Scalar::Text(value)) => return time_text(notation, value, is_lossy),
         (Primitive::Decimal { precision, scale }, Scalar::Json(digits)) => {
@@ -155,8 +163,40 @@ fn decimal_of_digits(digits: &str, precision: u32, scale: i32) -> Result<Cell<'_
 
 /// Drops the digits below a microsecond.
 fn instant(notation: Notation, nanos: i128, is_lossy: &mut bool) -> Cell<'static> {
+    // Debezium and the converters also change the unit of an infinity, as if it were a time.
+    if i64::try_from(nanos).is_err()
+        && let Some(day) = infinite_timestamp(nanos / 1000).or(infinite_timestamp(nanos / 1_000_000))
+    {
+        return infinity(notation, day, is_lossy);
+    }
     *is_lossy |= nanos % 1000 != 0;
     Cell::Integer(nanos.div_euclid(if notation == Notation::Date { NANOS_PER_DAY } else { 1000 }))
+}
+
+/// Returns the day that stands for a count of any unit, if that is an infinity of PostgreSQL's JDBC driver or an end of 64 bits.
+fn infinite_timestamp(count: i128) -> Option<i128> {
+    match i64::try_from(count).ok()? {
+        9_223_372_036_825_200_000 | i64::MAX => Some(LAST_DAY),
+        -9_223_372_036_832_400_000 | -9_223_372_036_854_775_807 | i64::MIN => Some(FIRST_DAY),
+        _ => None,
+    }
+}
+
+/// Returns the day that stands for a count of days, if Debezium sends that for an infinity. The sign says nothing: a change has a
+/// year of plus or minus 5,877,611, and a snapshot has the driver's value cut to 32 bits, whose day depends on the time zone.
+fn infinite_date(days: i128) -> Option<i128> {
+    match days {
+        2_146_033_979 | -2_147_472_692 | -622_191_234 | -622_191_233 => Some(LAST_DAY),
+        -2_147_472_691 | -625_821_272 | -625_821_271 => Some(FIRST_DAY),
+        _ => None,
+    }
+}
+
+/// Iceberg has no infinite dates and timestamps, so the row also keeps its value whole.
+#[cold]
+fn infinity(notation: Notation, day: i128, is_lossy: &mut bool) -> Cell<'static> {
+    *is_lossy = true;
+    Cell::Integer(if notation == Notation::Date { day } else { day * (NANOS_PER_DAY / 1000) })
 }
 
 /// Also writes the times outside a day that databases have, such as `24:00:00`.
@@ -171,10 +211,10 @@ fn time_text(notation: Notation, text: &str, is_lossy: &mut bool) -> Result<Cell
     let nanos = notation.parse(text).or_else(|| notation.parse(&usual_form(text, is_lossy)));
     let expected = match (nanos, notation, text) {
         (Some(nanos), ..) => return Ok(instant(notation, nanos, is_lossy)),
+        // PostgreSQL has these two.
+        (_, _, "infinity") => return Ok(infinity(notation, LAST_DAY, is_lossy)),
+        (_, _, "-infinity") => return Ok(infinity(notation, FIRST_DAY, is_lossy)),
         (_, Notation::Date, _) => "a date such as 2026-12-20",
-        // PostgreSQL has these two. DuckDB reads the numbers as the same.
-        (_, _, "infinity") => return Ok(Cell::Integer(i64::MAX.into())),
-        (_, _, "-infinity") => return Ok(Cell::Integer((-i64::MAX).into())),
         _ => "a time with a zone, such as 2026-12-20T10:00:00Z",
     };
     Err(RecordError::new(format!("expected {expected}, found {:?}", &text[..text.floor_char_boundary(60)])))

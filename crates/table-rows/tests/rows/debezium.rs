@@ -49,13 +49,41 @@ fn connect_json_is_typed_by_the_schema_in_it() {
     let mut table = Table::new(APPEND);
     for payload in [
         json!({"price": "/w==", "any": {"scale": 3, "value": "YQ=="}, "day": 3}),
-        json!({"price": 1.5, "at": "infinity"}),
+        json!({"price": 1.5, "at": "1970-01-01T00:00:01Z"}),
     ] {
         table.send_bytes(format!(r#"{{"schema":{schema},"payload":{payload}}}"#));
     }
     assert_eq!(table.columns(), "price decimal(38,2), any string, day date, at timestamptz");
     assert_eq!(
         table.values(),
-        json!([{"price": "-0.01", "any": "0.097", "day": 3}, {"price": "1.50", "at": i64::MAX}])
+        json!([{"price": "-0.01", "any": "0.097", "day": 3}, {"price": "1.50", "at": 1_000_000}])
     );
+}
+
+#[test]
+fn an_infinity_is_the_last_or_first_day_and_is_kept_whole() {
+    let (last, first) = (253_402_214_400_000_000_i64, -62_135_510_400_000_000_i64);
+    let mut cases = vec![
+        ("string", "ZonedTimestamp", json!("infinity"), last),
+        ("string", "ZonedTimestamp", json!("-infinity"), first),
+        ("int64", "Timestamp", json!(9_223_372_036_825_200_i64), last),
+        ("int64", "Timestamp", json!(-9_223_372_036_832_400_i64), first),
+        ("int32", "Date", json!(2_146_033_979), 2_932_896),
+        ("int32", "Date", json!(-2_147_472_692), 2_932_896),
+        ("int32", "Date", json!(-622_191_234), 2_932_896),
+        ("int32", "Date", json!(-2_147_472_691), -719_161),
+        ("int32", "Date", json!(-625_821_272), -719_161),
+    ];
+    for name in ["Timestamp", "MicroTimestamp", "NanoTimestamp"] {
+        cases.extend([9_223_372_036_825_200_000, i64::MAX].map(|sent| ("int64", name, json!(sent), last)));
+        cases.extend([-9_223_372_036_832_400_000, i64::MIN].map(|sent| ("int64", name, json!(sent), first)));
+    }
+    for (kind, name, sent, stored) in cases {
+        let field = json!({"field": "a", "type": kind, "name": format!("io.debezium.time.{name}")});
+        let schema = json!({"type": "struct", "fields": [field]});
+        let value = format!(r#"{{"schema":{schema},"payload":{{"a":{sent}}}}}"#);
+        let mut table = Table::new(APPEND);
+        table.send_bytes(&value);
+        assert_eq!(table.values(), json!([{"a": stored, "_raw": value}]), "{name} {sent}");
+    }
 }
