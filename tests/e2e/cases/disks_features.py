@@ -7,7 +7,7 @@ from harness.backups import records
 from harness.cluster import tolerant
 from harness.compaction import COMPACT, compact
 from harness.context import equal, eventually
-from harness.disks import give, joined_values, layout, start_with_records, wait_for_offline, write_to_each
+from harness.disks import WithMount, give, joined_values, layout, start_with_records, wait_for_offline, write_to_each
 from harness.journal import Journal
 from harness.members import ElasticCluster
 from harness.moves import throttle_leader
@@ -199,6 +199,19 @@ def empty_disk_names_the_tables_that_stay(cx):
     ended = commands.run(cx, "cluster", "empty-disk", "--node", 1, second, code=8)
     assert f"still has the tables in {second}/lake" in ended.error, ended
     equal(layout(node, topic)["second"], [])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def empty_disk_names_the_log_and_the_metadata_that_stay(cx):
+    wal_dir = cx.directory / "node/mount/wal"
+    node = cx.end_with_case(WithMount(cx.directory / "node", storage={"wal_dir": str(wal_dir)}))
+    first, second, beside, _ = give(node, "data", "mount/second", "beside", "last")
+    cx.use(node.start())
+    log, metadata = f"the write-ahead log in {wal_dir}", f"the metadata in data_dir {first}"
+    for directory, named, absent in (second, log, metadata), (beside, metadata, log), (first, metadata, log):
+        ended = commands.run(cx, "cluster", "empty-disk", "--node", 1, directory, code=8)
+        assert named in ended.error and absent not in ended.error, ended
 
 
 @breadth

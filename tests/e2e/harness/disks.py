@@ -4,12 +4,21 @@ import struct
 from pathlib import Path
 
 from harness import wire
+from harness.broker import Chronik
 from harness.context import eventually
 from harness.flow import read_all
 from harness.placement import DESCRIBE_LOG_DIRS
 from harness.records import produce_all
 
 ALTER_REPLICA_LOG_DIRS = 34
+
+
+class WithMount(Chronik):
+    """A node whose directory `mount` is another file system, in a mount namespace of the process."""
+
+    def _command(self):
+        mount = 'mkdir -p "$0" && mount -t tmpfs -o size=2g tmpfs "$0" && exec "$@"'
+        return ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, self.directory / "mount", *super()._command()]
 
 
 def give(node, *names):

@@ -185,7 +185,7 @@ impl Emptying<'_> {
         Err(Failure::new(problem, Exit::Incomplete))
     }
 
-    /// Fails if the disk still has tables, tiered segments or a backup, which no move takes along.
+    /// Fails if the disk still has metadata, a write-ahead log, tables, tiered segments or a backup, which no move takes along.
     async fn check_stores(&self) -> Result<(), Failure> {
         let described =
             settings::describe(self.cluster, &[Resource::Broker(self.arguments.node)], Some(STORES)).await?;
@@ -193,9 +193,9 @@ impl Emptying<'_> {
             return Ok(());
         };
         let Some(lines) = config.value else {
-            let text = format!("the disks do not answer whether {} has tables, tiered storage or a backup", self.name);
-            let problem =
-                Problem::error(Code::Disk, text).fix("check the node's file:// stores, and run the command again");
+            let text = format!("the disks do not answer what stays on that of {}", self.name);
+            let problem = Problem::error(Code::Disk, text)
+                .fix("check the node's disks and file:// stores, and run the command again");
             return Err(Failure::new(problem, Exit::Incomplete));
         };
         let pairs = lines.lines().filter_map(|line| line.split_once('\t'));

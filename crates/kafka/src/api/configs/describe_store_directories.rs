@@ -1,6 +1,8 @@
-//! The stores that lie on the disks of `data_dirs`, for `cluster empty-disk`: a broker config that is returned only by name.
+//! The metadata, write-ahead log and stores on the disks of `data_dirs`, for `cluster empty-disk`: a broker config that is returned only by name.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,7 +35,7 @@ pub(super) async fn config(
         source: ConfigSource::StaticBroker,
         synonyms: Vec::new(),
         config_type: ConfigType::String,
-        documentation: "On each line, a directory of data_dirs, a tab, and a store that lies in it or on its disk.",
+        documentation: "On each line, a directory of data_dirs, a tab, and data other than replicas that lies in it or on its disk.",
         read_only: true,
         sensitive: false,
     })
@@ -47,7 +49,8 @@ fn places_of_tables(image: &Image) -> Vec<String> {
     BTreeSet::from_iter(urls).into_iter().map(str::to_owned).collect()
 }
 
-/// Leaves out `data_dir`, which a node keeps. It blocks.
+/// A node with all its directories on one file system cannot give that up, so only the stores within a further directory count
+/// there. It blocks.
 fn lines(config: &Config, places: &[String]) -> String {
     let stores = [
         ("tiered storage", config.tier.store.as_ref()),
@@ -58,18 +61,41 @@ fn lines(config: &Config, places: &[String]) -> String {
         ),
     ];
     let (data_dir, mut lines) = (config.absolute_data_dir(), Vec::new());
-    for directory in config.data_dirs.iter().filter(|directory| **directory != data_dir) {
+    let wal_dir = config.wal_dir.clone().unwrap_or_else(|| data_dir.join("wal"));
+    for directory in &config.data_dirs {
+        let disk = device(directory);
+        let is_elsewhere = |other: &&PathBuf| disk.is_some() && device(other).is_some_and(|id| Some(id) != disk);
+        let staying = match std::iter::once(&data_dir).chain(&config.data_dirs).find(is_elsewhere) {
+            Some(elsewhere) => {
+                let has_metadata = device(&data_dir) == disk;
+                if has_metadata {
+                    lines.push(format!("{}\tthe metadata in data_dir {}", directory.display(), data_dir.display()));
+                }
+                // Without `wal_dir`, the log is a part of `data_dir`, unless a link or a mount puts it elsewhere.
+                if device(&wal_dir) == disk && (config.wal_dir.is_some() || !has_metadata) {
+                    lines.push(format!("{}\tthe write-ahead log in {}", directory.display(), wal_dir.display()));
+                }
+                elsewhere
+            }
+            None if *directory == data_dir => continue,
+            None => &data_dir,
+        };
         for (name, store) in stores {
-            if let Some(root) = store.and_then(|store| store.depends_on(directory, &data_dir)) {
+            if let Some(root) = store.and_then(|store| store.depends_on(directory, staying)) {
                 lines.push(format!("{}\t{name} in {}", directory.display(), root.display()));
             }
         }
-        let present = config.tables.store.as_ref().and_then(|store| store.depends_on(directory, &data_dir));
-        for root in places.iter().filter_map(|url| TablesConfig::place_on_disk(url, directory, &data_dir)) {
+        let present = config.tables.store.as_ref().and_then(|store| store.depends_on(directory, staying));
+        for root in places.iter().filter_map(|url| TablesConfig::place_on_disk(url, directory, staying)) {
             if Some(root.as_path()) != present && root.exists() {
                 lines.push(format!("{}\ttables of a former tables.url in {}", directory.display(), root.display()));
             }
         }
     }
     lines.join("\n")
+}
+
+/// Returns the ID of the file system of a path. It blocks.
+fn device(path: &Path) -> Option<u64> {
+    std::fs::metadata(path).ok().as_ref().map(MetadataExt::dev)
 }
