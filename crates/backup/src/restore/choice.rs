@@ -102,7 +102,11 @@ pub(super) async fn make(
         Box::pin(check_before_seal(&chain, repository, options, (number, &point), observer)).await?;
         return Ok(Choice::Point(point));
     }
-    let sources = Sources { last: entry, writer: (is_owner || writer_ms.is_some()).then_some(cluster) };
+    let sources = Sources {
+        last: entry,
+        writer: (is_owner || writer_ms.is_some()).then_some(cluster),
+        owner_ms: is_owner.then_some(writer_ms.unwrap_or(i64::MIN)),
+    };
     if let Some(number) = Box::pin(interrupted(&chain, cluster, &unfinished, options, observer)).await? {
         let mut point = load(number).await?;
         if point.is_begun {

@@ -1,8 +1,9 @@
 //! Says what a restore lacks of the topics and records that were deleted after its point (ADR 0089).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use chronik_client::{Cluster, Topics};
+use chronik_client::{Cluster, OffsetQuery, Topics};
 use chronik_operations::patterns::Patterns;
 use chronik_tier::backup::journal::Entry;
 use chronik_tier::backup::{Manifest, Summary, Topic};
@@ -23,6 +24,8 @@ const INEXACT_ENTRIES_MAX: u64 = 16;
 const GAP_ENTRIES_MAX: usize = 16;
 /// The most deleted topics of one name that are named.
 const NAMESAKES_MAX: usize = 8;
+/// A restore waits so long for the start offsets of the cluster's partitions.
+const OFFSETS_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The place of a restore's point in the journal.
 #[derive(Clone, Copy)]
@@ -47,11 +50,20 @@ pub(super) async fn name(
 ) -> Result<(), Error> {
     let last = chain.try_read(number).await?.map(|last| last.entry).unwrap_or_default();
     let next = chain.try_read(number + 1).await?.map(|next| next.entry).unwrap_or_default();
+    let owner = sources.owner_before(&next);
+    // The cluster was in the state of the point until this time.
+    let known_ms = match owner {
+        _ if point_number < number => summary.point_ms,
+        Some(_) => last.head.time_ms.max(sources.owner_ms.unwrap_or(i64::MIN)),
+        None => last.head.time_ms.max(next.previous_ms.unwrap_or(i64::MIN)),
+    };
+    let is_short = options.until_ms.is_some_and(|until_ms| known_ms.max(summary.point_ms) < until_ms);
     let mut present = None;
-    if let Some((cluster, _)) = live {
+    if let Some(cluster) = live.map(|(cluster, _)| cluster).or(owner) {
         present = Some(BTreeSet::from_iter(cluster.metadata(Topics::All).await?.topics.values().map(id_of)));
     }
-    let is_gone = |id: &str| present.as_ref().is_some_and(|present| !present.contains(&parse_id(id)));
+    let is_present = |id: &str| present.as_ref().is_some_and(|present| present.contains(&parse_id(id)));
+    let is_gone = |id: &str| live.is_some() && !is_present(id);
     let (gaps, has_unread_gaps) = sources.collect(chain, point_number, &next, options).await?;
     let names = contents.topics.iter().map(|topic| topic.name.clone());
     let wanted = BTreeSet::from_iter(Patterns::new(&options.transfer.topics).choose(names, |_| false).names);
@@ -62,14 +74,16 @@ pub(super) async fn name(
     for topic in &topics {
         let (name, is_drained) = (&topic.name, drained.contains(&topic.id));
         // A writer that has not read the journal yet also reports the gaps of earlier namesakes.
-        let exists = present.is_some() && !is_gone(&topic.id);
+        let exists = is_present(&topic.id);
         let later = Vec::from_iter(gaps.iter().filter(|gap| gap.is_later && gap.topic == *name && !exists));
         for Gap { text, .. } in &later {
             match (options.until_ms, is_drained) {
                 (Some(_), true) => {}
-                (Some(_), false) => observer.remark(&harmless(&format!("warning: after this point, {text}"))),
+                (Some(_), false) if !is_short => {
+                    observer.remark(&harmless(&format!("warning: after this point, {text}")))
+                }
                 (None, true) => summary.lacks.push(format!("a later topic of that name, which no point has: {text}")),
-                (None, false) => summary.lacks.push(format!("a gap: {text}")),
+                (_, false) => summary.lacks.push(format!("a gap: {text}")),
             }
         }
         if !is_drained && later.is_empty() && (next.deleted.get(name) == Some(&number) || is_gone(&topic.id)) {
@@ -98,7 +112,12 @@ pub(super) async fn name(
         }
     }
     if let Some(until_ms) = options.until_ms {
-        summary.lacks.extend(purged(chain, point_number, until_ms, &topics).await?);
+        let mut line = purged(chain, point_number, until_ms, &topics).await?;
+        if let Some(cluster) = owner.filter(|_| is_short && line.is_none()) {
+            let kept = Vec::from_iter(topics.iter().copied().filter(|topic| is_present(&topic.id)));
+            line = Box::pin(purged_in_cluster(cluster, known_ms, &kept, observer)).await;
+        }
+        summary.lacks.extend(line);
     }
     if unseen.is_empty() {
         return Ok(());
@@ -225,4 +244,39 @@ async fn purged(chain: &Chain<'_>, number: u64, until_ms: i64, topics: &[&Topic]
         }
     }
     Ok(None)
+}
+
+/// Returns the same line for a deletion that no entry has yet: a log of the cluster begins after its end at the point.
+async fn purged_in_cluster(
+    cluster: &Cluster,
+    since_ms: i64,
+    topics: &[&Topic],
+    observer: &dyn Observer,
+) -> Option<String> {
+    let mut ends: BTreeMap<(String, i32), i64> = BTreeMap::new();
+    for topic in topics {
+        ends.extend((0..).zip(&topic.partitions).map(|(index, saved)| ((topic.name.clone(), index), saved.end_offset)));
+    }
+    let wanted = ends.keys().map(|partition| (partition.clone(), OffsetQuery::EARLIEST)).collect();
+    let starts = cluster.with_total_timeout(OFFSETS_PATIENCE).offsets(wanted).await;
+    cluster.restart_deadline();
+    let (mut names, mut unknown) = (BTreeSet::new(), BTreeSet::new());
+    for (partition, end_offset) in &ends {
+        match starts.get(partition) {
+            Some(Ok(start)) if start.offset > Some(*end_offset) => _ = names.insert(partition.0.as_str()),
+            Some(Ok(_)) => {}
+            _ => _ = unknown.insert(partition.0.as_str()),
+        }
+    }
+    let (names, unknown, since) = (Vec::from_iter(names), Vec::from_iter(unknown), rfc3339(since_ms));
+    if !unknown.is_empty() {
+        let unknown = listed("topic", &unknown);
+        observer.remark(&harmless(&format!(
+            "warning: the cluster does not say whether records of {unknown} were written and deleted after {since}"
+        )));
+    }
+    (!names.is_empty()).then(|| {
+        let names = listed("topic", &names);
+        format!("the records of {names} that were written and deleted after {since}, which no exact point has")
+    })
 }

@@ -55,12 +55,19 @@ pub(super) struct Sources<'a> {
     pub(super) last: &'a Entry,
     /// A cluster that is set to write the journal, as its owner or not yet. It knows the gaps that it could not store.
     pub(super) writer: Option<&'a Cluster>,
+    /// The last time at which that cluster was found in a stored state. None unless it owns the journal.
+    pub(super) owner_ms: Option<i64>,
 }
 
-impl Sources<'_> {
+impl<'a> Sources<'a> {
+    /// Returns the journal's cluster while it has not stored `next`, which is then empty. Only it knows the gaps of that entry.
+    pub(super) fn owner_before(self, next: &Entry) -> Option<&'a Cluster> {
+        self.writer.filter(|_| self.owner_ms.is_some() && next.head.number == 0)
+    }
+
     /// Returns the gaps after the point of entry `number`, and for a pattern also the earlier ones, oldest first, and whether
     /// the earliest were left unread.
-    /// `next` is the entry after the wanted state. With `--until`, only its gaps count.
+    /// `next` is the entry after the wanted state. With `--until`, only its gaps count, whether or not it is stored yet.
     pub(super) async fn collect(
         self,
         chain: &Chain<'_>,
@@ -89,7 +96,8 @@ impl Sources<'_> {
             }
             is_cut = walk.is_cut();
         }
-        if let Some(cluster) = self.writer.filter(|_| options.until_ms.is_none()) {
+        let writer = if options.until_ms.is_none() { self.writer } else { self.owner_before(next) };
+        if let Some(cluster) = writer {
             let unstored = journal_status(cluster).await.into_iter().flat_map(|status| status.deletions);
             found.extend(unstored.filter_map(|deleted| Some((u64::MAX, deleted.gap?))));
             // The status leaves out the gaps that were stored meanwhile.
