@@ -15,6 +15,7 @@ use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::context::Context;
 use crate::catalogue::Catalogue;
@@ -27,6 +28,8 @@ use crate::progress::{Observer, Reading};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// A search for unused chunks reads all manifests, so only a failed base repeats it sooner.
+const SWEEP_PAUSE: Duration = Duration::from_secs(60);
 
 /// The exchange between the rounds and the task of the bases.
 #[derive(Default)]
@@ -34,6 +37,8 @@ pub(super) struct Bases {
     pub(super) stage: RefCell<Stage>,
     /// A base has failed because the store is full.
     pub(super) lacks_room: Cell<bool>,
+    /// The last search for unused chunks, unless a base has failed since.
+    swept_at: Cell<Option<Instant>>,
     changed: Notify,
 }
 
@@ -80,6 +85,23 @@ impl Bases {
         self.changed.notify_one();
     }
 
+    /// Deletes the chunks that no backup uses, such as those of a failed base. `head` is that of the last entry.
+    pub(super) async fn delete_unused_chunks(&self, context: &Context<'_>, head: &Head) -> Result<(), Error> {
+        if self.swept_at.get().is_some_and(|swept_at| swept_at.elapsed() < SWEEP_PAUSE) {
+            return Ok(());
+        }
+        self.swept_at.set(Some(Instant::now()));
+        // The chunks of a lost manifest only seem unused.
+        if let Some(id) = &head.base_id {
+            context.repository.check_exists(id).await?;
+        }
+        // A lease refuses other backups, so it is taken only for a reason. The deletion searches again under it.
+        if context.repository.unused_without(&[]).await?.is_empty() {
+            return Ok(());
+        }
+        delete_under_lease(context, &[]).await
+    }
+
     pub(super) async fn run(&self, context: &Context<'_>) -> Infallible {
         let mut pause = RETRY_PAUSE;
         loop {
@@ -93,7 +115,10 @@ impl Bases {
                 None => create(context, head, heals)
                     .await
                     .map(Stage::Ready)
-                    .inspect_err(|error| self.lacks_room.set(error.is_full_store()))
+                    .inspect_err(|error| {
+                        self.lacks_room.set(error.is_full_store());
+                        self.swept_at.set(None);
+                    })
                     .map_err(|error| format!("a base of the backup has failed: {}", error.in_journal())),
                 Some(ids) => expire(context, &head, &ids)
                     .await
@@ -222,8 +247,13 @@ async fn delete_bases(context: &Context<'_>, ids: &[String]) -> Result<(), Error
     if ids.is_empty() {
         return Ok(());
     }
+    delete_under_lease(context, ids).await
+}
+
+/// Deletes these bases, and all chunks that no other backup uses.
+async fn delete_under_lease(context: &Context<'_>, ids: &[String]) -> Result<(), Error> {
     match crate::delete::run(context.repository, ids, &Remarks(context.observer)).await {
-        // A backup is being made. The next expiry deletes these bases too.
+        // A backup is being made. The next expiry deletes these objects too.
         Err(Error::Repository(BackupError::Busy(_))) => Ok(()),
         deleted => deleted.map(drop),
     }

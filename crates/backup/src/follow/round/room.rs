@@ -1,4 +1,4 @@
-//! Frees a full store of the points and bases that have expired, without waiting for a new base (ADR 0113).
+//! Frees a full store of the points and bases that have expired, and of unused chunks, without a new base (ADR 0113).
 
 use std::time::Duration;
 
@@ -41,7 +41,14 @@ impl Rounds<'_> {
             return Ok(());
         }
         self.room.sought_at = Some(Instant::now());
-        let stored = self.last.entry.head.clone();
+        let has_points = self.last.entry.head.newest_number.is_some();
+        let expired = if has_points { self.expire_without_base().await } else { Ok(()) };
+        let swept = Box::pin(self.bases.delete_unused_chunks(context, &self.last.entry.head)).await;
+        expired.and(swept)
+    }
+
+    async fn expire_without_base(&mut self) -> Result<(), Error> {
+        let (context, stored) = (self.context, self.last.entry.head.clone());
         let running_ms = self.writer.next(&stored, now_ms(), context.monotonic_ms()).running_ms;
         let Expiry { oldest_point, expired_ids, oldest_ms } =
             bases::find_expiry(context, Head { running_ms, ..stored.clone() }).await?;
@@ -68,6 +75,6 @@ impl Rounds<'_> {
     fn may_free(&self) -> bool {
         let (last, is_disputed) = (&self.last.entry, self.context.monitor.state.borrow().dispute.is_some());
         let is_owner = !self.writer.must_read() && !is_disputed && self.writer.unverified(&last.head).is_none();
-        is_owner && last.head.newest_number.is_some() && self.damage.is_none() && last.damage.is_none()
+        is_owner && self.damage.is_none() && last.damage.is_none()
     }
 }
