@@ -40,6 +40,10 @@ const NOT_CONTINUED: &str = "a restore needs no takeover. To continue the journa
 const NOT_RESTORED: &str = "first run `chronik-server backup restore`. To go on without these topics, add --force";
 const WRITER_LIVES: &str = "stop that cluster first, or give this one another `backup.url`. To end the backup of that \
                             cluster, add --force";
+const NO_ROOM: &str = "The store is full, and the cluster must write a seal to it before it restores the journal. Make room in \
+                       the store, but delete no file of the backup: the node goes on by itself. Or replace \
+                       `backup.restore_if_empty` with `backup.restore_from` and this URL, which writes nothing there, and set \
+                       a new `backup.url`";
 /// An operator's takeover watches the journal for two heartbeats, within these bounds.
 const GUARD_MS: std::ops::RangeInclusive<i64> = 3_000..=180_000;
 
@@ -156,13 +160,21 @@ pub async fn claim(repository: &Repository, cluster_id: &str, observer: &dyn Obs
             if !may_take_over(claim.is_some()) {
                 return refuse(&format!("but {}", claim.unwrap_or_default()), DISPUTED);
             }
+            chain.journal.check_store().await?;
             let watch_ms = takeover_watch_ms(head, last.entry.interval_ms);
             observer.remark(&format!("{found}; taking it over unless it grows within {} s", watch_ms / 1000));
             if head.heartbeat_ms == 0 {
                 observer.remark("warning: version 0.13 has written the journal, and writes nothing while it is idle");
             }
-            chain.journal.check_store().await?;
-            if stays_silent(&chain, head.number + 1, watch_ms).await? && seal(&chain, &last, cluster_id, true).await? {
+            // A store may pass the check and refuse the seal. The log then has the cause after each announcement.
+            let name_cause = |error: &Error| {
+                if error.is_full_store() {
+                    observer.remark(&format!("warning: the journal is not taken over: {}", describe_failure(error)));
+                }
+            };
+            if stays_silent(&chain, head.number + 1, watch_ms).await?
+                && seal(&chain, &last, cluster_id, true).await.inspect_err(name_cause)?
+            {
                 return Ok(head.choose(false));
             }
             // The seal of an earlier attempt, or of an earlier metadata leader, may have arrived late.
@@ -172,6 +184,12 @@ pub async fn claim(repository: &Repository, cluster_id: &str, observer: &dyn Obs
             }
         }
     }
+}
+
+/// Returns the text of a failed [`claim`], with the ways out of a full store.
+pub fn describe_failure(error: &Error) -> String {
+    let text = harmless(&error.to_string());
+    if error.is_full_store() { format!("{}. {NO_ROOM}", text.trim_end_matches('.')) } else { text }
 }
 
 /// Returns the entry that an empty cluster restores from a journal that it leaves alone. It writes nothing.

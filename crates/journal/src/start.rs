@@ -77,7 +77,8 @@ pub(crate) async fn restore_if_empty(
                     return Err(format!("the empty cluster cannot restore its backup\n\n{error}\n\nFix: {fix}"));
                 }
                 if warned.is_none_or(|warned| warned.elapsed() >= WARN_EVERY) {
-                    warn!("the node accepts no clients until the backup is restored, or found to be empty: {error}");
+                    let cause = takeover::describe_failure(&error);
+                    warn!("the node accepts no clients until the backup is restored, or found to be empty: {cause}");
                     warned = Some(Instant::now());
                 }
             }
