@@ -4,19 +4,21 @@ import os
 import signal
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 from confluent_kafka.admin import NewTopic
 from harness import http
 from harness.backups import destroy, records
 from harness.cluster import tolerant
-from harness.commands import REFUSED
+from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, restored_values, topic_values
-from harness.node_log import wait_for_log
+from harness.node_log import has_line, wait_for_log
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.store import S3, Directory
+from harness.topics import delete_before
 
 PARTITIONS = 4
 
@@ -151,6 +153,75 @@ def a_full_store_names_its_ways_out_and_the_journal_goes_on_with_room(cx):
     journal.wait()
     equal(restored_values(cx, journal, "orders"), ["before", "while full"])
     assert "Make room for one more base" in title, title
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_gap_counts_before_and_after_a_full_store_takes_it(cx):
+    journal, gone, purged = Journal(cx, S3(cx), interval="1m").start(), "gone", "purged"
+    for topic in gone, purged:
+        produce_lines(cx, cx.topic(name=topic), "stored")
+    # A stop stores a point, and the long interval keeps the later time within the reach of that point.
+    eventually(lambda: journal.store.keys("backups/manifests/"), "there is a base", 90)
+    cx.broker.stop()
+    point = journal.head()["exact_ms"]
+    journal.store.fail("full")
+    journal.start()
+    for topic in gone, purged:
+        produce_lines(cx, topic, "lost")
+    until = int(time.time() * 1000)
+    cx.admin().delete_topics([gone])[gone].result(60)
+    delete_before(cx, purged, 2)
+
+    def check():
+        for topic, text in (gone, "while the journal was behind"), (purged, "written and deleted"):
+            [lacks] = journal.backups("restore", topic, "--until", until, "--prefix", cx.name(), code=INCOMPLETE)["lacks"]
+            assert text in lacks, lacks
+            equal(restored_values(cx, journal, topic, "--until", point), ["stored"])
+
+    check()
+    journal.store.heal()
+    cx.broker.stop()
+    journal.start()
+    check()
+
+
+@case(fresh=True, only_chronik=True)
+def a_full_store_loses_the_chunks_of_a_failed_first_base(cx):
+    journal = Journal(cx, S3(cx))
+    keys = cx.broker.tables.pop("backup")
+    journal.start()
+    for topic in "big", "kept":
+        produce_lines(cx, cx.topic(name=topic), "a")
+    cx.broker.stop()
+    cx.broker.tables["backup"] = keys
+    # Another failure than a full store leaves the chunks to the next attempt.
+    journal.store.fail("forbidden", methods=("PUT",), path="/backups/manifests/")
+    journal.start().problem("BACKUP_BASE_FAILING")
+    assert journal.store.keys("backups/data/")
+    journal.store.fail("full", path="/backups/journal/")
+    eventually(lambda: not journal.store.keys("backups/data/"), "the chunks are deleted", 90)
+    journal.store.heal()
+    journal.wait()
+    equal((restored_values(cx, journal, "kept"), journal.backups("verify")["result"]), (["a"], "intact"))
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def an_empty_cluster_names_the_ways_out_of_a_full_store(cx):
+    journal = Journal(cx, S3(cx), restore_if_empty=True).start()
+    produce_lines(cx, cx.topic(name="orders"), "a")
+    journal.wait()
+    destroy(cx, journal.nodes)
+    journal.store.fail("full")
+    with ThreadPoolExecutor() as pool:
+        started = pool.submit(journal.start)
+        try:
+            eventually(lambda: has_line(cx.broker, "The store is full", "Make room", "`backup.restore_from`"), "the log has the ways out", 30)
+        finally:
+            journal.store.heal()
+        started.result()
+    equal(topic_values(cx, "orders"), ["a"])
 
 
 def restart_with_full_store(cx, **conditions):
