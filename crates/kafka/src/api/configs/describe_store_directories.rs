@@ -1,11 +1,11 @@
 //! The metadata, write-ahead log and stores on the disks of `data_dirs`, for `cluster empty-disk`: a broker config that is returned only by name.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_log::disk::{Disk, RealDisk};
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::config::Config;
 use chronik_runtime::config::tables::TablesConfig;
@@ -97,5 +97,5 @@ fn lines(config: &Config, places: &[String]) -> String {
 
 /// Returns the ID of the file system of a path. It blocks.
 fn device(path: &Path) -> Option<u64> {
-    std::fs::metadata(path).ok().as_ref().map(MetadataExt::dev)
+    RealDisk.space(path).ok()?.device
 }
