@@ -350,6 +350,8 @@ def no_point_claims_the_time_of_records_that_were_given_up_unread(cx):
     eventually(tolerant(lambda: list(cluster.partitions(topic, writer)[0].in_sync) == [leader.node_id]), "the leader is alone in sync", 90)
     journal.wait(writer)
     journal.store.fail("forbidden", methods=("PUT",))
+    # A restore only warns of missing points until they span 10 s and two intervals.
+    time.sleep(13)
     journal.problem("BACKUP_BEHIND", node=writer)
     produce_lines(cx, topic, "lost", "lost too")
     before_loss_ms = int(time.time() * 1000) + 1
