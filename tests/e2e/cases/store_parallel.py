@@ -5,7 +5,7 @@ import os
 from confluent_kafka import TopicPartition
 from harness import commands, disk
 from harness.backups import Backups, records
-from harness.context import equal, eventually
+from harness.context import equal, eventually, files_below
 from harness.members import ElasticCluster
 from harness.records import produce_all
 from harness.registry import breadth, case
@@ -48,7 +48,7 @@ def tiering_on_one_node(cx):
     with store.overlapping(3, methods=("PUT",), path=".part"):
         tier(cx, topic, [node])
     directory = node.data_dir / "topics" / disk.in_hexadecimal(disk.topic_id(cx, topic))
-    eventually(lambda: not any(directory.rglob("*.log")), lambda: f"these files are deleted: {list(directory.rglob('*.log'))}")
+    eventually(lambda: not files_below(directory, ".log"), lambda: f"these files are deleted: {files_below(directory, '.log')}")
 
     with store.overlapping(6, methods=("GET",), path=".part"):
         equal(len(records(cx, topic, PARTITIONS)), 10 * PARTITIONS)

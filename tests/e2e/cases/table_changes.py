@@ -14,7 +14,7 @@ from harness import acls, backups, commands, http, released, tables, tiering, tr
 from harness.acls import ALTER_CONFIGS, CREATE, READ, TOPIC, Right, Secured
 from harness.api import Api
 from harness.backups import Backups
-from harness.context import equal, eventually
+from harness.context import equal, eventually, files_below
 from harness.links import Site, linked, start, wait_until_equal
 from harness.messages import errors
 from harness.records import produce_all
@@ -610,7 +610,7 @@ def an_original_reports_the_clone_that_has_started_first(cx):
     place = Path(tables.until(node, deleted, rows=1)["location"].removeprefix("file://"))
     tables.delete(node, deleted)
     tables.until(node, written, rows=2)
-    eventually(lambda: not list(place.glob("*/*")), "the clone deletes the table", WAIT_S)
+    eventually(lambda: not files_below(place), "the clone deletes the table", WAIT_S)
     node.stop()
     for path in node.data_dir.iterdir():
         shutil.rmtree(path) if path.is_dir() else path.unlink()

@@ -9,7 +9,7 @@ from harness import acls, backups, commands, http, tables, tiering
 from harness.acls import ALTER_CONFIGS, CREATE, READ, TOPIC, Right, Secured
 from harness.api import Api
 from harness.backups import Backups
-from harness.context import equal, eventually
+from harness.context import equal, eventually, files_below
 from harness.messages import errors
 from harness.registry import breadth, case
 from harness.schema_registry import Registry, framed
@@ -69,12 +69,12 @@ def a_rebuild_keeps_the_old_table_until_the_new_one_has_no_problem(cx):
         return place
 
     kept, expiring = [rebuild(flawed), rebuild(flawed)], rebuild(sound)
-    eventually(lambda: not list(expiring.glob("*/*")), "the table that a sound one has replaced is deleted", WAIT_S)
+    eventually(lambda: not files_below(expiring), "the table that a sound one has replaced is deleted", WAIT_S)
     for place in kept:
         last = place / "metadata" / f"v{tables.DirectoryCatalog(place).version}.metadata.json"
         equal(len(StaticTable.from_metadata(f"file://{last}").scan().to_arrow()), 1)
     equal(Api(node).send("POST", f"/tables/{flawed}:resume").status, 204)
-    eventually(lambda: not [path for place in kept for path in place.glob("*/*")], "both replaced tables are deleted", WAIT_S)
+    eventually(lambda: not any(map(files_below, kept)), "both replaced tables are deleted", WAIT_S)
     equal([len(Readers.of(node).duckdb(topic)) for topic in (flawed, sound)], [1, 1])
 
     old = rebuild(continued)
@@ -101,7 +101,7 @@ def a_rebuild_keeps_the_old_table_while_the_new_one_lacks_a_file(cx):
     assert "is missing" in tables.until(node, topic, state="waiting")["reason"]
     assert list(old.glob("data/*")), "the last copy of the rows is deleted"
     away.rename(file)
-    eventually(lambda: not list(old.glob("*/*")), "the replaced table is deleted", WAIT_S)
+    eventually(lambda: not files_below(old), "the replaced table is deleted", WAIT_S)
 
 
 @case(fresh=True, only_chronik=True, timeout_s=400)

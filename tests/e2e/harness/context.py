@@ -232,6 +232,11 @@ def dotted(settings):
     return {name.replace("_", "."): value for name, value in settings.items()}
 
 
+def files_below(directory, suffix=""):
+    """Lists the files of a tree that is being deleted. `Path.glob` fails if a directory goes away meanwhile."""
+    return [name for _, _, names in os.walk(directory) for name in names if name.endswith(suffix)]
+
+
 def eventually(condition, what, timeout_s=30):
     """Waits until the condition holds: what is promised is that it comes, not when. `what` may be a function, which is
     called when the wait fails."""
