@@ -5,7 +5,6 @@ import signal
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime
 
 from confluent_kafka.admin import NewTopic
 from harness import http
@@ -25,10 +24,6 @@ PARTITIONS = 4
 
 def fetches(node):
     return http.scrape(node)("chronik_kafka_request_duration_seconds_count", api="Fetch", result="ok") or 0
-
-
-def rfc3339(time_ms):
-    return f"{datetime.fromtimestamp(time_ms // 1000, UTC):%Y-%m-%dT%H:%M:%S}.{time_ms % 1000:03}Z"
 
 
 def write_for(cx, topic, seconds):
@@ -243,7 +238,7 @@ def a_store_that_refuses_all_writes_loses_its_expired_points_and_keeps_the_newes
     before = topic_values(cx, "orders")
     produce_lines(cx, "orders", "while full")
     eventually(lambda: journal.keys()[0] != first_entry, "the first entry is deleted", 60)
-    equal(restored_values(cx, journal, "orders", "--until", rfc3339(journal.head()["exact_ms"])), before)
+    equal(restored_values(cx, journal, "orders", "--until", journal.head()["exact_ms"]), before)
     journal.store.heal()
     journal.wait()
     eventually(lambda: first_base not in journal.store.keys("backups/"), "the first base is deleted", 60)
@@ -363,4 +358,4 @@ def no_point_claims_the_time_of_records_that_were_given_up_unread(cx):
     journal.store.heal()
     journal.wait()
     equal((restored_values(cx, journal, topic), topic_values(cx, topic)), (["a", "b"], ["a", "b"]))
-    journal.backups.run("restore", topic, "--prefix", "before.", "--until", rfc3339(before_loss_ms), code=REFUSED)
+    journal.backups.run("restore", topic, "--prefix", "before.", "--until", before_loss_ms, code=REFUSED)
