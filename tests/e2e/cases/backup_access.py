@@ -49,7 +49,7 @@ def acls_come_back(cx):
     commands.run(cx, "acl", "add", "--user", "alice", "--consumer", "--topic", "ord", "--group", "g", "--prefixed")
     commands.run(cx, "acl", "add", "--user", "alice", "--operation", "DescribeConfigs", "--topic", "*")
     commands.run(cx, "acl", "add", "--user", "alice", "--operation", "Describe", "--topic", "*")
-    run_as(cx, security, "alice", "backup create orders --skip groups,settings,users,acls,quotas")
+    assert "may be a read-only follower" in run_as(cx, security, "alice", "backup create orders --skip groups,settings,users,acls,quotas").error
     run_as(cx, security, "alice", "backup create payroll --skip settings,users,acls,quotas", code=DENIED)
     run_as(cx, security, "alice", "backup restore --prefix mine.", code=DENIED)
 

@@ -5,13 +5,13 @@ import subprocess
 import time
 
 from harness import acls
-from harness.backups import Backups, commit, committed, destroy, records
+from harness.backups import MIB, Backups, commit, committed, destroy, records
 from harness.commands import INCOMPLETE
 from harness.compaction import COMPACT, compact
 from harness.configs import config_values
 from harness.context import equal, eventually
 from harness.records import deliver, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.store import Directory
 from harness.topics import delete_before
 
@@ -84,3 +84,28 @@ def an_equal_last_batch_hides_no_replaced_record(cx):
             node.stop()
     backups("restore", "--prefix", "r.")
     equal([[record.value for record in records(cx, f"r.{topic}")] for topic in topics], [[b"first", b"new", b"last"], [b"new", b"last"]])
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=240)
+def an_equal_last_chunk_hides_no_replaced_record(cx):
+    """The replaced record lies in the second of three chunks."""
+    backups, node, time_ms = Backups(cx, Directory(cx)), cx.broker, int(time.time() * 1000)
+    topic, older, padding = cx.topic(), node.directory / "older", [bytes(MIB // 2)]
+    node.stop()
+    subprocess.run(["cp", "-a", node.data_dir, older], check=True)
+    for value in b"old", b"new":
+        shutil.rmtree(node.data_dir)
+        subprocess.run(["cp", "-a", older, node.data_dir], check=True)
+        vars(cx).pop("_admin", None)
+        node.start()
+        producer = cx.producer(linger_ms=0, enable_idempotence=False)
+        for text in [*padding * 17, value, *padding * 19]:
+            deliver(producer, topic, value=text, timestamp=time_ms)
+        backups("create")
+        if value == b"old":
+            node.stop()
+    backups("restore", "--prefix", "r.")
+    restored = records(cx, f"r.{topic}")
+    equal(restored[17].value, b"new")
+    equal(restored, records(cx, topic))

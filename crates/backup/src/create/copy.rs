@@ -27,6 +27,8 @@ pub(super) struct Destination<'a> {
     pub(super) reads_reused: bool,
     /// So much of the end of the reused chunks is compared with the log of each partition.
     pub(super) compared_bytes: u64,
+    /// The other reused chunks are compared too, when the partition is copied.
+    pub(super) compares_all: bool,
     /// Compacted topics end at the point. The caller checks afterwards that compaction has not passed it.
     pub(super) ends_at_point: bool,
     /// The brokers tell which tombstones have expired.
@@ -44,6 +46,8 @@ pub(super) struct PartitionCopy<'a> {
     pub(super) estimated_bytes: u64,
     /// A tombstone or a marker may have expired between two fetches.
     pub(super) may_lack_tombstones: bool,
+    /// So many of the first chunks are still to be compared with the log.
+    uncompared: usize,
     /// The time of the first fetch of a copy that reuses no chunk.
     began_ms: Option<i64>,
     /// The last records before the copy, if the topic has no ID.
@@ -92,16 +96,18 @@ impl<'a> PartitionCopy<'a> {
             chunks.clear();
         }
         destination.keep_intact(source, &mut chunks).await?;
-        Box::pin(destination.keep_equal(source, &mut chunks, compared_bytes)).await?;
+        let skipped = Box::pin(destination.keep_equal(source, &mut chunks, compared_bytes)).await?;
+        let uncompared = if destination.compares_all { skipped } else { 0 };
         let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);
         let estimated_bytes = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
-        destination.progress.revise(0, estimated_bytes);
+        destination.progress.revise(0, estimated_bytes + size_of_chunks(&chunks[..uncompared]));
         Ok(PartitionCopy {
             source,
             last_batch: chunks.last().map(|last| last.last_batch),
             partition: Partition { start_offset, end_offset, chunks },
             estimated_bytes,
             may_lack_tombstones: false,
+            uncompared,
             began_ms: None,
             sample,
             destination,
@@ -115,6 +121,7 @@ impl<'a> PartitionCopy<'a> {
     /// Reads each chunk while the one before it is uploaded.
     pub(super) async fn run(mut self) -> Result<Self, Error> {
         let (source, destination) = (self.source, self.destination);
+        Box::pin(self.compare_reused()).await?;
         self.allowed_bytes = match self.estimated_bytes + self.estimated_bytes / 4 {
             bytes if bytes < CHUNK_BYTES as u64 => bytes,
             _ => u64::MAX,
@@ -136,6 +143,26 @@ impl<'a> PartitionCopy<'a> {
     pub(super) async fn confirm(self) -> Result<Option<Self>, Error> {
         let is_confirmed = identity::is_confirmed(self.source, self.sample.as_ref()).await?;
         Ok(is_confirmed.then_some(self))
+    }
+
+    /// Begins the copy at the first reused chunk that differs from the log. This takes as long as a full copy, so it is no part of
+    /// the plan: compaction would overtake the point meanwhile.
+    async fn compare_reused(&mut self) -> Result<(), Error> {
+        let (destination, mut differing) = (self.destination, None);
+        for (index, chunk) in self.partition.chunks[..self.uncompared].iter().enumerate() {
+            if differing.is_none() && !destination.is_in_log(self.source, chunk).await? {
+                differing = Some(index);
+            }
+            destination.progress.advance(chunk.size_bytes);
+        }
+        let Some(index) = differing else { return Ok(()) };
+        let dropped_bytes = size_of_chunks(&self.partition.chunks.split_off(index));
+        destination.progress.revise(0, dropped_bytes);
+        self.estimated_bytes += dropped_bytes;
+        let last = self.partition.chunks.last();
+        self.last_batch = last.map(|last| last.last_batch);
+        self.writer = ChunkWriter::new(last.map_or(self.partition.start_offset, |last| last.end_offset));
+        Ok(())
     }
 
     async fn read_chunk(&mut self) -> Result<Option<(Chunk, Bytes)>, Error> {
@@ -233,11 +260,17 @@ impl Destination<'_> {
 
     /// Ends `chunks` before the first one that differs from the log. A producer that sets the timestamps can repeat a batch exactly,
     /// so the last batch is no proof. A difference in the last `compared_bytes` makes this compare all chunks.
-    async fn keep_equal(&self, source: Source<'_>, chunks: &mut Vec<Chunk>, compared_bytes: u64) -> Result<(), Error> {
+    /// Returns the number of the first chunks that were not compared.
+    async fn keep_equal(
+        &self,
+        source: Source<'_>,
+        chunks: &mut Vec<Chunk>,
+        compared_bytes: u64,
+    ) -> Result<usize, Error> {
         let (mut kept, mut left_bytes) = (chunks.len(), compared_bytes);
         for (index, chunk) in chunks.iter().enumerate().rev() {
             if left_bytes == 0 {
-                break;
+                return Ok(index + 1);
             }
             left_bytes = left_bytes.saturating_sub(chunk.size_bytes);
             if !self.is_in_log(source, chunk).await? {
@@ -245,7 +278,7 @@ impl Destination<'_> {
             }
         }
         chunks.truncate(kept);
-        Ok(())
+        Ok(0)
     }
 
     /// Returns whether the log has the batches of `chunk`, except those before its start.
@@ -288,4 +321,8 @@ impl Destination<'_> {
         self.progress.advance(chunk.size_bytes);
         Ok(())
     }
+}
+
+fn size_of_chunks(chunks: &[Chunk]) -> u64 {
+    chunks.iter().map(|chunk| chunk.size_bytes).sum()
 }

@@ -36,7 +36,7 @@ pub(crate) use tombstones::is_about_tombstones;
 
 /// After compaction has overtaken so many points, a backup reads compacted topics to their present ends.
 const EXACT_ATTEMPTS: usize = 3;
-/// Without `--verify-reused`, whole chunks of at least this size at the end of each partition are compared with its log.
+/// Whole chunks of at least this size at the end of each partition are always compared with its log.
 const COMPARED_BYTES: u64 = 1 << 20;
 
 /// The result of [`run`].
@@ -75,11 +75,13 @@ async fn create(
     observer: &dyn Observer,
 ) -> Result<Option<Outcome>, Error> {
     let before_point = Box::pin(identity::sample_topics(cluster, &options.transfer.topics)).await?;
-    let (mut manifest, exact) = point::take(options, cluster).await?;
+    let (mut manifest, exact) = point::take(options, cluster, observer).await?;
     let exact = exact.filter(|_| may_repeat);
+    // An older disk repeats topic IDs, leader epochs and producer IDs. Only a journal knows that a log has merely grown since its base.
+    let is_followed = options.journal_id.is_some() && options.verify_reused.is_none();
     let (earlier, inventory) = match options.full {
         true => (BTreeMap::new(), Inventory::new()),
-        false => (earlier_topics(repository, &manifest, observer).await?, repository.inventory().await?),
+        false => (earlier_topics(repository, &manifest, is_followed, observer).await?, repository.inventory().await?),
     };
     let budget = Budget::new(repository, &options.transfer);
     let (topics, parallel) = (manifest.contents.topics.clone(), budget.parallel);
@@ -87,17 +89,13 @@ async fn create(
     let samples = if options.transfer.dry_run { 4 } else { 1 };
     let verifies = options.verify_reused.unwrap_or_else(|| repository.store.url().starts_with("file:"));
     let reads_reused = verifies && !options.transfer.dry_run;
-    let compared_bytes = match options.verify_reused {
-        _ if options.transfer.dry_run => 0,
-        Some(true) => u64::MAX,
-        _ => COMPARED_BYTES,
-    };
     let tells_expiries = Box::pin(backup_query::expiries(cluster, To::Any, &[])).await?.is_some();
     let destination = Destination {
         repository,
         inventory,
         reads_reused,
-        compared_bytes,
+        compared_bytes: if options.transfer.dry_run { 0 } else { COMPARED_BYTES },
+        compares_all: options.verify_reused.unwrap_or(!is_followed),
         ends_at_point: exact.is_some(),
         tells_expiries,
         budget,
@@ -185,13 +183,15 @@ fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
 }
 
 /// Returns the newest saved state of each topic by its ID. A topic that was deleted and created again has another ID, or
-/// other batches.
+/// other batches. With `is_followed`, only the bases of the same journal count.
 async fn earlier_topics(
     repository: &Repository,
     new: &Manifest,
+    is_followed: bool,
     observer: &dyn Observer,
 ) -> Result<BTreeMap<String, Topic>, Error> {
     let mut summaries = Catalogue::load(repository).await?.summaries;
+    summaries.retain(|summary| !is_followed || summary.journal_id == new.summary.journal_id);
     // A backup from a clock that was ahead is not the newest.
     summaries.sort_by_key(|summary| summary.point_ms <= new.summary.point_ms);
     let (mut topics, mut seen) = (BTreeMap::new(), BTreeSet::new());

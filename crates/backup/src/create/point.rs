@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::{DescribeQuorumRequest, ListTransactionsRequest};
-use chronik_client::{ApiKey, Cluster, OffsetQuery, Retry, To, Topics, Versions, leader_silence, message};
+use chronik_client::{ApiKey, Cluster, ErrorCode, OffsetQuery, Retry, To, Topics, Versions, leader_silence, message};
 use chronik_operations::acls::read_acls;
 use chronik_operations::groups::{self, Survey, Wanted};
 use chronik_operations::old_kafka::{hides_group_configs, predates};
@@ -27,19 +27,26 @@ use crate::catalogue::UNFINISHED;
 use crate::error::Error;
 use crate::options::{CreateOptions, Part, TransferOptions};
 use crate::point::{self, Point, parse_id};
+use crate::progress::Observer;
 use crate::requests::{not_yet, patiently};
 use crate::{access, configs, schemas, server_state};
 
 /// The time in which a backup tries again for an exact point.
 const EXACT_PATIENCE: Duration = Duration::from_secs(5);
+const MAY_BE_FOLLOWER: &str = "warning: the only broker may be a read-only follower, which may lack acknowledged records. The \
+                               check of that needs Describe on the cluster";
 
 /// An exact point, or the reason why the backup has none.
 type Exact = Result<Point, String>;
 
 /// Also returns the point of the manifest if it is exact.
-pub(super) async fn take(create: &CreateOptions, cluster: &Cluster) -> Result<(Manifest, Option<Point>), Error> {
+pub(super) async fn take(
+    create: &CreateOptions,
+    cluster: &Cluster,
+    observer: &dyn Observer,
+) -> Result<(Manifest, Option<Point>), Error> {
     let options = &create.transfer;
-    if is_read_only_follower(cluster).await? {
+    if is_read_only_follower(cluster, observer).await? {
         return Err(Error::ReadOnlyFollower);
     }
     if let Some((_, error)) = select(cluster, &options.topics).await?.missing.pop() {
@@ -87,7 +94,7 @@ async fn unlisted_parts(options: &TransferOptions, cluster: &Cluster) -> Result<
 }
 
 /// Such a node advertises itself as the only broker and the leader of all partitions, however far it is behind.
-pub(crate) async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Error> {
+pub(crate) async fn is_read_only_follower(cluster: &Cluster, observer: &dyn Observer) -> Result<bool, Error> {
     if cluster.metadata(Topics::None).await?.brokers.len() > 1 {
         return Ok(false);
     }
@@ -95,6 +102,9 @@ pub(crate) async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Err
     let topics = vec![message!(TopicData { topic_name: METADATA_TOPIC.into(), partitions })];
     let request = message!(DescribeQuorumRequest { topics });
     let response = if_served(cluster.ask(To::Any, &request, Versions::new(0, 2), |_| 0).await)?;
+    if response.as_ref().is_some_and(|response| response.error_code == ErrorCode::ClusterAuthorizationFailed.code()) {
+        observer.remark(MAY_BE_FOLLOWER);
+    }
     let mut partitions = response.iter().flat_map(|response| &response.topics).flat_map(|topic| &topic.partitions);
     Ok(partitions.any(|partition| leader_silence(&partition.unknown_tagged_fields).is_some()))
 }

@@ -51,7 +51,7 @@ pub async fn run(
     monitor: &Monitor,
     observer: &dyn Observer,
 ) -> Result<Infallible, Error> {
-    if crate::create::is_read_only_follower(cluster).await? {
+    if crate::create::is_read_only_follower(cluster, observer).await? {
         return Err(Error::ReadOnlyFollower);
     }
     if !serves(cluster, ApiKey::Fetch, FETCH_BY_ID).await? {
