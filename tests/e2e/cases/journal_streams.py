@@ -8,15 +8,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka.admin import NewTopic
 from harness import http
-from harness.backups import destroy, records
+from harness.backups import destroy, fill, records
 from harness.cluster import tolerant
 from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
-from harness.journal import Journal, produce_lines, restored_values, topic_values
+from harness.journal import KEYS, Journal, produce_lines, restored_values, topic_values
 from harness.node_log import has_line, wait_for_log
 from harness.records import produce_all
 from harness.registry import breadth, case
-from harness.store import S3, Directory
+from harness.store import BUCKET, PREFIX, S3, Directory
 from harness.topics import delete_before
 
 PARTITIONS = 4
@@ -219,6 +219,30 @@ def an_empty_cluster_names_the_ways_out_of_a_full_store(cx):
     equal(topic_values(cx, "orders"), ["a"])
 
 
+@breadth
+@case(fresh=True, only_chronik=True)
+def restore_from_leaves_a_full_store_for_a_new_journal(cx):
+    journal = Journal(cx, S3(cx), restore_if_empty=True).start()
+    produce_lines(cx, cx.topic(name="orders"), "a")
+    journal.wait()
+    destroy(cx, journal.nodes)
+    journal.store.fail("full", path=f"/{PREFIX}/")
+    before, keys = journal.store.keys("backups/"), KEYS | {"url": f"s3://{BUCKET}/new"}
+    cx.broker.tables["backup"] = keys | {"restore_from": journal.store.url}
+    journal.start()
+    produce_lines(cx, "orders", "b")
+    journal.wait()
+    equal((topic_values(cx, "orders"), journal.status()["problems"]), (["a", "b"], []))
+    destroy(cx, journal.nodes)
+    # With the same keys, a second loss brings the old journal back, which the status has to tell.
+    journal.start().problem("BACKUP_STOPPED", "another cluster")
+    equal(topic_values(cx, "orders"), ["a"])
+    destroy(cx, journal.nodes)
+    cx.broker.tables["backup"] = keys | {"restore_if_empty": True, "never_start_empty": True}
+    journal.start()
+    equal((topic_values(cx, "orders"), journal.store.keys("backups/")), (["a", "b"], before))
+
+
 def restart_with_full_store(cx, **conditions):
     """Makes several bases, and restarts with a lower `keep`. Returns the journal, and its first entry and first base."""
     journal = Journal(cx, S3(cx), base_interval="1s").start()
@@ -238,6 +262,8 @@ def a_store_that_refuses_all_writes_loses_its_expired_points_and_keeps_the_newes
     before = topic_values(cx, "orders")
     produce_lines(cx, "orders", "while full")
     eventually(lambda: journal.keys()[0] != first_entry, "the first entry is deleted", 60)
+    eventually(lambda: journal.backups("verify", code=None)["result"] == "intact", "verify knows the expiry", 60)
+    assert "store is full" in " ".join(journal.backups("verify")["gaps"])
     equal(restored_values(cx, journal, "orders", "--until", journal.head()["exact_ms"]), before)
     journal.store.heal()
     journal.wait()
@@ -257,14 +283,13 @@ def a_store_without_room_for_a_base_loses_its_expired_bases(cx):
     equal(journal.backups("verify")["result"], "intact")
 
 
-@breadth
-@case(fresh=True, only_chronik=True)
-def an_older_copy_frees_no_full_store(cx):
+def check_older_copy(cx, backlog_mib):
     """The entries of `follow` name no disk, so only a point shows that the copy is older."""
     journal, node = Journal(cx, S3(cx), keep="1s"), cx.broker
     keys, older = node.tables.pop("backup"), node.directory / "older"
     node.start()
     produce_lines(cx, cx.topic(name="orders"), "first")
+    cx.topic(name="backlog")
     node.stop()
     subprocess.run(["cp", "-a", node.data_dir, older], check=True)
     node.start()
@@ -274,11 +299,28 @@ def an_older_copy_frees_no_full_store(cx):
     process.wait(90)
     destroy(cx, [node])
     older.rename(node.data_dir)
+    if backlog_mib:
+        node.start()
+        fill(cx, "backlog", backlog_mib)
+        node.stop()
     before, node.tables["backup"] = journal.keys(), keys
     journal.store.fail("full")
     node.start()
     journal.problem("BACKUP_STOPPED", "is ahead of this cluster")
     equal(journal.keys(), before)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def an_older_copy_frees_no_full_store(cx):
+    check_older_copy(cx, 0)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=240)
+def an_older_copy_with_a_backlog_frees_no_full_store(cx):
+    """The backlog is larger than a part, whose upload fails before the point is compared."""
+    check_older_copy(cx, 10)
 
 
 @case(fresh=True, only_chronik=True)

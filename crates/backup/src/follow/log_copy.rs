@@ -29,6 +29,8 @@ pub(super) struct LogCopy<'a> {
     needs_check: bool,
     /// See [`chronik_state::backup::writer::Writer::doubts`].
     pub(super) is_doubted: bool,
+    /// The store is full, so the copy ends after that comparison.
+    pub(super) only_compares: bool,
     /// A restore has written that batch, in this leader epoch or an earlier one.
     restored_epoch: Option<i32>,
     /// For a compacted topic: the time of the last point that was copied in full, and `delete.retention.ms`.
@@ -170,7 +172,8 @@ impl<'a> LogCopy<'a> {
 
     /// Returns the number of offsets that are still to be fetched.
     pub(super) fn backlog(&self) -> i64 {
-        self.target.filter(|_| self.failure.is_none()).map_or(0, |target| target.end_offset - self.fetch_offset())
+        let is_wanted = self.failure.is_none() && !self.is_postponed();
+        self.target.filter(|_| is_wanted).map_or(0, |target| target.end_offset - self.fetch_offset())
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -181,7 +184,7 @@ impl<'a> LogCopy<'a> {
     pub(super) fn take<'r>(&mut self, records: &'r [u8]) -> &'r [u8] {
         let (end_offset, mut taken) = (self.target.map_or(0, |target| target.end_offset), 0..0);
         for batch in batches(records) {
-            if self.fetch_offset() >= end_offset {
+            if self.fetch_offset() >= end_offset || self.is_postponed() {
                 break;
             }
             let batch = match batch.and_then(BatchView::verify) {
@@ -224,6 +227,11 @@ impl<'a> LogCopy<'a> {
             last_batch,
             markers: self.markers.iter().collect(),
         }
+    }
+
+    /// Returns whether the remaining records are left to a later entry.
+    fn is_postponed(&self) -> bool {
+        self.only_compares && !self.needs_check
     }
 
     /// Ends the history unless the log has the last copied batch, and looks for compaction.
@@ -307,6 +315,16 @@ mod tests {
         assert_eq!((copy.fetch_offset(), copy.checked_epoch()), (4, None));
         assert_eq!(copy.take(&[batch(4, "a"), batch(5, "b"), batch(6, "c")].concat()), batch(5, "b"));
         assert!(copy.is_complete() && copy.gap.is_none() && copy.checked_epoch() == Some(1));
+    }
+
+    #[test]
+    fn a_copy_for_a_full_store_compares_the_last_batch_and_takes_no_backlog() {
+        for (value, lacks_records) in [("a", false), ("x", true)] {
+            let mut copy = LogCopy { only_compares: true, ..copy(0, 9, true) };
+            assert!(copy.backlog() > 0);
+            assert!(copy.take(&[batch(4, value), batch(5, "b")].concat()).is_empty());
+            assert_eq!((copy.lacks_records, copy.backlog()), (lacks_records, i64::from(lacks_records)));
+        }
     }
 
     #[test]

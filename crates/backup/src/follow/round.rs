@@ -76,6 +76,8 @@ pub(super) struct Rounds<'a> {
     /// The journal has changed without this writer during the present base.
     is_base_unwatched: bool,
     wants_base: bool,
+    /// Only its last batch has shown that a log continues the journal, so the next base compares all its chunks.
+    doubts_chunks: bool,
     /// The last point that was copied in full is from version 0.16 or later. Earlier ones have removed tombstones without a trace.
     trusts_expiries: bool,
     /// By the ID of each topic.
@@ -124,6 +126,7 @@ impl<'a> Rounds<'a> {
             checked_ends,
             is_base_unwatched: false,
             wants_base: false,
+            doubts_chunks: false,
             trusts_expiries: false,
             retentions: BTreeMap::new(),
             store_checked: None,
@@ -156,8 +159,8 @@ impl<'a> Rounds<'a> {
         self.check_store().await?;
         if self.writer.must_read() {
             self.read_journal().await?;
-            // A full store fails this check. A second refusal frees it, so that one has to follow the comparison with the journal.
-            if self.room.expired_ids.is_none() {
+            // A full store fails this check. It is freed only after a comparison with the journal, so that has to come first.
+            if self.room.expired_ids.is_none() && !self.room.needs_small_entry() {
                 self.check_conditions().await?;
             }
             self.report_point();
@@ -203,10 +206,7 @@ impl<'a> Rounds<'a> {
             Some(_) => Restored::new(),
         };
         let mut copies = self.plan(&point, &entry, early, &restored);
-        // The batches of a restored or doubted log are compared before any entry is stored.
-        if !self.room.needs_small_entry() || !restored.is_empty() || copies.iter().any(|copy| copy.is_doubted) {
-            fetch::run(&self.context.quick, &mut copies, &mut parts).await?;
-        }
+        fetch::run(&self.context.quick, &mut copies, &mut parts).await?;
         let (has_backlog, bytes) = (parts.is_full(), parts.bytes);
         let Finished { names, last: mut last_part, mut spares } = parts.finish(self.writer).await?;
         entry.parts = names;
@@ -308,7 +308,7 @@ impl<'a> Rounds<'a> {
             self.damage = Some(format!("the entries after number {} were deleted from the store", head.number));
         }
         if head.writer_id != self.writer.id() {
-            self.is_base_unwatched = true;
+            (self.is_base_unwatched, self.room.is_proven) = (true, false);
             self.checked_epochs.clear();
             self.trusts_expiries = false;
             Box::pin(gaps::recall(self.context, &last.entry)).await;
@@ -397,6 +397,8 @@ impl<'a> Rounds<'a> {
                 copy.compaction = delete_retention_ms.map(|retention_ms| (entry.caught_up_ms, retention_ms));
                 (copy.trusts_expiries, copy.is_outlasted) = (self.trusts_expiries, is_outlasted);
                 copy.is_doubted = keeps_notes && self.writer.doubts(&self.last.entry.head, key);
+                copy.only_compares = self.room.needs_small_entry();
+                self.doubts_chunks |= copy.is_doubted;
                 // Compaction may have removed the batches that differ from the journal's, and a base reads such a log in full.
                 self.wants_base |= copy.is_doubted && delete_retention_ms.is_some();
                 if let Some(end) = point.ends.get(&key) {
@@ -512,6 +514,7 @@ impl<'a> Rounds<'a> {
             .newest_base_ms
             .is_none_or(|base_ms| time_ms.abs_diff(base_ms) >= options.base_interval_ms as u64);
         self.wants_base &= stored.entry.head.adoption_number != number;
+        self.doubts_chunks &= stored.entry.head.adoption_number != number;
         let is_long = number - stored.entry.head.adoption_number >= IDLE_ENTRIES_MAX;
         self.wants_base |=
             ((has_changes || is_long) && is_base_old) || stored.entry.gaps.iter().any(|gap| gaps::needs_base(gap));
@@ -538,7 +541,7 @@ impl<'a> Rounds<'a> {
             self.bases.enter(Stage::Expiring(head.clone(), ids));
         } else if is_idle && !is_early && (self.wants_base || heals) {
             (self.checked_ends, self.is_base_unwatched) = (BTreeMap::new(), false);
-            self.bases.enter(Stage::Creating(head.clone(), heals));
+            self.bases.enter(Stage::Creating(head.clone(), heals || self.doubts_chunks));
         }
     }
 

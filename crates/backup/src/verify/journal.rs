@@ -17,6 +17,8 @@ use crate::progress::{Observer, Progress};
 
 /// Each entry may have a gap for each partition.
 const GAPS_KEPT_MAX: usize = 100;
+const FREED_GAP: &str = "the points before this one are deleted, and no entry has their expiry yet. The writer does that if the \
+                         store is full; otherwise check the lifecycle rules of the bucket";
 
 #[derive(Default)]
 pub struct Verdict {
@@ -127,8 +129,14 @@ impl Verification<'_> {
         });
         let mut reads = Box::pin(reads.buffered(budget.parallel));
         let (mut previous, mut damage, mut unlisted) = (None::<String>, BTreeMap::new(), BTreeSet::new());
+        // The last of the missing entries at the beginning, and the first point whose base began after exactly that one.
+        let (mut missing_number, mut freed) = (last.expired_number, None::<Head>);
         while let Some((number, read)) = reads.next().await {
             self.verdict.entries += 1;
+            let is_missing = matches!(&read, Err(BackupError::Missing(key)) if *key == Journal::key(number));
+            if number == missing_number + 1 && (is_missing || last.seals.contains(&number)) {
+                missing_number = number;
+            }
             let before = previous.take();
             let stored = match read.and_then(|stored| check_link(&stored, before.as_deref()).map(|()| stored)) {
                 Err(error) if is_damage(&error) => {
@@ -138,6 +146,9 @@ impl Verification<'_> {
                 read => read?,
             };
             let head = &stored.entry.head;
+            if head.adoption_number == number && head.base_id.is_some() && head.base_number == missing_number {
+                freed.get_or_insert_with(|| head.clone());
+            }
             if let Some(id) = head.base_id.as_ref().filter(|_| number >= last.first_point_number) {
                 let is_whole = damage.range(head.base_number + 1..).next().is_none();
                 match self.backups.get(id) {
@@ -158,7 +169,14 @@ impl Verification<'_> {
             previous = Some(stored.checksum);
         }
         // The writer may have expired more in the meantime.
-        let now = self.chain.last_readable().await?.1.entry.head;
+        let mut now = self.chain.last_readable().await?.1.entry.head;
+        // A full store may have refused the entry with an expiry (ADR 0113). No other deletion has a reason to end at a base.
+        if let Some(oldest) =
+            freed.filter(|oldest| damage.range(..=oldest.base_number).any(|(at, _)| !now.is_expired(*at)))
+        {
+            now.expire(&oldest);
+            self.verdict.gaps.push((oldest.time_ms, FREED_GAP.to_owned()));
+        }
         self.verdict
             .damage
             .extend(damage.into_iter().filter(|(number, _)| !now.is_expired(*number)).map(|(_, error)| error));

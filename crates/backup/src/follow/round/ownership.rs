@@ -97,7 +97,12 @@ impl Rounds<'_> {
         };
         let logs: Vec<_> = copies.iter().map(|copy| (copy.key, compare(copy))).collect();
         let last = &self.last.entry.head;
+        // A gap leaves no batch to compare. The point ends the doubts, so they are asked first.
+        let is_proven = copies
+            .iter()
+            .all(|copy| !self.writer.doubts(last, copy.key) || (copy.checked_epoch().is_some() && copy.gap.is_none()));
         let verdict = self.writer.on_point(last, next, &logs);
+        self.room.is_proven = is_proven && verdict.is_ok();
         self.conclude(verdict, last).await?;
         next.metadata_index = next.metadata_index.max(last.metadata_index);
         Ok(())

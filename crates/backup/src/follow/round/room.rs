@@ -14,6 +14,8 @@ use crate::follow::bases::{self, Expiry, Stage};
 pub(super) struct Room {
     /// The last round has failed because the store is full.
     is_lacking: bool,
+    /// A point has shown that the cluster continues each log of the journal. Until then it may be an older copy.
+    pub(super) is_proven: bool,
     sought_at: Option<Instant>,
     /// The writer's copy of the last entry has an expiry that no stored entry has yet. These bases go with it.
     pub(super) expired_ids: Option<Vec<String>>,
@@ -21,8 +23,9 @@ pub(super) struct Room {
 
 impl Room {
     /// Returns whether the next entry leaves the records to later ones, so that it fits and stores the expiry.
+    /// An unproven writer needs that too: the upload of a backlog would end its round before the comparison.
     pub(super) fn needs_small_entry(&self) -> bool {
-        self.is_lacking && self.expired_ids.is_some()
+        self.is_lacking && (self.expired_ids.is_some() || !self.is_proven)
     }
 }
 
@@ -75,6 +78,6 @@ impl Rounds<'_> {
     fn may_free(&self) -> bool {
         let (last, is_disputed) = (&self.last.entry, self.context.monitor.state.borrow().dispute.is_some());
         let is_owner = !self.writer.must_read() && !is_disputed && self.writer.unverified(&last.head).is_none();
-        is_owner && self.damage.is_none() && last.damage.is_none()
+        is_owner && self.room.is_proven && self.damage.is_none() && last.damage.is_none()
     }
 }
