@@ -32,7 +32,6 @@ pub struct CreateOptions {
     /// Reuses no chunk of an earlier backup.
     pub full: bool,
     /// Reads each chunk before it is reused. By default only in a directory, which has no checksums and no fees.
-    /// With `false`, and by default in a base, only the last chunks of each partition are compared with its log.
     pub verify_reused: Option<bool>,
     /// The time of a hold. By default it grows with each attempt at an exact point.
     pub hold_ms: Option<i64>,

@@ -102,8 +102,9 @@ def an_equal_last_chunk_hides_no_replaced_record(cx):
         producer = cx.producer(linger_ms=0, enable_idempotence=False)
         for text in [*padding * 17, value, *padding * 19]:
             deliver(producer, topic, value=text, timestamp=time_ms)
-        backups("create")
+        assert "only the last reused chunks" not in backups.run("create", "--verify-reused").error
         if value == b"old":
+            assert "only the last reused chunks" in backups.run("create").error
             node.stop()
     backups("restore", "--prefix", "r.")
     restored = records(cx, f"r.{topic}")

@@ -46,8 +46,8 @@ pub(super) struct PartitionCopy<'a> {
     pub(super) estimated_bytes: u64,
     /// A tombstone or a marker may have expired between two fetches.
     pub(super) may_lack_tombstones: bool,
-    /// So many of the first chunks are still to be compared with the log.
-    uncompared: usize,
+    /// The plan has not compared so many of the first chunks with the log.
+    pub(super) uncompared: usize,
     /// The time of the first fetch of a copy that reuses no chunk.
     began_ms: Option<i64>,
     /// The last records before the copy, if the topic has no ID.
@@ -96,11 +96,11 @@ impl<'a> PartitionCopy<'a> {
             chunks.clear();
         }
         destination.keep_intact(source, &mut chunks).await?;
-        let skipped = Box::pin(destination.keep_equal(source, &mut chunks, compared_bytes)).await?;
-        let uncompared = if destination.compares_all { skipped } else { 0 };
+        let uncompared = Box::pin(destination.keep_equal(source, &mut chunks, compared_bytes)).await?;
         let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);
         let estimated_bytes = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
-        destination.progress.revise(0, estimated_bytes + size_of_chunks(&chunks[..uncompared]));
+        let unread_bytes = if destination.compares_all { size_of_chunks(&chunks[..uncompared]) } else { 0 };
+        destination.progress.revise(0, estimated_bytes + unread_bytes);
         Ok(PartitionCopy {
             source,
             last_batch: chunks.last().map(|last| last.last_batch),
@@ -121,7 +121,9 @@ impl<'a> PartitionCopy<'a> {
     /// Reads each chunk while the one before it is uploaded.
     pub(super) async fn run(mut self) -> Result<Self, Error> {
         let (source, destination) = (self.source, self.destination);
-        Box::pin(self.compare_reused()).await?;
+        if destination.compares_all {
+            Box::pin(self.compare_reused()).await?;
+        }
         self.allowed_bytes = match self.estimated_bytes + self.estimated_bytes / 4 {
             bytes if bytes < CHUNK_BYTES as u64 => bytes,
             _ => u64::MAX,

@@ -38,6 +38,8 @@ pub(crate) use tombstones::is_about_tombstones;
 const EXACT_ATTEMPTS: usize = 3;
 /// Whole chunks of at least this size at the end of each partition are always compared with its log.
 const COMPARED_BYTES: u64 = 1 << 20;
+const ONLY_ENDS_COMPARED: &str = "note: only the last reused chunks of each partition were compared with its log. If a disk has \
+                                  gone back to an older state since the previous backup, compare all with --verify-reused";
 
 /// The result of [`run`].
 pub enum Outcome {
@@ -77,11 +79,9 @@ async fn create(
     let before_point = Box::pin(identity::sample_topics(cluster, &options.transfer.topics)).await?;
     let (mut manifest, exact) = point::take(options, cluster, observer).await?;
     let exact = exact.filter(|_| may_repeat);
-    // An older disk repeats topic IDs, leader epochs and producer IDs. Only a journal knows that a log has merely grown since its base.
-    let is_followed = options.journal_id.is_some() && options.verify_reused.is_none();
     let (earlier, inventory) = match options.full {
         true => (BTreeMap::new(), Inventory::new()),
-        false => (earlier_topics(repository, &manifest, is_followed, observer).await?, repository.inventory().await?),
+        false => (earlier_topics(repository, &manifest, observer).await?, repository.inventory().await?),
     };
     let budget = Budget::new(repository, &options.transfer);
     let (topics, parallel) = (manifest.contents.topics.clone(), budget.parallel);
@@ -95,7 +95,7 @@ async fn create(
         inventory,
         reads_reused,
         compared_bytes: if options.transfer.dry_run { 0 } else { COMPARED_BYTES },
-        compares_all: options.verify_reused.unwrap_or(!is_followed),
+        compares_all: options.verify_reused == Some(true),
         ends_at_point: exact.is_some(),
         tells_expiries,
         budget,
@@ -134,6 +134,10 @@ async fn create(
     let missed = BTreeSet::from_iter(missed.map(|copy| copy.source.topic.name.clone()));
     if may_repeat && !missed.is_empty() {
         return Ok(None);
+    }
+    // A journal notices an older disk by itself.
+    if options.journal_id.is_none() && !destination.compares_all && copied.iter().any(|copy| copy.uncompared > 0) {
+        observer.remark(ONLY_ENDS_COMPARED);
     }
     let checks = stream::iter(copied).map(|copy| Box::pin(PartitionCopy::confirm(copy)));
     let confirmed: Vec<Option<PartitionCopy>> = checks.buffer_unordered(parallel).try_collect().await?;
@@ -183,15 +187,13 @@ fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
 }
 
 /// Returns the newest saved state of each topic by its ID. A topic that was deleted and created again has another ID, or
-/// other batches. With `is_followed`, only the bases of the same journal count.
+/// other batches.
 async fn earlier_topics(
     repository: &Repository,
     new: &Manifest,
-    is_followed: bool,
     observer: &dyn Observer,
 ) -> Result<BTreeMap<String, Topic>, Error> {
     let mut summaries = Catalogue::load(repository).await?.summaries;
-    summaries.retain(|summary| !is_followed || summary.journal_id == new.summary.journal_id);
     // A backup from a clock that was ahead is not the newest.
     summaries.sort_by_key(|summary| summary.point_ms <= new.summary.point_ms);
     let (mut topics, mut seen) = (BTreeMap::new(), BTreeSet::new());

@@ -90,7 +90,7 @@ pub(crate) struct CreateArguments {
     pub(super) full: bool,
     /// Read the chunks of earlier backups before reusing them, and replace damaged ones [default: true for a directory]
     ///
-    /// If you set it to false yourself, only the last reused chunks of each partition are compared with the log, not all.
+    /// If you give it yourself, all reused chunks are also compared with the log, not only the last ones of each partition.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(super) verify_reused: Option<bool>,
     #[command(flatten)]
