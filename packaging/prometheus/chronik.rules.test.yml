@@ -56,3 +56,20 @@ tests:
         exp_samples:
           - { labels: '{alertname="ChronikGroupLag"}', value: 1 }
           - { labels: '{alertname="ChronikLimitReached"}', value: 1 }
+
+  - name: an unclean election has an alert for an hour, and an earlier one has none
+    interval: 1m
+    input_series:
+      - series: chronik_cluster_unclean_leader_epochs{job="chronik", instance="1"}
+        values: 3x9 5x90
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikUncleanElection"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="ChronikUncleanElection"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: "{}", value: 1 }
+      - expr: count(ALERTS{alertname="ChronikUncleanElection"})
+        eval_time: 80m
+        exp_samples: []

@@ -207,6 +207,15 @@ groups:
           summary: Records were deleted before their share group had finished them
           description: chronik-server cluster status names the group. Raise the retention of the topic or add members, then run chronik-server group accept-loss.
 
+      - alert: ChronikUncleanElection
+        expr: >-
+          max by (cluster) (chronik_cluster_unclean_leader_epochs)
+          > min_over_time(max by (cluster) (chronik_cluster_unclean_leader_epochs)[1h:1m])
+        labels: { severity: warning }
+        annotations:
+          summary: A replica that may lack acknowledged records has become a leader within the last hour
+          description: chronik_partition_unclean_leader_epoch names the partitions. Check the offsets of their groups, and look for hanging transactions.
+
       - alert: ChronikManyElections
         expr: max by (cluster) (increase(chronik_raft_elections_total[10m])) > 5
         labels: { severity: warning }

@@ -4,6 +4,7 @@ from confluent_kafka.admin import AlterConfigOpType, NewTopic
 from harness.cluster import tolerant
 from harness.configs import alter_topic
 from harness.context import equal, eventually
+from harness.http import scrape
 from harness.records import consume, produce_all
 from harness.registry import case
 
@@ -25,12 +26,17 @@ def a_replica_that_lacks_records_leads_where_the_topic_allows_it(cx):
     for topic in configs:
         eventually(tolerant(lambda topic=topic: in_sync(cluster, topic) == [1]), "node 1 is alone in sync", timeout_s=60)
         produce_all(cx.producer(), topic, [(None, b"node 1 has it")])
+    equal(scrape(cluster[1])("chronik_cluster_unclean_leader_epochs"), 0)
     cluster[1].kill()
     # With node 2 there is a majority again, which gives node 1 up.
     cluster.come_back([cluster[2]])
     eventually(tolerant(lambda: leader(cluster, allowed) == 2), "any replica that lives leads", timeout_s=60)
     equal([message.value() for message in consume(cx.consumer(), allowed, 1)], [b"both have it"])
     equal(leader(cluster, forbidden), NOBODY, "node 2 may lack records")
+    seen = scrape(cluster[2])
+    epoch = seen("chronik_partition_leader_epoch", topic=allowed, partition=0)
+    equal(seen.all("chronik_partition_unclean_leader_epoch"), {frozenset({("topic", allowed), ("partition", "0")}): epoch})
+    equal(seen("chronik_cluster_unclean_leader_epochs"), epoch)
     alter_topic(cx, forbidden, [("unclean.leader.election.enable", "true", AlterConfigOpType.SET)])
     eventually(tolerant(lambda: leader(cluster, forbidden) == 2), "it leads as soon as that is allowed", timeout_s=60)
     cluster.come_back([cluster[1]])

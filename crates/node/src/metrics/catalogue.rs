@@ -83,6 +83,10 @@ pub(crate) const NODES: Metric = Metric {
 };
 pub(crate) const TOPICS: Metric = Metric { help: "Number of topics in the cluster.", ..gauge("chronik_cluster_topics") };
 pub(crate) const PARTITIONS: Metric = Metric { help: "Number of partitions in the cluster.", ..gauge("chronik_cluster_partitions") };
+pub(crate) const UNCLEAN_EPOCHS: Metric = Metric {
+    help: "Sum of the leader epochs in which partitions last gave up committed records. It increases with each unclean election.",
+    ..gauge("chronik_cluster_unclean_leader_epochs")
+};
 pub(crate) const OFFLINE_PARTITIONS: Metric = Metric {
     help: "Number of partitions in the cluster without a leader.",
     ..gauge("chronik_cluster_offline_partitions")
@@ -473,6 +477,12 @@ pub(crate) const LEADER_EPOCH: Metric = Metric {
     detail: Detail::Partition,
     help: "Leader epoch of a partition that this node leads. It increases with each election.",
     ..gauge("chronik_partition_leader_epoch")
+};
+pub(crate) const UNCLEAN_EPOCH: Metric = Metric {
+    labels: &["topic", "partition"],
+    detail: Detail::Partition,
+    help: "Leader epoch of the last unclean election of a partition that this node leads, if it had one.",
+    ..gauge("chronik_partition_unclean_leader_epoch")
 };
 pub(crate) const TOPIC_SIZE: Metric = Metric {
     labels: &["topic"],
@@ -999,6 +1009,7 @@ pub static METRICS: &[&Metric] = &[
     &NODES,
     &TOPICS,
     &PARTITIONS,
+    &UNCLEAN_EPOCHS,
     &OFFLINE_PARTITIONS,
     &UNDER_REPLICATED,
     &UNDER_MIN_ISR,
@@ -1156,6 +1167,7 @@ pub static METRICS: &[&Metric] = &[
     &ISR_SIZE,
     &ELECTION_COUNT,
     &LEADER_EPOCH,
+    &UNCLEAN_EPOCH,
     &REPLICA_LAG,
     &REPLICA_LAG_BYTES,
     &REPLICA_LAG_COMMITTED,

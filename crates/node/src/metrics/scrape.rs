@@ -94,6 +94,8 @@ fn health(text: &mut Text, exporter: &Exporter, image: &Image) {
     }
     text.one(&TOPICS, image.topic_count() as f64);
     text.one(&PARTITIONS, image.partition_count() as f64);
+    let assigned = image.topics().flat_map(|topic| topic.partitions.iter());
+    text.one(&UNCLEAN_EPOCHS, assigned.map(|(_, partition)| f64::from(partition.unclean_epoch)).fold(0.0, |sum, epoch| sum + epoch));
     text.one(&OFFLINE_PARTITIONS, health.counts.offline as f64);
     text.one(&UNDER_REPLICATED, health.counts.under_replicated as f64);
     text.one(&UNDER_MIN_ISR, health.counts.under_min_in_sync as f64);
@@ -248,6 +250,7 @@ struct Led {
     /// `None` for the in-sync commit.
     voters: Option<usize>,
     elections: i32,
+    unclean_epoch: i32,
     followers: Vec<(String, Lag, u64)>,
 }
 
@@ -257,6 +260,10 @@ fn partitions(text: &mut Text, led: &[Led]) {
     for metric in [&ELECTION_COUNT, &LEADER_EPOCH] {
         let mut elections = text.family(metric);
         led.iter().for_each(|led| elections.sample(&[&led.topic, &led.partition], f64::from(led.elections)));
+    }
+    let mut unclean = text.family(&UNCLEAN_EPOCH);
+    for led in led.iter().filter(|led| led.unclean_epoch > 0) {
+        unclean.sample(&[&led.topic, &led.partition], f64::from(led.unclean_epoch));
     }
     let behind_ms = |lag: &Lag, _| lag.behind_ms.map(|ms| ms as f64);
     lag_lines(text, &REPLICA_LAG, led, |lag, _| Some(behind_ms(lag, 0)? / 1e3));
@@ -293,6 +300,7 @@ fn led(exporter: &Exporter, image: &Image) -> Vec<Led> {
                 in_sync: agreed.in_sync.len(),
                 voters: agreed.voters().map(|voters| voters.members.len()).or(agreed.quorum.is_wanted.then_some(0)),
                 elections: agreed.leader_epoch,
+                unclean_epoch: agreed.unclean_epoch,
                 followers: held.as_deref().map(followers).unwrap_or_default(),
             });
         }
