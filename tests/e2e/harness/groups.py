@@ -28,13 +28,19 @@ IMPATIENT = {
 }
 
 
+def find_coordinator(asked, group):
+    """Returns the ID of the group's coordinator, or `None` if the node that is asked knows none."""
+    with wire.Connection(asked.port, timeout_s=5) as connection:
+        error, node = struct.unpack_from(">hi", connection.request(FIND_COORDINATOR, 0, wire.string(group)))
+    return node if error == 0 else None
+
+
 def coordinator(cx, group, of=None):
     """The node that coordinates a group, as one node says it (FindCoordinator v0)."""
 
     def found():
-        with wire.Connection((of or cx.cluster.running()[0]).port, timeout_s=5) as connection:
-            error, node = struct.unpack_from(">hi", connection.request(FIND_COORDINATOR, 0, wire.string(group)))
-        return error == 0 and cx.cluster[node]
+        node = find_coordinator(of or cx.cluster.running()[0], group)
+        return node is not None and cx.cluster[node]
 
     return eventually(tolerant(found), f"{group} has a coordinator", timeout_s=60)
 

@@ -1,9 +1,11 @@
 """The lag of each group in the API, the command and the metrics against the model."""
 
 import json
+import os
 from functools import partial
 
 from harness.claims.verdicts import FalseClaim, hold
+from harness.groups import find_coordinator
 
 GRACE_S = 5
 
@@ -53,4 +55,20 @@ def in_metrics(world, group):
     own = [(series, value) for series, value in samples if f'group="{group}"' in series]
     if any(value > 0 for series, value in own if "_seconds" in series or "_unknown" in series):
         return None
+    if not own and is_omitted_by_old_node(world, group):
+        return None
     return FalseClaim("no alert can see a lag", f"the metrics of {group} are {own}", f"it has {bounds(world.model, group)[0]} records to read")
+
+
+def is_omitted_by_old_node(world, group):
+    """Only the coordinator exports a group's lag, and version 0.13 exports none below `metrics.detail = "partition"`.
+
+    Beside upgraded nodes, that claim is not one of the program under test. All nodes must name the old one as the coordinator.
+    """
+    if not world.is_mixed or world.setup.metrics_detail == "partition":
+        return False
+    old = [node.node_id for node in world.nodes if str(node.binary) != os.environ["E2E_SERVER"]]
+    try:
+        return all(find_coordinator(node, group) in old for node in world.nodes)
+    except (OSError, EOFError):
+        return False
