@@ -161,6 +161,25 @@ def nodes_of_both_versions_found_a_cluster(cx):
 
 @breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
+def a_founder_joins_without_an_answer_of_the_metadata_leader(cx):
+    cluster = cx.new_cluster()
+    cluster.launch_without_address_of_leader(cluster[2])
+    cluster[2].wait_until_ready()
+    cluster.wait_for_nodes()
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_released_founder_without_that_answer_joins_when_the_leader_restarts(cx):
+    cluster = cx.new_cluster()
+    cluster[2].binary = released.program()
+    cluster.launch_without_address_of_leader(cluster[2])
+    assert cluster.help_to_join(cluster[2]), cluster[2].log_tail()
+    cluster.wait_for_nodes()
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
 def group_lag_is_reported_while_a_released_node_leads(cx):
     """That node does not know the request for it, so the coordinator uses its own replica."""
     cluster = cx.new_cluster()

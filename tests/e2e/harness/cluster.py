@@ -1,8 +1,10 @@
 """Clusters of brokers as processes on loopback: each node in a directory of its own, told of all the others."""
 
+import copy
 import os
+import re
 
-from harness import wire
+from harness import released, wire
 from harness.broker import Chronik, Kafka, free_port
 from harness.context import eventually
 
@@ -84,10 +86,54 @@ class Cluster:
         for node in self.nodes:
             node.launch()
         for node in self.nodes:
+            if self.kind == "chronik" and node.binary == released.cached(released.V0_1):
+                self.help_to_join(node)
+        for node in self.nodes:
             node.wait_until_ready()
         self.wait_for_nodes()
         self.wait_for_leaders()
         return self
+
+    def help_to_join(self, node):
+        """Restarts the metadata leader if a node of version 0.1 lacks its address. Returns whether it did.
+
+        That version joins at the first answer of a founder, and knows only the nodes that answered in that round. It cannot reply to
+        another leader, and so never gets the metadata. Later versions take the address from the leader's messages.
+        """
+
+        def lacks_address():
+            log = node.log_path.read_text(errors="replace")
+            last_leader = re.findall(r"leads the metadata (.*)", log)[-1:]
+            return "founded a moment ago" in log and any(" id=" in fields for fields in last_leader)
+
+        eventually(lambda: not node.running() or wire.serves(node.port) or lacks_address(), f"node {node.node_id} hears a leader", timeout_s=60)
+        if not node.running() or not lacks_address():
+            return False
+        founder = eventually(lambda: next((other for other in self.others(node) if wire.serves(other.port)), None), "a founder serves", timeout_s=60)
+        leader = self.metadata_leader(of=founder)
+        leader.stop()
+        node.wait_until_ready()
+        leader.start()
+        return True
+
+    def launch_without_address_of_leader(self, node):
+        """Lets the others found the cluster, and launches the node so that their metadata leader does not answer its questions."""
+
+        def launch(silent):
+            node.nodes = [copy.copy(peer) if peer in silent else peer for peer in self.nodes]
+            for peer in node.nodes:
+                if peer not in self.nodes:
+                    peer.raft_port = free_port()
+            node.prepare()
+            node.launch()
+
+        founders = self.others(node)
+        launch(founders)
+        for founder in founders:
+            founder.prepare()
+        self.come_back(founders)
+        node.kill()
+        launch([self.metadata_leader(of=founders[0])])
 
     def wait_for_leaders(self):
         """After a start of all nodes, the leaders of existing partitions are elected later than the nodes register."""
