@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use chronik_runtime::config::tables::{TablesConfig, TablesPlace};
+use chronik_state::ids::TimestampMs;
 use chronik_state::table::{Heartbeat, Standing, are_keys_current};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
@@ -28,6 +29,9 @@ pub(crate) struct Context {
     pub(crate) is_silent: Cell<bool>,
     /// The ids of the tables that this process has created as a copy. The original does not know them.
     pub(crate) own_tables: RefCell<BTreeSet<u64>>,
+    /// The disk has appeared on another machine at this time, and the earlier files of the tables still stay.
+    pub(crate) hold_since_ms: Cell<Option<TimestampMs>>,
+    pub(crate) has_noted_machine: Cell<bool>,
     catalog: OnceLock<Catalog>,
     turns: Semaphore,
     waiting_writers: Cell<usize>,
@@ -54,6 +58,8 @@ impl Context {
             heartbeat,
             is_silent,
             own_tables,
+            hold_since_ms: Cell::new(None),
+            has_noted_machine: Cell::new(false),
             catalog,
             turns,
             waiting_writers,

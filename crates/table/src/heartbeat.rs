@@ -14,6 +14,7 @@ use tracing::warn;
 
 use crate::context::Context;
 use crate::error::Trouble;
+use crate::inherited;
 use crate::names;
 
 /// Below `tables.url`. The directory of a table ends with its id.
@@ -140,6 +141,8 @@ pub(crate) fn key_of(directory_id: u128, birth: u64) -> String {
 }
 
 async fn beat(context: &Context) -> Result<(), Trouble> {
+    // A node that writes no table notes its machine too. A writer reports the failure.
+    let _ = inherited::refresh(context).await;
     let (key, found) = look(context).await?;
     let next = context.heartbeat.borrow_mut().as_mut().and_then(|heartbeat| heartbeat.beat(found));
     let Some((next, known)) = next else { return Ok(()) };

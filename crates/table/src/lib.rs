@@ -10,6 +10,7 @@
 //! - `requests`
 //! - `tables`
 //! - `context`, `drain`, `mirror`, `replaceable`, `status`
+//! - `inherited`
 //! - `convert`, `heartbeat`, `open`, `replaced`
 //! - `owner`
 //! - `commit`, `compare`, `scan`
@@ -29,6 +30,7 @@ mod drain;
 mod error;
 mod heartbeat;
 mod ingest;
+mod inherited;
 mod keys;
 mod mirror;
 mod names;

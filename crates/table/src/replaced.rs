@@ -12,9 +12,10 @@ use chronik_tier::Object;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::catalog::{CatalogError, Warehouse};
+use crate::catalog::CatalogError;
 use crate::context::Context;
 use crate::error::Trouble;
+use crate::inherited;
 use crate::names;
 use crate::tables::address;
 
@@ -82,6 +83,7 @@ impl Replaced {
         let probation = Probation { since_ms, elapsed_ms: since.elapsed().as_millis() as i64, checked_ms };
         !self.has_expired
             && context.config().upkeep
+            && inherited::hold(context).is_none()
             && record.has_passed(probation, context.config().snapshot_retention_ms)
     }
 
@@ -98,14 +100,15 @@ impl Replaced {
 
     /// Deletes all tables that this one has replaced, also through earlier rebuilds.
     pub(crate) async fn delete(&mut self, context: &Context, name: &str, record: &Table) -> Result<(), Trouble> {
-        delete_replaced(context.catalog()?.warehouse(), name, &record.head.directory, &self.unmarked).await?;
+        delete_replaced(context, name, &record.head.directory, &self.unmarked).await?;
         self.unmarked.clear();
         Ok(())
     }
 }
 
 /// Deletes the oldest table first, so that marks still lead to the rest after an interruption.
-async fn delete_replaced(warehouse: &Warehouse, name: &str, own: &str, unmarked: &[u64]) -> Result<(), Trouble> {
+async fn delete_replaced(context: &Context, name: &str, own: &str, unmarked: &[u64]) -> Result<(), Trouble> {
+    let warehouse = context.catalog()?.warehouse();
     let store = warehouse.store();
     let marked = marks_among(&store.list(&format!("{own}/metadata")).await?);
     let mut pending = Vec::from_iter(unmarked.iter().map(|id| (*id, i64::MAX)).chain(marked.iter().copied()));
@@ -124,6 +127,7 @@ async fn delete_replaced(warehouse: &Warehouse, name: &str, own: &str, unmarked:
             );
             continue;
         }
+        inherited::check_deletion(context, &objects)?;
         pending.extend(marks_among(&objects));
         found.push(directory);
     }

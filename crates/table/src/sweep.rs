@@ -11,6 +11,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::commit::Draft;
 use crate::error::Trouble;
+use crate::inherited;
 use crate::names;
 use crate::open::{OpenTable, unsigned};
 
@@ -28,7 +29,12 @@ impl OpenTable<'_> {
         let metadata = &self.loaded.metadata;
         let has_too_many =
             metadata.snapshots.len() >= self.snapshots_max() + metadata.retained_snapshots(now_ms()).len();
-        if has_too_many { Some(0) } else { self.progress.sweep_due_ms(self.context.config().snapshot_retention_ms) }
+        if has_too_many {
+            return Some(0);
+        }
+        // An idle table sweeps only once, so that sweep must not spare the inherited files.
+        let earliest_ms = inherited::hold(self.context).map_or(0, inherited::Hold::end_ms);
+        self.progress.sweep_due_ms(self.context.config().snapshot_retention_ms).map(|due_ms| due_ms.max(earliest_ms))
     }
 
     /// Commits an empty snapshot with the next term, after which no earlier attempt of a commit can succeed.
@@ -67,8 +73,9 @@ impl OpenTable<'_> {
             let name = names::parse(key);
             sweep.deletes(name.map(|(term, _)| term), name.is_some_and(|name| referenced.contains(&name)))
         };
-        let unused =
-            Vec::from_iter(store.list(directory).await?.into_iter().map(|object| object.key).filter(is_unused));
+        let mut objects = store.list(directory).await?;
+        objects.retain(|object| !inherited::is_kept(inherited::hold(self.context), object));
+        let unused = Vec::from_iter(objects.into_iter().map(|object| object.key).filter(is_unused));
         store.delete_all(&unused).await?;
         Ok(store.delete_unfinished(directory, UNFINISHED_AGE).await?)
     }

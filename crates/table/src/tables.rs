@@ -51,6 +51,8 @@ pub struct TableHandles {
     pub schemas: SchemaStore,
     /// Carries Kafka requests with the node's own rights.
     pub exchange: Arc<dyn Exchange>,
+    /// The host name of the machine, and the device of the data directory.
+    pub machine: String,
     /// With ACLs, a table uses only the schemas of its own topic.
     pub enforces_acls: Box<dyn Fn() -> bool + Send + Sync>,
     /// Returns the logs on this node in which damaged records were found.

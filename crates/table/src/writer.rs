@@ -22,6 +22,7 @@ use crate::context::Context;
 use crate::error::Trouble;
 use crate::heartbeat;
 use crate::ingest::{Ends, Ingested};
+use crate::inherited;
 use crate::names;
 use crate::open::OpenTable;
 use crate::owner;
@@ -170,6 +171,7 @@ impl Writer {
     /// Returns the time from its start to the next step.
     async fn step(&mut self, assignment: Assignment, record: Option<Arc<Table>>) -> Result<Duration, Trouble> {
         let (context, name) = (&self.context, &self.name);
+        inherited::refresh(context).await?;
         match (assignment, record) {
             (Assignment::Write(topic_id, settings), Some(record)) => {
                 return self.write(record, topic_id, settings).await;
@@ -218,6 +220,10 @@ impl Writer {
                     } else if is_rebuild {
                         self.replaced.keep(context, name, &record).await?;
                     } else {
+                        if inherited::hold(context).is_some() {
+                            let objects = catalog.warehouse().store().list(&record.head.directory).await?;
+                            inherited::check_deletion(context, &objects)?;
+                        }
                         self.replaced.delete(context, name, &record).await?;
                         catalog
                             .drop_table(&address(name, &record))

@@ -627,6 +627,31 @@ def an_original_reports_the_clone_that_has_started_first(cx):
 
 
 @case(**OWN)
+def the_clone_of_a_stopped_node_deletes_no_file_of_its_original(cx):
+    node = tables.single_node(cx, Directory(cx), snapshot_retention="1s")
+    topics = written, rebuilt, deleted = [cx.topic(configs=UPSERT) for _ in range(3)]
+    for topic in topics:
+        send(cx, topic, [(b"key", "real")])
+    places = [Path(tables.until(node, topic, rows=1)["location"].removeprefix("file://")) for topic in topics]
+    node.stop()
+    originals = [[path for pattern in ("data/*.parquet", "metadata/*.avro") for path in place.glob(pattern)] for place in places]
+    # The disk was last used on another machine.
+    (machine := node.data_dir / "table-machine").write_text("00000000 0\n")
+    node.start()
+    send(cx, written, [(b"key", "staging")])
+    rebuild(cx, rebuilt)
+    tables.until(node, rebuilt, state="running", rows=1)
+    configure(node, deleted, {"chronik.table": "none"})
+    Api(node).send("DELETE", f"/tables/{deleted}")
+    eventually(lambda: machine.name in (tables.status(node, deleted).get("reason") or ""), "the deletion waits", WAIT_S)
+    tables.until_complete(node, written)
+    equal([path for paths in originals for path in paths if not path.exists()], [])
+    machine.unlink()
+    eventually(lambda: not any(map(files_below, places[1:])), "the replaced and the deleted table are gone", WAIT_S)
+    eventually(lambda: not any(path.exists() for path in originals[0] if path.suffix == ".parquet"), "the sweep goes on", WAIT_S)
+
+
+@case(**OWN)
 def a_node_under_a_new_name_deletes_its_tables(cx):
     node = tables.single_node(cx, store := Directory(cx))
     topics = running, off = [cx.topic(configs=APPEND) for _ in range(2)]

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use chronik_log::disk::{Disk, RealDisk};
+use chronik_platform::platform;
 use chronik_schema_store::SchemaStore;
 use chronik_table::{TableHandles, Tables};
 
@@ -18,6 +20,7 @@ pub(super) fn create(
     let (server, cluster_client) = (Arc::clone(&kafka.socket_server), Arc::clone(&controller.cluster_client));
     let client = chronik_link::local_settings("chronik-table", runtime.config.node_id, server, cluster_client);
     let (authorizer, stores) = (Arc::clone(&kafka.authorizer), Arc::clone(&runtime.stores));
+    let device = RealDisk.space(&runtime.config.data_dir).ok().and_then(|space| space.device);
     Arc::new(Tables::new(TableHandles {
         config: Arc::clone(&runtime.config),
         live: Arc::clone(&runtime.live),
@@ -27,6 +30,7 @@ pub(super) fn create(
         cluster_client: Arc::clone(&controller.cluster_client),
         schemas: schemas.clone(),
         exchange: client.exchange.expect("a local client has no network"),
+        machine: format!("{} {}", platform().host_name(), device.unwrap_or(0)),
         enforces_acls: Box::new(move || authorizer.is_enforced()),
         damaged_logs: Box::new(move || stores.damaged_segments().into_iter().map(|segment| segment.log).collect()),
     }))

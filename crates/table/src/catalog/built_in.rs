@@ -10,7 +10,7 @@ use super::warehouse::Warehouse;
 
 /// Lists the versions. Trying N + 1, N + 2, … would end too early while another writer deletes old ones.
 pub(super) async fn load(warehouse: &Warehouse, known: &TableAddress) -> Result<Option<LoadedTable>, CatalogError> {
-    let (newest, size_bytes) = versions(warehouse, known).await?.into_iter().max().unwrap_or_default();
+    let (newest, size_bytes, _) = versions(warehouse, known).await?.into_iter().max().unwrap_or_default();
     if newest < known.version {
         let lost = warehouse.url_of(&key_of(known));
         return Err(CatalogError::Invalid(format!("{lost} is missing: it was deleted, or `tables.url` has changed")));
@@ -62,21 +62,25 @@ pub(super) async fn write_hint(warehouse: &Warehouse, address: &TableAddress) ->
     Ok(warehouse.store().put(&key, Bytes::from(address.version.to_string())).await?)
 }
 
-pub(super) async fn delete_old_versions(warehouse: &Warehouse, address: &TableAddress) -> Result<(), CatalogError> {
+pub(super) async fn delete_old_versions(
+    warehouse: &Warehouse,
+    address: &TableAddress,
+    kept_until_ms: Option<i64>,
+) -> Result<(), CatalogError> {
     let first_kept = address.version.saturating_sub(PREVIOUS_VERSIONS_MAX as u64);
     let mut old = versions(warehouse, address).await?;
-    old.retain(|(version, _)| *version < first_kept);
-    let keys: Vec<String> = old.into_iter().map(|(version, _)| key_of(&address.at(version))).collect();
+    old.retain(|(version, _, modified_ms)| *version < first_kept && Some(*modified_ms) > kept_until_ms);
+    let keys: Vec<String> = old.into_iter().map(|(version, ..)| key_of(&address.at(version))).collect();
     Ok(warehouse.store().delete_all(&keys).await?)
 }
 
-/// Returns each version with its size.
-async fn versions(warehouse: &Warehouse, address: &TableAddress) -> Result<Vec<(u64, u64)>, CatalogError> {
+/// Returns each version with its size and its time.
+async fn versions(warehouse: &Warehouse, address: &TableAddress) -> Result<Vec<(u64, u64, i64)>, CatalogError> {
     let objects = warehouse.store().list(&format!("{}/metadata", address.directory)).await?;
     let versions = objects.iter().filter_map(|object| {
         let digits = object.key.rsplit_once("/v")?.1.strip_suffix(".metadata.json")?;
         let version = u64::from(digits.parse::<u32>().ok()?);
-        (key_of(&address.at(version)) == object.key).then_some((version, object.size_bytes))
+        (key_of(&address.at(version)) == object.key).then_some((version, object.size_bytes, object.modified_ms))
     });
     Ok(versions.collect())
 }

@@ -98,10 +98,16 @@ impl Catalog {
     }
 
     /// Deletes the metadata files that an accepted version no longer lists. An external catalog deletes its own.
-    pub async fn delete_old_versions(&self, table: &LoadedTable) -> Result<(), CatalogError> {
+    ///
+    /// Files that were written up to `kept_until_ms` stay.
+    pub async fn delete_old_versions(
+        &self,
+        table: &LoadedTable,
+        kept_until_ms: Option<i64>,
+    ) -> Result<(), CatalogError> {
         match self.external {
             Some(_) => Ok(()),
-            None => built_in::delete_old_versions(&self.warehouse, &table.address).await,
+            None => built_in::delete_old_versions(&self.warehouse, &table.address, kept_until_ms).await,
         }
     }
 

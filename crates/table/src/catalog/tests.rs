@@ -112,7 +112,7 @@ async fn a_version_in_the_place_of_a_deleted_one_is_never_loaded() {
     for _ in 0..14 {
         table = catalog.commit(&table, &set("new"), 2).await.unwrap();
     }
-    catalog.delete_old_versions(&table).await.unwrap();
+    catalog.delete_old_versions(&table, None).await.unwrap();
     assert_eq!(catalog.warehouse().store().list("orders-1").await.unwrap().len(), 11);
     let stale = catalog.commit(&paused, &set("paused"), 3).await.unwrap();
     assert_eq!(catalog.load(&stale.address).await, Ok(Some(table)));
