@@ -1,21 +1,23 @@
 //! Opens the data directory, and gives a new one its identity.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use chronik_controller::control::Contradicted;
 use chronik_controller::metadata;
-use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir, check_new_node};
+use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir, check_new_node, set_back};
 use chronik_log::disk::{Disk, OpenMode, ScheduledDisk};
 use chronik_log::{
-    CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark,
+    AcceptedLoss, CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageError, StorageOptions,
+    WalLoss, WalMove, mark,
 };
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::{Config, KAFKA_VARIABLES_FILE};
 use chronik_runtime::ids::{random_id, readable_id};
 use chronik_state::discovery::UNNUMBERED;
+use chronik_state::stores::{FIRST_STORE_ID, StoreId};
 use tracing::{error, info, warn};
 
 use crate::discovery::discovers;
@@ -35,7 +37,12 @@ pub(crate) fn open_directory(
         check_new_node(disk.as_ref(), &config.data_dir, &config.data_dirs)?;
     }
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
-    let (storage, recovered) = Storage::open(disk, options, now_ms())?;
+    // A follower gets its records from its leader again.
+    let (storage, recovered) = if found.is_some() && !config.follows() {
+        open_and_mark_loss(&disk, &options)?
+    } else {
+        Storage::open(disk, options, now_ms())?
+    };
     report_loss(&recovered);
     if let Some(WalMove { from, to, bytes }) = &recovered.moved_wal {
         info!(from = %from.display(), to = %to.display(), bytes, "moved the write-ahead log, because wal_dir has changed");
@@ -78,6 +85,41 @@ pub(crate) fn open_directory(
     Ok((identity, storage, recovered))
 }
 
+/// Opens the storage of `data_dir`. An unreadable last commit is marked before it is given up, because that opening hides it.
+fn open_and_mark_loss(disk: &Arc<dyn Disk>, options: &StorageOptions) -> Result<(Arc<Storage>, Recovered), StartError> {
+    let open =
+        |accepted_loss| Storage::open(Arc::clone(disk), StorageOptions { accepted_loss, ..options.clone() }, now_ms());
+    let opened = open(AcceptedLoss::Nothing);
+    if !opened.as_ref().is_err_and(StorageError::is_damaged_entry) {
+        return Ok(opened?);
+    }
+    let path = set_back_path(&options.data_directory, FIRST_STORE_ID);
+    let was_marked = disk.open(&path, OpenMode::Read).is_ok();
+    set_back::mark_first(disk.as_ref(), &options.data_directory).map_err(StartError::Mark)?;
+    let opened = open(AcceptedLoss::LastCommit);
+    if !was_marked && opened.as_ref().is_err_and(StorageError::is_damaged_entry) {
+        // The damage needs a repair, so this start has given up nothing.
+        let _ = disk.remove(&path);
+    }
+    Ok(opened?)
+}
+
+/// Marks the further stores that have given up an unreadable last commit, so that the metadata gets their loss.
+fn mark_losses(directories: &Directories, disk: &dyn Disk, data_dir: &Path) -> std::io::Result<()> {
+    for store in directories.online(|_| false) {
+        if directories.open[usize::from(store.index)].recovered.wal_loss.is_some() {
+            disk.open(&set_back_path(data_dir, store.id), OpenMode::Write)?;
+            disk.sync_directory(&data_dir.join("metadata"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the file that [`set_back`] reads for a store (docs/format.md).
+fn set_back_path(data_dir: &Path, store: StoreId) -> PathBuf {
+    data_dir.join(format!("metadata/set-back-{:032x}", u128::from_be_bytes(store)))
+}
+
 /// Opens the directories of `data_dirs` beside the `first`, each with its own scheduler, and logs those that are offline.
 pub(crate) fn open_stores(
     disk: &Arc<dyn Disk>,
@@ -91,6 +133,9 @@ pub(crate) fn open_stores(
     };
     let opening = Opening { new_id: Some(&random_id), ..opening(config, identity, &prepare) };
     let directories = Directories::open(config.absolute_data_dir(), Arc::clone(first), &opening)?;
+    if !config.follows() {
+        mark_losses(&directories, first.disk(), &config.data_dir).map_err(StartError::Mark)?;
+    }
     directories.open.iter().for_each(|directory| report_loss(&directory.recovered));
     for directory in &directories.open {
         if let Err(error) = directory.storage.remove_unfinished_copies() {

@@ -127,7 +127,8 @@ impl OpenTable<'_> {
         {
             return self.record_shortened_logs(ends).await.and(Err(stop.into()));
         }
-        let has_new_epochs = self.progress.unclean_epochs.as_ref().is_some_and(|known| *known != unclean);
+        // An idle table of an earlier version has stored none, and so could not notice the next loss.
+        let has_new_epochs = self.progress.unclean_epochs.as_ref() != Some(&unclean);
         let has_moved = converter.progress != self.progress;
         converter.progress.unclean_epochs = Some(unclean);
         if let Some(cursor) = reader.cursors.first().filter(|_| !has_moved) {

@@ -1,26 +1,34 @@
-"""Commands that read the directory of a stopped node, in which the disk cannot read a sector."""
+"""Commands and starts that read the directory of a stopped node, in which the disk cannot read a sector."""
 
 import json
 import os
 import subprocess
 from pathlib import Path
 
+from harness import tables
 from harness.commands import FAILED, Ended
 from harness.context import equal
+from harness.disks import give, layout
+from harness.journal import set_variables
 from harness.records import produce_all
 from harness.recovery import recover
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.topics import create_on
 
 SOURCE = Path(__file__).parents[1] / "harness/bad_sector.c"
 
 
-def run(cx, file, position, *arguments, **variables):
-    """Runs a command that cannot read the sector of `file` at `position`."""
+def bad_sector(cx, file, position):
+    """Returns the variables of a process that cannot read the sector of `file` at `position`."""
     library = cx.directory / "bad_sector.so"
     if not library.exists():
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, SOURCE], check=True)
-    variables |= {"LD_PRELOAD": str(library), "BAD_INODE": str(file.stat().st_ino), "BAD_POSITION": str(position // 4096 * 4096)}
+    return {"LD_PRELOAD": str(library), "BAD_INODE": str(file.stat().st_ino), "BAD_POSITION": str(position // 4096 * 4096)}
+
+
+def run(cx, file, position, *arguments, **variables):
+    """Runs a command that cannot read the sector of `file` at `position`."""
+    variables |= bad_sector(cx, file, position)
     line = [os.environ["E2E_SERVER"], *arguments]
     return Ended(subprocess.run(line, env=variables, capture_output=True, text=True, timeout=60, check=False))
 
@@ -56,3 +64,39 @@ def a_dry_run_of_recover_reads_copies_and_gives_up_no_commit(cx):
 
     with_copy = run(cx, node.data_dir / "node.properties", 0, *dry_run)
     assert with_copy.code == 0 and next(line for line in plan.splitlines() if "orders" in line) in with_copy.out, with_copy
+
+
+@case(fresh=True, only_chronik=True, timeout_s=400)
+def a_table_stops_for_an_unreadable_last_commit(cx):
+    lose_last_commit(cx, "data")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=400)
+def a_table_stops_for_an_unreadable_last_commit_of_a_further_disk(cx):
+    lose_last_commit(cx, "data", "second")
+
+
+def lose_last_commit(cx, *names):
+    """The last of the directories loses a record that the table has not read."""
+    node = cx.new_broker("node")
+    directory = give(node, *names)[-1] if len(names) > 1 else node.data_dir
+    topic = tables.TableTopic(cx, cx.use(node.start()), "append", partitions=2)
+    topic.send().until_complete()
+    partition = layout(node, topic.name)[names[-1]][0] if len(names) > 1 else 0
+    topic.configure({"chronik.table": "none"})
+    # No turn is under way after it.
+    node.stop()
+    node.start()
+    producer = cx.producer()
+    producer.produce(topic.name, b"the last commit", partition=partition)
+    equal(producer.flush(tables.WAIT_S), 0)
+    node.kill()
+    (log,) = (file for file in (directory / "wal").glob("*.wal") if b"the last commit" in file.read_bytes())
+    set_variables(node, **bad_sector(cx, log, len(log.read_bytes().rstrip(b"\0")) - 1))
+    node.start()
+    topic.configure({"chronik.table": "append"})
+    assert "cannot read the sector at the end" in node.log_path.read_text()
+    assert "may have given up records" in topic.until(state="stopped")["reason"]
+    topic.command("resume")
+    topic.until_complete()
