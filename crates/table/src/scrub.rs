@@ -43,6 +43,8 @@ const BUSY_TICK: Duration = Duration::from_millis(10);
 const FAILED_READS_MAX: u32 = 3;
 /// The store or the catalog is reported once so many checks in a row have not reached it.
 const FAILED_CHECKS_MAX: u32 = 12;
+/// Version 0.17 has stored these words as a damage.
+const ELSEWHERE: &str = "does not lie below `tables.url`. Set that key to its former place, or run `table delete`";
 
 #[derive(Clone, Copy)]
 struct Pace {
@@ -79,6 +81,8 @@ enum Fault {
     Unknown(String),
     /// The store or the catalog does not answer, or refuses. A writer reports that itself.
     Unreachable(String, String),
+    /// The table lies at a former `tables.url`, where it may be whole. A writer reports that itself.
+    Elsewhere(String),
     /// The file is missing, or has another size. A writer reports that itself, and may have replaced the file.
     Lost(String, String),
     /// The store lists the file, but does not return it. That is no evidence of damage.
@@ -193,6 +197,17 @@ impl Round {
                 self.on_outage(table.context, table.name, &url, &cause).await;
                 return;
             }
+            Fault::Elsewhere(url) => {
+                let record = table.record;
+                if record.has_damaged_file() && record.reason().is_some_and(|reason| reason.contains(ELSEWHERE)) {
+                    let _ =
+                        table.context.tables.report(table.name, record.id, Report::Run { is_complete: false }).await;
+                }
+                if !table.has_writer() {
+                    self.report_unchecked(table.context, table.name, &format!(": {url} {ELSEWHERE}")).await;
+                }
+                return;
+            }
             Fault::Lost(..) if table.has_writer() => return,
             Fault::Unreadable(..) if self.failed_reads < FAILED_READS_MAX => return,
             Fault::Lost(url, cause) | Fault::Unreadable(url, cause) | Fault::Damaged(url, cause) => (url, cause),
@@ -251,9 +266,8 @@ impl Scrubbed<'_> {
     /// Checks the metadata file and the manifests of the current snapshot, and returns the Parquet files that a writer has added to it.
     async fn files(&self) -> Result<Vec<(String, u64)>, Fault> {
         let location = &self.record.head.metadata_location;
-        if self.catalog.is_built_in() && self.catalog.warehouse().key_of(location).is_err() {
-            let cause = "it does not lie below `tables.url`. Set that key to its former place, or run `table delete`";
-            return Err(Fault::Lost(location.clone(), cause.to_owned()));
+        if self.catalog.warehouse().key_of(location).is_err() {
+            return Err(Fault::Elsewhere(location.clone()));
         }
         let loaded = self.catalog.load(&address(self.name, self.record)).await.map_err(|error| match error {
             CatalogError::Damaged(url) => Fault::Damaged(url, "its checksum does not match".to_owned()),
@@ -285,7 +299,7 @@ impl Scrubbed<'_> {
             Err(Fault::Lost(manifest, _) | Fault::Unreadable(manifest, _) | Fault::Damaged(manifest, _)) => {
                 manifest == url
             }
-            Err(Fault::Unknown(_) | Fault::Unreachable(..)) => false,
+            Err(Fault::Unknown(_) | Fault::Unreachable(..) | Fault::Elsewhere(_)) => false,
         };
         is_listed && self.context.tables.record(self.name).is_some_and(|record| record.phase == Phase::Running)
     }

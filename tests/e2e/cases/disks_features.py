@@ -259,7 +259,8 @@ def tables_under_a_former_url_are_named_by_empty_disk_and_the_status(cx):
     node.stop()
     node.tables["tables"] = {"url": f"file://{present}"}
     node.start()
-    assert "does not lie below `tables.url`" in topic.until(state="waiting")["reason"]
+    reason = topic.until(state="waiting")["reason"]
+    assert reason.startswith("the files of the table cannot be checked") and "does not lie below `tables.url`" in reason, reason
     ended = commands.run(cx, "cluster", "empty-disk", "--node", 1, second, code=8)
     assert "tables of a former tables.url" in ended.error, ended
     node.stop()
