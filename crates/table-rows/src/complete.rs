@@ -14,15 +14,16 @@ use crate::error::FileError;
 use crate::file::{FileWriter, ParquetFile};
 use crate::input::{InputFile, Level, guarded, paths};
 use crate::layout::{Layout, Leaf, parquet_schema};
-use crate::limits::CHUNKS_MAX;
+use crate::limits::{CHUNKS_MAX, DEPTH_MAX};
 use crate::mapping::{ERROR_FIELD_ID, Mapping};
 use crate::merge::Route;
-use crate::placeholder::{Unchanged, has_placeholder, property};
+use crate::placeholder::{Unchanged, has_placeholder, properties, property};
 
 /// The rows whose earlier values are in memory together. These come from one row group.
 const ROWS_MAX: usize = 1024;
 
 /// The beginning of the reason for an unknown value. It follows any other reason of the row.
+/// Stored rows have these words, so they never change.
 const LEFT_OUT: &str = "Debezium has left out the unchanged value of";
 /// Its end, after the names of the values.
 const NO_SOURCE: &str = ", and no earlier row of the key has it";
@@ -190,7 +191,15 @@ impl Completer {
             };
             match source.filter(|_| is_known) {
                 // An object of a bad row may have null for an unknown property.
-                Some(row) => unknown.extend(unknown_within(errors.text(row), &names)),
+                Some(row) if errors.text(row).is_empty() => {}
+                Some(row) => {
+                    let json = property(gathered.text(row), path).unwrap_or_default();
+                    // The names of its properties leave out `_text`.
+                    let outer = names[..names.len() - path.len()].iter().filter(|name| **name != "_text");
+                    let prefix = String::from_iter(outer.flat_map(|name| [*name, "."]));
+                    let nulls = unknown_nulls(json, path, errors.text(row));
+                    unknown.extend(nulls.into_iter().map(|inner| format!("{prefix}{inner}")));
+                }
                 None => unknown.push(names.join(".")),
             }
         }
@@ -291,15 +300,33 @@ fn field_names(fields: Vec<&Field>, id: i32) -> Option<Vec<&str>> {
     })
 }
 
-/// Returns the unknown values that the error of a row names within the value with the names `outer`.
-fn unknown_within(error: &str, outer: &[&str]) -> Vec<String> {
+/// Returns the nulls of `json` that may stand for unknown values, each by its path in the column. `json` lies at `path` in a row
+/// with this `error`.
+///
+/// The column may have had another name then, so only the ends of the listed names count. In doubt, a null is unknown.
+fn unknown_nulls(json: &str, path: &[String], error: &str) -> Vec<String> {
     let Some((_, listed)) = error.split_once(LEFT_OUT) else { return Vec::new() };
-    let listed = format!(",{}", listed.trim_end_matches(NO_SOURCE));
-    // The names of its properties leave out `_text`.
-    let prefix = if matches!(outer, ["_text"]) { String::new() } else { format!("{}.", outer.join(".")) };
-    let start = format!(", {prefix}");
-    let inner = listed.split(start.as_str()).skip(1).filter_map(|rest| rest.split(", ").next());
-    inner.map(|name| format!("{prefix}{name}")).collect()
+    let (mut ends, mut found) = (BTreeSet::new(), Vec::new());
+    for name in listed.trim_end_matches(NO_SOURCE).split(',') {
+        ends.insert(name);
+        ends.extend(name.match_indices([' ', '.']).map(|(at, _)| &name[at + 1..]));
+    }
+    let mut pending = vec![(json, path.join("."), path.len())];
+    while let Some((json, outer, depth)) = pending.pop() {
+        if depth > DEPTH_MAX || outer.len() > listed.len() {
+            continue;
+        }
+        for (name, value) in properties(json) {
+            let inner = if depth == 0 { name } else { format!("{outer}.{name}") };
+            if value.get().starts_with('{') {
+                pending.push((value.get(), inner, depth + 1));
+            } else if value.get() == "null" && inner.rsplit(',').next().is_some_and(|end| ends.contains(end)) {
+                found.push(inner);
+            }
+        }
+    }
+    found.sort();
+    found
 }
 
 /// Keeps all other text of the object.

@@ -270,7 +270,7 @@ pub(crate) fn property<'a>(json: &'a str, path: &[String]) -> Option<&'a str> {
 }
 
 /// Returns the properties of an object, as parts of its text; none for other text.
-fn properties(json: &str) -> BTreeMap<String, &RawValue> {
+pub(crate) fn properties(json: &str) -> BTreeMap<String, &RawValue> {
     serde_json::from_str(json).unwrap_or_default()
 }
 

@@ -200,6 +200,25 @@ fn an_object_from_a_bad_row_keeps_the_error_of_its_null() {
 }
 
 #[test]
+fn the_error_of_a_null_outlasts_a_rename_and_any_name_of_its_property() {
+    for name in ["x", "x, y"] {
+        let mut table = Table::new(UPSERT);
+        for column in ["old", "new"] {
+            table.register(Format::Protobuf, &format!("syntax = 'proto3'; message M {{ string {column} = 1; }}"));
+        }
+        table.send(1, json!({"old": json!({"n": 1, name: TEXT}).to_string()}));
+        table.files = vec![completed_file(&mut table, None)];
+        table.send(2, json!({"new": TEXT}));
+        let error =
+            format!("Debezium has left out the unchanged value of new.{name}, and no earlier row of the key has it");
+        assert_eq!(
+            completed(&mut table, Some(0)),
+            json!({"new": json!({"n": 1, name: null}).to_string(), "_error": error})
+        );
+    }
+}
+
+#[test]
 fn a_placeholder_in_an_item_makes_the_record_bad() {
     let objects =
         |kind: &str| format!("{{'type':'array','items':{{'properties':{{'n':{{'type':'integer'}},'v':{kind}}}}}}}");
