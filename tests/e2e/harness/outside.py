@@ -66,8 +66,9 @@ class Java(Outside):
 
     def parse(self, line):
         said = json.loads(line)
-        # SIGTERM closes the producer under a `send`, whose record then never leaves the client.
-        assert said["name"] != "producer_send_error" or str(said["message"]).startswith("Producer closed while"), said
+        # SIGTERM closes the producer before or under a `send`, whose record then never leaves the client.
+        closed = ("Producer closed while", "Cannot perform operation after producer has been closed")
+        assert said["name"] != "producer_send_error" or str(said["message"]).startswith(closed), said
         if said["name"] != "producer_send_success":
             return None
         return said["partition"], said["offset"], said["value"].encode()
