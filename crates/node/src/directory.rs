@@ -37,8 +37,7 @@ pub(crate) fn open_directory(
         check_new_node(disk.as_ref(), &config.data_dir, &config.data_dirs)?;
     }
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
-    // A follower gets its records from its leader again.
-    let (storage, recovered) = if found.is_some() && !config.follows() {
+    let (storage, recovered) = if found.is_some() && marks_losses(config) {
         open_and_mark_loss(&disk, &options)?
     } else {
         Storage::open(disk, options, now_ms())?
@@ -83,6 +82,12 @@ pub(crate) fn open_directory(
         }
     };
     Ok((identity, storage, recovered))
+}
+
+/// A follower gets its records from its leader again. In a cluster, the mark would let a replica that a move has added truncate
+/// the only copy of committed records, and that needs an operator.
+fn marks_losses(config: &Config) -> bool {
+    config.cluster.is_none() && !config.follows()
 }
 
 /// Opens the storage of `data_dir`. An unreadable last commit is marked before it is given up, because that opening hides it.
@@ -133,7 +138,7 @@ pub(crate) fn open_stores(
     };
     let opening = Opening { new_id: Some(&random_id), ..opening(config, identity, &prepare) };
     let directories = Directories::open(config.absolute_data_dir(), Arc::clone(first), &opening)?;
-    if !config.follows() {
+    if marks_losses(config) {
         mark_losses(&directories, first.disk(), &config.data_dir).map_err(StartError::Mark)?;
     }
     directories.open.iter().for_each(|directory| report_loss(&directory.recovered));
