@@ -171,6 +171,38 @@ def a_restorer_who_cannot_see_the_acls_makes_no_copy_unasked(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_named_restore_opens_no_protected_topic_unasked(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS", "allow_everyone_if_no_acl_found": True})
+    security.add_user("eve")
+    for topic in "pay", "kept":
+        produce_lines(cx, cx.topic(name=topic), "secret")
+
+    def acl(line):
+        commands.run(cx, "acl", *line.split())
+
+    def restore(line, **options):
+        return run_as(cx, security, ADMIN, f"backup restore {line}", **options).error
+
+    for rule in "hr --topic pay", "eve --topic pay --deny", "hr --topic kept":
+        acl(f"add --operation Read --user {rule}")
+    run_as(cx, security, ADMIN, "backup create")
+    commands.run(cx, "topic", "delete", "pay", "kept", "--yes")
+    assert "saved ACLs" not in restore("kept")
+    acl("remove --deny --topic pay --yes")
+    acl("remove --topic pay --yes")
+    for line in "pay", "pay --prefix copy.":
+        assert "can admit every user" in restore(line, code=REFUSED)
+    acl("add --operation Read --user bob --topic copy. --prefixed")
+    assert "`User:bob`" in restore("pay --prefix copy.", code=REFUSED)
+    acl("add --operation Read --user eve --topic pay")
+    assert "`User:eve`" in restore("pay", code=REFUSED)
+    assert "pay" not in commands.run(cx, "topic", "list").out
+    assert "warning: the saved ACLs" in restore("pay --prefix open. --skip acls")
+    restore("pay --include acls")
+    run_as(cx, security, "eve", "consume pay --exit", code=DENIED)
+
+
+@case(fresh=True, only_chronik=True)
 def a_first_denial_does_not_lock_the_restore_out(cx):
     security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS", "allow_everyone_if_no_acl_found": True})
     security.add_user("ann")

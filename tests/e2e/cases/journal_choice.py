@@ -1,5 +1,6 @@
 """The continuous backup beside other backups, owners and users: a restore takes the right source, and names what it lacks."""
 
+import json
 import re
 import shutil
 import signal
@@ -50,6 +51,37 @@ def a_newer_backup_with_less_does_not_replace_the_journal(cx):
     new = journal.attach(cx.new_broker("new"), restore_if_empty=True)
     new.start()
     wait_for_log(new, f"backup {newer} is newer than the journal")
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_names_a_later_backup_of_some_topics(cx):
+    backups = Backups(cx, Directory(cx))
+    produce_lines(cx, cx.topic(name="orders"), "a")
+    whole = backups("create")["backup"]
+    backups("create", "orders")
+    backups("restore", "o*", "--prefix", "idle.")
+    produce_lines(cx, "orders", "b")
+    produce_lines(cx, cx.topic(name="offers"), "a")
+    later = backups("create", "orders", "offers")["backup"]
+    [lacks] = backups("restore", "--prefix", "all.", code=INCOMPLETE)["lacks"]
+    assert all(word in lacks for word in ("`orders`", "`offers`", f"--backup {later}")), lacks
+    backups("restore", "--prefix", "chosen.", "--backup", whole)
+    backups("restore", "orders", "--prefix", "later.", "--backup", later)
+    equal([topic_values(cx, f"{prefix}.orders") for prefix in ("all", "later")], [["a"], ["a", "b"]])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def an_automatic_restore_names_a_later_backup_with_more_records(cx):
+    journal = start_with_base(cx)
+    with journal.switched_off():
+        produce_lines(cx, "orders", "later")
+        later = journal.backups("create", "orders")["backup"]
+    cx.broker.kill()
+    journal.attach(cx.use(cx.new_broker("new")), restore_if_empty=True).start()
+    wait_for_log(cx.broker, f"--backup {later}")
+    status = json.loads(commands.run(cx, "cluster", "status", "-o", "json", code=None).out)
+    assert any(problem["code"] == "RESTORE_INCOMPLETE" and later in problem["title"] for problem in status["problems"]), status
 
 
 @breadth

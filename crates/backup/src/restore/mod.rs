@@ -6,6 +6,7 @@
 mod choice;
 mod deletions;
 mod earlier;
+mod exposure;
 mod gaps;
 mod groups;
 mod later;
@@ -52,7 +53,7 @@ pub async fn run(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
-    let (Manifest { mut summary, contents }, tail) =
+    let (Manifest { mut summary, contents }, tail, saved_acls) =
         Box::pin(plan::make(options, cluster, repository, observer)).await?;
     if tail.adoption_number.is_some() {
         crate::dispute::warn(repository, observer).await?;
@@ -69,6 +70,7 @@ pub async fn run(
     let (warned, others): (Vec<_>, Vec<_>) = contents.topics.iter().partition(is_expiring);
     retention::warn(warned.into_iter(), "add --set retention.ms=-1", observer);
     let denials = Box::pin(readers::plan(options, cluster, &contents, observer)).await?;
+    Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved_acls, &denials), observer)).await?;
     if options.transfer.dry_run {
         return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes });
     }

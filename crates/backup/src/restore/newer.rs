@@ -1,12 +1,12 @@
 //! Finds a backup that is later than the end of the journal. Offsets decide, and the clocks only if those do not.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_operations::patterns::Patterns;
 use chronik_state::backup::journal::{CHOICE_MS, Head};
 use chronik_state::backup::order::Order;
 use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
-use chronik_units::text::harmless;
+use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
 use super::tail::{self, Tail};
@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::{LogKey, parse_id};
 use crate::progress::Observer;
+use crate::schemas::is_registry;
 
 /// Each costs the download of a manifest.
 const EARLIER_BACKUPS_MAX: usize = 8;
@@ -91,24 +92,75 @@ pub(super) async fn check_start(
         Err(error) if ahead_ms <= CHOICE_MS && crate::chain::is_damage(&error) => return Ok(()),
         read => read?,
     };
+    let has_more = !longer_topics(&backup, point).is_empty();
     match order(point, tail, &backup) {
         Order::Journal => {}
-        _ if ahead_ms > CHOICE_MS && has_more_records(&backup, point) => {
+        _ if ahead_ms > CHOICE_MS && has_more => {
             return Err(Error::Journal {
                 what: harmless(&format!("the journal ends at {end}, and backup {id} has later records")),
                 fix: "start on empty data directories without `backup.restore_if_empty`, and run `chronik-server backup restore` \
                       with --backup and that ID. Then run `chronik-server backup take-over`",
             });
         }
-        _ if ahead_ms > 0 => observer.remark(&harmless(&format!(
-            "warning: backup {id} is newer than the journal, and has more unless the cluster was idle since {end}"
-        ))),
+        _ if ahead_ms > 0 => {
+            let more =
+                if has_more { "has more records" } else { "may have later offsets of groups, users, ACLs or settings" };
+            observer.remark(&harmless(&format!(
+                "warning: backup {id} is newer than the journal, which ends at {end}, and {more}"
+            )));
+        }
         Order::Backup => {
             observer.remark(&harmless(&format!("warning: backup {id} has records that the restored point lacks")))
         }
         Order::Unknown => {}
     }
     Ok(())
+}
+
+/// Returns the lines for `Summary::lacks` that name the later backups with more records of the wanted topics, whatever their scope is.
+pub(super) async fn left_out(
+    (point, tail): (&Manifest, &Tail),
+    options: &RestoreOptions,
+    repository: &Repository,
+    observer: &dyn Observer,
+) -> Result<Vec<String>, Error> {
+    let summaries = Catalogue::load(repository).await?.summaries;
+    let (mut scopes, mut named, mut lacks) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for summary in summaries.iter().rev() {
+        let is_later = summary.cluster_id == point.summary.cluster_id && summary.point_ms > point.summary.point_ms;
+        // The newest backup of a scope stands for the earlier ones.
+        if !is_later || summary.journal_number.is_some() || scopes.contains(&summary.selection) {
+            continue;
+        }
+        let id = &summary.id;
+        let backup = match repository.manifest(id).await {
+            Err(error) if crate::chain::is_damage(&error) => {
+                observer.remark(&harmless(&format!(
+                    "warning: the later backup {id} is damaged, and may have had more records"
+                )));
+                continue;
+            }
+            read => read?,
+        };
+        if summary.lacks.is_empty() {
+            scopes.insert(&summary.selection);
+        }
+        if order(point, tail, &backup) == Order::Journal {
+            continue;
+        }
+        let longer = longer_topics(&backup, point).into_iter();
+        let longer = longer.filter(|topic| !is_registry(topic) || options.restores(Part::Schemas));
+        let mut names =
+            Patterns::new(&options.transfer.topics).choose(longer.map(|topic| topic.name.clone()), |_| false).names;
+        names.retain(|name| named.insert(name.clone()));
+        if !names.is_empty() {
+            let topics = listed("topic", &Vec::from_iter(names.iter().map(String::as_str)));
+            lacks.push(format!(
+                "later records of {topics}, which backup {id} has: restore them by name with --backup {id}"
+            ));
+        }
+    }
+    Ok(lacks)
 }
 
 /// Warns if one of the `earlier` backups, newest first, has more records than the `chosen` one.
@@ -151,11 +203,16 @@ fn order(point: &Manifest, tail: &Tail, backup: &Manifest) -> Order {
     Order::of(&of_point, &of_backup, backup.contents.topics.iter().any(is_deleted))
 }
 
-fn has_more_records(backup: &Manifest, point: &Manifest) -> bool {
-    let offsets =
-        |topic: &Topic| topic.partitions.iter().map(|partition| i128::from(partition.end_offset)).sum::<i128>();
-    let known: BTreeMap<_, _> = point.contents.topics.iter().map(|topic| (&topic.id, offsets(topic))).collect();
-    backup.contents.topics.iter().any(|topic| offsets(topic) > known.get(&topic.id).copied().unwrap_or(0))
+/// Returns the topics of which the backup has records after the point, or under an ID that the point lacks.
+fn longer_topics<'a>(backup: &'a Manifest, point: &Manifest) -> Vec<&'a Topic> {
+    let known: BTreeMap<&str, &Topic> = point.contents.topics.iter().map(|topic| (topic.id.as_str(), topic)).collect();
+    let is_longer = |topic: &&Topic| {
+        topic.partitions.iter().enumerate().any(|(index, partition)| {
+            let before = known.get(topic.id.as_str()).and_then(|before| before.partitions.get(index));
+            partition.end_offset > before.map_or(0, |before| before.end_offset).max(partition.start_offset)
+        })
+    };
+    backup.contents.topics.iter().filter(is_longer).collect()
 }
 
 /// Returns whether a backup of the journal's cluster is no base, has the wanted topics in its scope, and is not after the wanted time.

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
+use chronik_operations::acls::known_acl;
 use chronik_operations::patterns::{Patterns, is_pattern};
+use chronik_state::access::acl::Acl;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::{
@@ -28,17 +30,19 @@ use crate::schemas;
 /// The timestamps of producers with good clocks may be so far out of order.
 const DISORDER_MS_MAX: i64 = 10_000;
 
+/// Also returns the saved ACLs, which the manifest keeps only if they are restored.
 pub(super) async fn make(
     options: &RestoreOptions,
     cluster: &Cluster,
     repository: &Repository,
     observer: &dyn Observer,
-) -> Result<(Manifest, Tail), Error> {
+) -> Result<(Manifest, Tail, Vec<Acl>), Error> {
     reach::check_time(options, observer).await?;
     let mut is_successor = false;
+    let wants_last = options.backup.is_none() && options.until_ms.is_none();
     // A point and a base are restored whole, without a look at the times of their records.
     let whole = RestoreOptions { until_ms: None, ..options.clone() };
-    let (options, manifest, mut tail, label) =
+    let (options, mut manifest, mut tail, label) =
         match Box::pin(choice::make(options, cluster, repository, observer)).await? {
             Choice::Backups => (options, choose(options, repository, observer).await?, Tail::default(), None),
             Choice::Base(id) => {
@@ -55,6 +59,11 @@ pub(super) async fn make(
     if options.transfer.topics.is_empty() && !omitted::has_topics(&manifest) {
         observer.remark(&format!("warning: the state of {} has no topics", rfc3339(manifest.summary.point_ms)));
     }
+    if wants_last {
+        let lacks = Box::pin(newer::left_out((&manifest, &tail), options, repository, observer)).await?;
+        manifest.summary.lacks.extend(lacks);
+    }
+    let saved_acls = Vec::from_iter(manifest.contents.acls.iter().filter_map(known_acl));
     let label = label.unwrap_or_else(|| format!("--backup {}", manifest.summary.id));
     let mut names: BTreeMap<_, _> =
         manifest.contents.topics.iter().map(|topic| (topic.id.clone(), topic.name.clone())).collect();
@@ -81,7 +90,7 @@ pub(super) async fn make(
         observer.remark(&format!("note: {names}: acknowledged records after the start offsets are delivered again"));
     }
     tail.keep_topics(&manifest.contents.topics);
-    Ok((manifest, tail))
+    Ok((manifest, tail, saved_acls))
 }
 
 /// `label` names the source in [`RESTORE_CONFIG`].

@@ -22,7 +22,7 @@ const ANONYMOUS: &str = "User:ANONYMOUS";
 #[derive(Default)]
 pub(super) struct Denials {
     /// A bare topic also gets the readers of its original.
-    acls: Vec<Acl>,
+    pub(super) acls: Vec<Acl>,
     /// The topics to which no other ACL applies.
     bare: Vec<String>,
 }
@@ -235,7 +235,7 @@ fn compare<'a>(acls: &'a [Acl], original: &str, copy: &str) -> Difference<'a> {
     difference
 }
 
-fn applies(acl: &Acl, topic: &str) -> bool {
+pub(super) fn applies(acl: &Acl, topic: &str) -> bool {
     acl.resource_type == ResourceType::Topic
         && match acl.pattern_type {
             PatternType::Literal => acl.name == topic || acl.name == WILDCARD,
@@ -243,12 +243,12 @@ fn applies(acl: &Acl, topic: &str) -> bool {
         }
 }
 
-fn decides_read(acl: &Acl, permission: Permission) -> bool {
+pub(super) fn decides_read(acl: &Acl, permission: Permission) -> bool {
     acl.permission == permission && matches!(acl.operation, Operation::Read | Operation::All)
 }
 
 /// Returns whether one of `acls` gives this permission for Read to all clients of `other`.
-fn covers(acls: &[&Acl], permission: Permission, other: &Acl) -> bool {
+pub(super) fn covers(acls: &[&Acl], permission: Permission, other: &Acl) -> bool {
     acls.iter().any(|acl| {
         decides_read(acl, permission)
             && (acl.principal == other.principal || acl.principal == ALL_PRINCIPALS)

@@ -1,0 +1,123 @@
+//! Stops a restore that would open a topic to users whom the saved ACLs kept out. Named topics come back without those ACLs.
+
+use std::collections::BTreeSet;
+
+use chronik_client::{Cluster, Topics};
+use chronik_operations::acls::{known_acl, read_enforced_acls};
+use chronik_operations::configs::{BROKER, describe};
+use chronik_state::access::acl::{ALL_PRINCIPALS, Acl, PatternType, Permission, WILDCARD};
+use chronik_state::backup::RESTORE_CONFIG;
+use chronik_tier::backup::{Contents, Summary};
+use chronik_units::text::{harmless, listed};
+
+use super::readers::{Denials, applies, covers, decides_read};
+use crate::error::Error;
+use crate::options::{Part, RestoreOptions};
+use crate::progress::Observer;
+use crate::requests::patiently;
+
+/// Compares the `saved` ACLs with those that the topics will have. An option that names the ACLs makes the error a warning.
+pub(super) async fn check(
+    options: &RestoreOptions,
+    cluster: &Cluster,
+    (summary, contents): (&Summary, &Contents),
+    (saved, denials): (&[Acl], &Denials),
+    observer: &dyn Observer,
+) -> Result<(), Error> {
+    if saved.is_empty() {
+        return Ok(());
+    }
+    let metadata = cluster.metadata(Topics::All).await?;
+    let is_own = metadata.cluster_id.as_deref() == Some(&*summary.cluster_id);
+    let mut protected = Vec::new();
+    for topic in &contents.topics {
+        let original = topic.configs.get(RESTORE_CONFIG).and_then(|label| label.split(' ').next());
+        let original = original.unwrap_or(topic.name.as_str());
+        // A copy beside its original follows today's ACLs of that.
+        let is_beside = is_own && original != topic.name && metadata.topics.contains_key(original);
+        let old = Vec::from_iter(saved.iter().filter(|acl| applies(acl, original)));
+        if !is_beside && is_protected(&old) {
+            protected.push((topic.name.as_str(), old));
+        }
+    }
+    if protected.is_empty() {
+        return Ok(());
+    }
+    let is_chosen = options.restores(Part::Acls) || options.transfer.skip.contains(&Part::Acls);
+    let report = |names: &[&str], why: &str, stops: bool| -> Result<(), Error> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let what = harmless(&format!("the saved ACLs limit the readers of {}, and {why}", listed("topic", names)));
+        if stops && !is_chosen {
+            let fix = "have an administrator add ACLs for these names, and repeat the command\n\
+                       or add --include acls to restore all saved ACLs\n\
+                       or add --skip acls to leave the readers to the ACLs of this cluster";
+            return Err(Error::NeedsChoice { what, fix: fix.to_owned() });
+        }
+        observer.remark(&format!("warning: {what}"));
+        Ok(())
+    };
+    let all = Vec::from_iter(protected.iter().map(|(name, _)| *name));
+    let live = match patiently(cluster, async || Ok(read_enforced_acls(cluster).await?)).await {
+        Err(Error::Cluster(error)) if error.is_denied() => {
+            return report(&all, "comparing them with today's needs Describe on the cluster", !is_own);
+        }
+        live => live?,
+    };
+    let Some(live) = live else { return report(&all, "this cluster checks no ACLs, so every client can read", false) };
+    let mut acls = Vec::from_iter(live.iter().chain(&contents.acls).filter_map(known_acl));
+    acls.extend_from_slice(&denials.acls);
+    let (mut bare, mut wider, mut principals, mut stops) = (Vec::new(), Vec::new(), BTreeSet::new(), false);
+    for (name, old) in &protected {
+        let new = Vec::from_iter(acls.iter().filter(|acl| applies(acl, name)));
+        let further = further_readers(old, &new);
+        bare.extend(new.is_empty().then_some(*name));
+        wider.extend((!further.is_empty()).then_some(*name));
+        stops |= further.iter().any(|(_, is_meant)| !is_meant);
+        principals.extend(further.into_iter().map(|(principal, _)| principal));
+    }
+    if !bare.is_empty() && may_allow_everyone(cluster, metadata.brokers.keys().next().copied()).await {
+        report(&bare, "no ACL applies here, so `acl.allow_everyone_if_no_acl_found` can admit every user", true)?;
+    }
+    let principals = listed("principal", &Vec::from_iter(principals));
+    report(&wider, &format!("the ACLs here also allow Read to {principals}"), stops)
+}
+
+/// Returns whether the ACLs of a topic keep any user from reading it.
+fn is_protected(acls: &[&Acl]) -> bool {
+    let admits_all =
+        |acl: &&Acl| decides_read(acl, Permission::Allow) && acl.principal == ALL_PRINCIPALS && acl.host == WILDCARD;
+    let has_denial = acls.iter().any(|acl| decides_read(acl, Permission::Deny));
+    has_denial || !(acls.is_empty() || acls.iter().any(admits_all))
+}
+
+/// Returns the principals that only the `new` ACLs of a topic admit, and for each whether an administrator has meant that:
+/// its ACL names this very topic, and no `old` one denies it.
+fn further_readers<'a>(old: &[&'a Acl], new: &[&'a Acl]) -> Vec<(&'a str, bool)> {
+    let meet = |one: &str, other: &str, any: &str| one == other || one == any || other == any;
+    let is_open = |acl: &Acl, permission| decides_read(acl, permission) && !covers(new, Permission::Deny, acl);
+    let mut further = Vec::new();
+    for &allowed in new.iter().filter(|acl| is_open(acl, Permission::Allow)) {
+        if !covers(old, Permission::Allow, allowed) {
+            let names_topic = allowed.pattern_type == PatternType::Literal && allowed.name != WILDCARD;
+            further.push((allowed.principal.as_str(), names_topic));
+        }
+        for &denied in old.iter().filter(|acl| is_open(acl, Permission::Deny)) {
+            if meet(&allowed.principal, &denied.principal, ALL_PRINCIPALS)
+                && meet(&allowed.host, &denied.host, WILDCARD)
+            {
+                further.push((denied.principal.as_str(), false));
+            }
+        }
+    }
+    further
+}
+
+/// Returns false only if the broker says that a topic without ACLs is closed.
+async fn may_allow_everyone(cluster: &Cluster, broker: Option<i32>) -> bool {
+    let id = broker.unwrap_or_default().to_string();
+    let described = describe(cluster, BROKER, &[id.as_str()]).await.ok().and_then(|mut all| all.pop()?.ok());
+    described
+        .is_none_or(|found| found.effective.get("allow.everyone.if.no.acl.found").is_none_or(|value| value != "false"))
+}
