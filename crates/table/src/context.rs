@@ -29,6 +29,8 @@ pub(crate) struct Context {
     pub(crate) is_silent: Cell<bool>,
     /// The ids of the tables that this process has created as a copy. The original does not know them.
     pub(crate) own_tables: RefCell<BTreeSet<u64>>,
+    /// The ids of the tables that this process has taken over from another copy, until their next commit.
+    pub(crate) taken_tables: RefCell<BTreeSet<u64>>,
     /// The disk has appeared on another machine at this time, and the earlier files of the tables still stay.
     pub(crate) hold_since_ms: Cell<Option<TimestampMs>>,
     pub(crate) has_noted_machine: Cell<bool>,
@@ -48,7 +50,7 @@ impl Context {
     pub(crate) fn new(tables: Arc<Tables>) -> Context {
         let config = &tables.handles.config;
         let (budget, turns) = (Budget::of(config), Semaphore::new(config.tables.threads));
-        let (heartbeat, is_silent, own_tables, catalog, waiting_writers, keys) = Default::default();
+        let (heartbeat, is_silent, own_tables, taken_tables, catalog, waiting_writers, keys) = Default::default();
         let (sweeps, started) = (Semaphore::new(1), Instant::now());
         Context {
             tables,
@@ -58,6 +60,7 @@ impl Context {
             heartbeat,
             is_silent,
             own_tables,
+            taken_tables,
             hold_since_ms: Cell::new(None),
             has_noted_machine: Cell::new(false),
             catalog,

@@ -114,6 +114,10 @@ pub(crate) async fn take_over(context: &Context) -> Result<(), Trouble> {
     }
     if let Some((heartbeat, last)) = context.heartbeat.borrow_mut().as_mut().zip(last).filter(|_| is_copy) {
         heartbeat.take_over(last);
+        let image = context.tables.handles.metadata.image();
+        let ids =
+            image.tables().names().into_iter().filter_map(|name| image.tables().table(name)).map(|table| table.id);
+        context.taken_tables.borrow_mut().extend(ids.filter(|id| !context.own_tables.borrow().contains(id)));
     }
     until_known(context).await
 }

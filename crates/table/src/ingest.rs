@@ -22,6 +22,7 @@ use crate::commit::Draft;
 use crate::context::{Context, compute};
 use crate::convert::{Converter, Output, Registry};
 use crate::error::Trouble;
+use crate::lost::Logs;
 use crate::names::FileKind;
 use crate::open::OpenTable;
 use crate::source::{Offsets, nearest_replica};
@@ -45,6 +46,12 @@ pub(crate) struct Ends {
     /// No record from these on is older than one before `offsets`; `None` if they are unknown. Where keys move, they
     /// include open transactions, and the records that a link has not copied.
     pub(crate) written: Option<Vec<Offset>>,
+}
+
+impl Ends {
+    pub(crate) fn logs<'a>(&'a self, topic: &'a Topic) -> Logs<'a> {
+        Logs { topic, stable_ends: &self.offsets, high_watermarks: &self.high_watermarks }
+    }
 }
 
 /// The result of a turn's reading.
@@ -72,6 +79,8 @@ struct Reader<'a> {
     cursors: Vec<Cursor<'a>>,
     /// The log start offsets, if they were needed since the last fetch.
     starts: Option<Offsets>,
+    /// The partitions that have lost records, as an operator has accepted.
+    lost: Vec<usize>,
     failure: Option<String>,
 }
 
@@ -87,7 +96,7 @@ impl OpenTable<'_> {
         if self.progress.sequence == 0 && self.record.head.offsets.iter().any(|start| *start > 0) {
             converter.guess_order(u64::MAX);
         }
-        let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, failure: None };
+        let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, lost: Vec::new(), failure: None };
         let is_resuming = self.record.phase == Phase::Resuming;
         reader.begin(&image, &mut converter.progress.positions, ends, is_resuming).await;
         if is_resuming {
@@ -127,6 +136,11 @@ impl OpenTable<'_> {
         {
             return self.record_shortened_logs(ends).await.and(Err(stop.into()));
         }
+        if let Some(known) = self.progress.unclean_epochs.as_ref().filter(|_| topic.mirror_link().is_none()) {
+            let risen = unclean.iter().filter(|(index, epoch)| known.get(*index).unwrap_or(&0) < *epoch);
+            reader.lost.extend(risen.map(|(index, _)| *index as usize));
+        }
+        ends.logs(topic).doubt(&mut converter.progress, &self.progress.positions, &reader.lost)?;
         // An idle table of an earlier version has stored none, and so could not notice the next loss.
         let has_new_epochs = self.progress.unclean_epochs.as_ref() != Some(&unclean);
         let has_moved = converter.progress != self.progress;
@@ -342,7 +356,8 @@ impl<'a> Reader<'a> {
             // Only the leader's log can stop a table.
             _ if !is_leader => cursor.node = cursor.partition.leader,
             Some((0, shared_end)) => {
-                converter.progress.pass_truncation(index, shared_end.min(position.offset), reading)?
+                converter.progress.pass_truncation(index, shared_end.min(position.offset), reading)?;
+                self.lost.push(index);
             }
             Some((code, _)) if code == ErrorCode::OffsetOutOfRange.code() => {
                 let Some(start) = self.start_offset(index).await else { return Ok(()) };
@@ -350,10 +365,12 @@ impl<'a> Reader<'a> {
                     converter.progress.pass_gap(index, Gap::Deleted(start.abs_diff(position.offset)), reading)?;
                     converter.pass_unread(index, start, Offset::MAX);
                 }
-                match position.offset <= start {
+                if position.offset <= start {
                     // The log need not know the epoch before its start.
-                    true => converter.progress.positions[index] = position.moved_to(start, -1),
-                    false => converter.progress.pass_truncation(index, position.offset.min(cursor.end), reading)?,
+                    converter.progress.positions[index] = position.moved_to(start, -1);
+                } else {
+                    converter.progress.pass_truncation(index, position.offset.min(cursor.end), reading)?;
+                    self.lost.push(index);
                 }
             }
             other => {

@@ -13,7 +13,7 @@
 //! - `inherited`
 //! - `convert`, `heartbeat`, `open`, `replaced`
 //! - `owner`
-//! - `commit`, `compare`, `scan`
+//! - `commit`, `compare`, `lost`, `scan`
 //! - `complete`
 //! - `ingest`, `rewrite`, `scrub`, `sweep`, `verify`
 //! - `writer`
@@ -32,6 +32,7 @@ mod heartbeat;
 mod ingest;
 mod inherited;
 mod keys;
+mod lost;
 mod mirror;
 mod names;
 mod open;

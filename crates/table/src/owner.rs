@@ -55,8 +55,11 @@ pub(crate) async fn claim(context: &Context, record: &Table) -> Result<bool, Tro
     let Some(Marks { own, earlier, all, is_host_stored }) = owners(context, record).await? else { return Ok(true) };
     let (store, directory) = (context.catalog()?.warehouse().store(), &record.head.directory);
     let is_resuming = record.phase == Phase::Resuming;
-    if !is_resuming && earlier.is_empty() && own.is_copied(&all) {
-        return Err(Trouble::stop(COPIED));
+    if earlier.is_empty() && own.is_copied(&all) {
+        if !is_resuming {
+            return Err(Trouble::stop(COPIED));
+        }
+        context.taken_tables.borrow_mut().insert(record.id);
     }
     if !is_resuming && !is_host_stored {
         return Ok(false);

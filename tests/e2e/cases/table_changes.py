@@ -15,6 +15,7 @@ from harness.acls import ALTER_CONFIGS, CREATE, READ, TOPIC, Right, Secured
 from harness.api import Api
 from harness.backups import Backups
 from harness.context import equal, eventually, files_below
+from harness.disks import give, layout, wait_for_offline
 from harness.links import Site, linked, start, wait_until_equal
 from harness.messages import errors
 from harness.records import produce_all
@@ -161,6 +162,51 @@ def unread_offsets_leave_a_placeholder_unknown(cx):
         send(cx, topic, [(b"same", body(PLACEHOLDER))])
         tables.until_complete(node, topic)
         equal({row["_key"]: row["body"] for row in Readers.of(node).duckdb(topic)}, {b"changed": None, b"same": same})
+
+
+@breadth
+@case(**OWN)
+def lost_records_leave_a_placeholder_unknown(cx):
+    node = cx.new_broker("node")
+    _, second = give(node, "data", "second")
+    cx.use(node.start())
+    topics = truncated, given_up, recreated = [cx.topic(2, configs) for configs in (UPSERT, MOVING, UPSERT)]
+    lost = {topic: layout(node, topic)["second"][0] for topic in topics}
+    # This table has no row in the partition that loses the new value.
+    used = {**lost, given_up: 1 - lost[given_up]}
+    for topic in topics:
+        send(cx, topic, [(b"changed", body("old"))], partition=used[topic])
+        tables.until(node, topic, rows=1)
+        configure(node, topic, {"chronik.table": "none"})
+    # No turn is under way after it.
+    node.stop()
+    node.start()
+    for topic in topics:
+        send(cx, topic, [(b"changed", body("new"))], partition=lost[topic])
+    Api(node).delete(f"/topics/{recreated}")
+    node.stop()
+    shutil.rmtree(second)
+    second.mkdir()
+    (second / "accept-disk").touch()
+    wait_for_offline(node.start(), truncated, [lost[truncated]])
+    for name in truncated, given_up:
+        commands.run(cx, "cluster", "elect", "--unclean", "--topic", name, "--yes")
+    configure(node, truncated, UPSERT)
+    configure(node, given_up, MOVING)
+    cx.admin().create_topics([NewTopic(recreated, 2, config=UPSERT)])[recreated].result(WAIT_S)
+    for topic, cause in zip(topics, ["has lost its records", "given up records", "earlier topic"], strict=True):
+        eventually(lambda topic=topic, cause=cause: cause in str(tables.status(node, topic)["reason"]), cause, WAIT_S)
+        resume(node, topic)
+        tables.until_complete(node, topic)
+    # The doubt is stored in the table.
+    node.stop()
+    node.start()
+    found = {}
+    for topic in topics:
+        send(cx, topic, [(b"changed", body(PLACEHOLDER)), (b"later", body("later")), (b"later", body(PLACEHOLDER))], partition=used[topic])
+        tables.until(node, topic, behind_offsets=0, rows=2)
+        found[topic] = {row["_key"]: (row["body"], bool(row["_error"])) for row in Readers.of(node).duckdb(topic)}
+    equal(found, {topic: {b"changed": (None, True), b"later": ("later", False)} for topic in topics})
 
 
 @breadth

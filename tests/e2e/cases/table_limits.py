@@ -85,6 +85,19 @@ def send(node, topic, records):
     equal(produce(node, topic, wire.batch([], payload=gzip.compress(payload), count=len(records), attributes=GZIP)), (0, {}))
 
 
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=400)
+def a_protobuf_number_beyond_its_field_has_the_value_that_consumers_get(cx):
+    node, topic = cx.broker, cx.topic(configs=ON)
+    schema = 'syntax = "proto3"; enum E { A = 0; B = 5; } message M { int32 i = 1; uint32 u = 2; sint32 s = 3; E e = 4; bool b = 5; int32 n = 6; }'
+    wide, minus_one = b"\x85\x80\x80\x80\x10", b"\xff" * 9 + b"\x01"
+    fields = b"".join(bytes([number << 3]) + value for number, value in enumerate([wide] * 5 + [minus_one], 1))
+    send(node, topic, [(b"k", framed(Registry(node).register(f"{topic}-value", schema, schemaType="PROTOBUF"), b"\0" + fields), 0)])
+    tables.until(node, topic, rows=1)
+    (row,) = Readers.of(node).duckdb(topic)
+    equal([row[name] for name in [*"iusebn", "_error"]], [5, 5, -3, "B", True, -1, None])
+
+
 def check(cx, value, reason, schema=None, headers=0, **fields):
     node, topic = cx.broker, cx.topic(configs=ON)
     if schema:
