@@ -283,6 +283,8 @@ def an_old_copy_stays_although_the_new_one_has_reused_its_offsets(cx):
     assert old.exists()
     node.start()
     eventually(lambda: str(old.parent) in tiering.problem(node, "OLD_COPIES_KEPT"), "the status names the old copy")
+    ended = commands.run(cx, "cluster", "empty-disk", "--node", 1, second, code=8)
+    assert "old copies" in ended.error and str(old.parent) in ended.error, ended
     equal(node.stop(), 0)
     assert old.exists(), "the last copy of a record is deleted"
     (old.parent / "accept-data-loss").touch()

@@ -2,7 +2,7 @@
 
 import shutil
 
-from harness import commands, frozen, released
+from harness import commands, frozen, released, transactions
 from harness.backups import records
 from harness.cluster import tolerant
 from harness.compaction import COMPACT, compact
@@ -199,6 +199,45 @@ def empty_disk_names_the_tables_that_stay(cx):
     ended = commands.run(cx, "cluster", "empty-disk", "--node", 1, second, code=8)
     assert f"still has the tables in {second}/lake" in ended.error, ended
     equal(layout(node, topic)["second"], [])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def empty_disk_follows_symbolic_links(cx):
+    node = cx.new_broker("node")
+    first, second = give(node, "data", "second")
+    node.start().stop()
+    (first / "tables").mkdir(exist_ok=True)
+    for name in "tables", "wal", "metadata":
+        (first / name).symlink_to((first / name).rename(second / f"linked-{name}"))
+    cx.use(node.start())
+    ended = commands.run(cx, "cluster", "empty-disk", "--node", 1, second, code=8)
+    for named in f"the tables in {first}/tables", f"the write-ahead log in {first}/wal", f"the target of the link {first}/metadata":
+        assert named in ended.error, ended
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=400)
+def a_transaction_whose_coordinator_has_lost_its_disk_is_aborted_by_command(cx):
+    node = cx.new_broker("node")
+    first, second = give(node, "data", "second")
+    cx.use(node.start())
+    commands.run(cx, "setting", "set", "--broker", 1, f"cordoned.log.dirs={second}")
+    topic = cx.topic()
+    produce_all(cx.producer(), topic, [(None, b"before")])
+    commands.run(cx, "setting", "set", "--broker", 1, f"cordoned.log.dirs={first}")
+    transactions.begin(transactions.producer(cx), topic, b"open")
+    produce_all(cx.producer(), topic, [(None, b"behind")])
+    states = layout(node, "__transaction_state")["second"]
+    node.stop()
+    shutil.rmtree(second)
+    second.mkdir()
+    (second / "accept-disk").touch()
+    wait_for_offline(node.start(), "__transaction_state", states)
+    commands.run(cx, "cluster", "elect", "--unclean", "--topic", "__transaction_state", "--yes")
+    equal(transactions.read(cx, topic), [b"before"])
+    commands.run(cx, "transaction", "abort", "--hanging", "--yes")
+    transactions.shows(cx, topic, [b"before", b"behind"])
 
 
 @breadth

@@ -8,6 +8,7 @@ use chronik_client::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use chronik_client::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use chronik_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_client::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest, ListOffsetsRequest};
+use chronik_client::old_copies::old_copies;
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 use chronik_config::{Code, Problem};
 use chronik_operations::settings::{self, Change, Resource};
@@ -105,7 +106,7 @@ async fn empty(arguments: &EmptyDiskArguments, cluster: &Cluster) -> Result<Exit
             let deadline = Instant::now() + SOUND_WITHIN;
             let exit = until_done(None, async || emptying.is_sound(Instant::now() < deadline).await).await?;
             if exit == Exit::Done {
-                emptying.check_stores().await?;
+                emptying.check_rest().await?;
             }
             return Ok(exit);
         }
@@ -185,12 +186,12 @@ impl Emptying<'_> {
         Err(Failure::new(problem, Exit::Incomplete))
     }
 
-    /// Fails if the disk still has metadata, a write-ahead log, tables, tiered segments or a backup, which no move takes along.
-    async fn check_stores(&self) -> Result<(), Failure> {
+    /// Returns the metadata, write-ahead log, tables, tiered segments and backup on the disk.
+    async fn stores(&self) -> Result<Vec<String>, Failure> {
         let described =
             settings::describe(self.cluster, &[Resource::Broker(self.arguments.node)], Some(STORES)).await?;
         let Some(config) = described.into_values().flatten().find(|config| config.name == STORES) else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let Some(lines) = config.value else {
             let text = format!("the disks do not answer what stays on that of {}", self.name);
@@ -200,16 +201,29 @@ impl Emptying<'_> {
         };
         let pairs = lines.lines().filter_map(|line| line.split_once('\t'));
         let own = pairs.filter(|(directory, _)| Path::new(directory) == self.arguments.directory.as_path());
-        let stores = Vec::from_iter(own.map(|(_, store)| escaped(store)));
-        if stores.is_empty() {
+        Ok(own.map(|(_, store)| escaped(store)).collect())
+    }
+
+    /// Fails if the disk still has stores or old copies of replicas, which no move takes along.
+    async fn check_rest(&self) -> Result<(), Failure> {
+        let mut rest = self.stores().await?;
+        let mut fix =
+            "keep the disk, or stop the node and copy these files to another disk that you mount at the same path"
+                .to_owned();
+        let directories = describe(self.cluster, self.arguments.node).await?;
+        let source = find(&directories, &self.arguments.directory, &self.name)?;
+        if let Some((count, example)) = old_copies(&source.unknown_tagged_fields) {
+            rest.push(format!(
+                "old copies of replicas, which may have records that the present copies lack: {count}, such as {}",
+                escaped(&example)
+            ));
+            fix.push_str(". docs/operate/disks.md says how to get the records of old copies back, or to give them up");
+        }
+        if rest.is_empty() {
             return Ok(());
         }
-        let problem = Problem::error(
-            Code::Disk,
-            format!("the disk of {} still has {}", self.name, stores.join(", and ")),
-        )
-        .why("the command moves only replicas")
-        .fix("keep the disk, or stop the node and copy these files to another disk that you mount at the same path");
+        let text = format!("the disk of {} still has {}", self.name, rest.join(", and "));
+        let problem = Problem::error(Code::Disk, text).why("the command moves only the present replicas").fix(fix);
         Err(Failure::new(problem, Exit::Partly))
     }
 

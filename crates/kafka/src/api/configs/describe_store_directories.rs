@@ -60,39 +60,71 @@ fn lines(config: &Config, places: &[String]) -> String {
             config.backup.as_ref().filter(|backup| backup.is_continuous).map(|backup| &backup.store),
         ),
     ];
+    // Every path begins with the empty one, so this gives the directory of each store that has one.
+    let anywhere = Path::new("");
+    let mut roots = Vec::from_iter(
+        stores
+            .into_iter()
+            .filter_map(|(name, store)| Some((name, store?.depends_on(anywhere, anywhere)?.to_path_buf()))),
+    );
+    let present = config.tables.store.as_ref().and_then(|store| store.depends_on(anywhere, anywhere));
+    let former = places.iter().filter_map(|url| TablesConfig::place_on_disk(url, anywhere, anywhere));
+    let former = former.filter(|root| Some(root.as_path()) != present && root.exists());
+    roots.extend(former.map(|root| ("tables of a former tables.url", root)));
     let (data_dir, mut lines) = (config.absolute_data_dir(), Vec::new());
     let wal_dir = config.wal_dir.clone().unwrap_or_else(|| data_dir.join("wal"));
+    let mut links = links_in(&data_dir);
+    links.retain(|link| {
+        let mut named = roots.iter().map(|(_, root)| root).chain(&config.data_dirs).chain([&wal_dir]);
+        !named.any(|path| path.starts_with(link))
+    });
     for directory in &config.data_dirs {
         let disk = device(directory);
-        let is_elsewhere = |other: &&PathBuf| disk.is_some() && device(other).is_some_and(|id| Some(id) != disk);
-        let staying = match std::iter::once(&data_dir).chain(&config.data_dirs).find(is_elsewhere) {
-            Some(elsewhere) => {
-                let has_metadata = device(&data_dir) == disk;
-                if has_metadata {
-                    lines.push(format!("{}\tthe metadata in data_dir {}", directory.display(), data_dir.display()));
-                }
-                // Without `wal_dir`, the log is a part of `data_dir`, unless a link or a mount puts it elsewhere.
-                if device(&wal_dir) == disk && (config.wal_dir.is_some() || !has_metadata) {
-                    lines.push(format!("{}\tthe write-ahead log in {}", directory.display(), wal_dir.display()));
-                }
-                elsewhere
-            }
-            None if *directory == data_dir => continue,
-            None => &data_dir,
-        };
-        for (name, store) in stores {
-            if let Some(root) = store.and_then(|store| store.depends_on(directory, staying)) {
-                lines.push(format!("{}\t{name} in {}", directory.display(), root.display()));
+        let is_elsewhere = |other: &PathBuf| disk.is_some() && device(other).is_some_and(|id| Some(id) != disk);
+        let has_other_disk = std::iter::once(&data_dir).chain(&config.data_dirs).any(is_elsewhere);
+        if !has_other_disk && *directory == data_dir {
+            continue;
+        }
+        let stays = |path: &Path| leads_into(path, directory) || (has_other_disk && device(path) == disk);
+        let mut note =
+            |name: &str, path: &Path| lines.push(format!("{}\t{name} {}", directory.display(), path.display()));
+        let has_metadata = stays(&data_dir);
+        if has_metadata {
+            note("the metadata in data_dir", &data_dir);
+        }
+        // Without `wal_dir`, the log is a part of `data_dir`, unless a link or a mount puts it elsewhere.
+        if stays(&wal_dir) && (config.wal_dir.is_some() || !has_metadata) {
+            note("the write-ahead log in", &wal_dir);
+        }
+        for (name, root) in &roots {
+            if stays(root) {
+                note(&format!("{name} in"), root);
             }
         }
-        let present = config.tables.store.as_ref().and_then(|store| store.depends_on(directory, staying));
-        for root in places.iter().filter_map(|url| TablesConfig::place_on_disk(url, directory, staying)) {
-            if Some(root.as_path()) != present && root.exists() {
-                lines.push(format!("{}\ttables of a former tables.url in {}", directory.display(), root.display()));
+        for link in &links {
+            if !has_metadata && stays(link) {
+                note("the target of the link", link);
+            }
+        }
+        for other in &config.data_dirs {
+            if other != directory && *other != data_dir && leads_into(other, directory) {
+                note("the directory", other);
             }
         }
     }
     lines.join("\n")
+}
+
+/// Returns whether a path lies in a directory or passes through it, with the symbolic links of both resolved. It blocks.
+fn leads_into(path: &Path, directory: &Path) -> bool {
+    let Ok(real) = directory.canonicalize() else { return path.starts_with(directory) };
+    path.ancestors().any(|part| part.canonicalize().is_ok_and(|part| part.starts_with(&real)))
+}
+
+/// Returns the symbolic links directly in a directory. It blocks.
+fn links_in(directory: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = directory.read_dir() else { return Vec::new() };
+    entries.filter_map(|entry| Some(entry.ok()?.path())).filter(|path| path.is_symlink()).collect()
 }
 
 /// Returns the ID of the file system of a path. It blocks.
