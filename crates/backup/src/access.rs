@@ -2,16 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use chronik_client::backup::{self, Action, BackupQuery};
 use chronik_client::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use chronik_client::messages::create_acls_request::AclCreation;
 use chronik_client::messages::{
-    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest, DescribeUserScramCredentialsRequest,
+    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest, DescribeAclsRequest,
+    DescribeUserScramCredentialsRequest,
 };
 use chronik_client::stored_users::{StoredCredential, StoredUsers};
-use chronik_client::{Cluster, To, Versions, message};
-use chronik_operations::acls::VERSIONS as ACLS;
+use chronik_client::{Cluster, ClusterError, ErrorCode, To, Versions, message};
+use chronik_operations::acls::{VERSIONS as ACLS, read_enforced_acls};
 use chronik_operations::if_served;
 use chronik_operations::quotas::{VERSIONS as QUOTAS, read_quotas};
+use chronik_state::access::acl::AclFilter;
 use chronik_tier::backup::{Acl, Credential, Quota};
 use chronik_units::text::counted;
 
@@ -21,6 +24,7 @@ use crate::progress::Observer;
 
 const ITEMS_PER_REQUEST: usize = 500;
 const USERS: Versions = Versions::new(0, 0);
+const ACLS_WITH_TAGGED_FIELDS: Versions = Versions::new(2, 3);
 
 pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Error> {
     let request = message!(DescribeUserScramCredentialsRequest {
@@ -63,6 +67,49 @@ pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Re
         check("restore the users", result.error_code, result.error_message.as_deref())?;
     }
     Ok(())
+}
+
+/// Returns all ACLs, also those that a node stores while it has ACLs disabled.
+pub(super) async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, Error> {
+    match read_enforced_acls(cluster).await? {
+        Some(acls) => Ok(acls),
+        None => Ok(Box::pin(read_stored_acls(cluster)).await?.0),
+    }
+}
+
+/// Also returns false if the broker says that it does not enforce them. Only Chronik 0.18 or later lists disabled ACLs, and tells of `acl.log_only`.
+pub(super) async fn read_stored_acls(cluster: &Cluster) -> Result<(Vec<Acl>, bool), Error> {
+    let query = BackupQuery { action: Action::Status.into(), ..BackupQuery::default() };
+    let request = message!(DescribeAclsRequest {
+        resource_type_filter: AclFilter::ANY,
+        resource_name_filter: None,
+        pattern_type_filter: AclFilter::ANY,
+        principal_filter: None,
+        host_filter: None,
+        operation: AclFilter::ANY,
+        permission_type: AclFilter::ANY,
+        unknown_tagged_fields: backup::to_fields(&query),
+    });
+    let response = match cluster.ask(To::Any, &request, ACLS_WITH_TAGGED_FIELDS, |response| response.error_code).await {
+        Err(ClusterError::Version { .. }) => return Ok((Vec::new(), true)),
+        response => response?,
+    };
+    let is_enforced = response.error_code != ErrorCode::SecurityDisabled.code();
+    if is_enforced {
+        check("read the ACLs", response.error_code, response.error_message.as_deref())?;
+    }
+    let acls = response.resources.iter().flat_map(|resource| {
+        resource.acls.iter().map(|acl| Acl {
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.to_string(),
+            pattern_type: resource.pattern_type,
+            principal: acl.principal.to_string(),
+            host: acl.host.to_string(),
+            operation: acl.operation,
+            permission_type: acl.permission_type,
+        })
+    });
+    Ok((acls.collect(), is_enforced))
 }
 
 pub(super) async fn restore_acls(cluster: &Cluster, saved: &[Acl]) -> Result<(), Error> {

@@ -203,6 +203,63 @@ def a_named_restore_opens_no_protected_topic_unasked(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_namesake_does_not_open_the_records_of_a_deleted_topic(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    produce_lines(cx, cx.topic(name="pay"), "secret")
+    commands.run(cx, "acl", "add", "--user", "hr", "--operation", "Read", "--topic", "pay")
+    run_as(cx, security, ADMIN, "backup create")
+    commands.run(cx, "topic", "delete", "pay", "--yes")
+    cx.topic(name="pay")
+    run_as(cx, security, ADMIN, "backup restore pay --prefix same.")
+    commands.run(cx, "acl", "add", "--user", "eve", "--operation", "Read", "--topic", "pay")
+    assert "`User:eve`" in run_as(cx, security, ADMIN, "backup restore pay --prefix old.", code=REFUSED).error
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_names_skipped_parts_and_weaker_protection(cx):
+    acl = {"enabled": True, "super_users": "User:ANONYMOUS"}
+    security = start_secured(cx, acl=acl)
+    for topic in "pay", "vault":
+        produce_lines(cx, cx.topic(name=topic), "secret")
+    commands.run(cx, "acl", "add", "--user", "hr", "--operation", "Read", "--topic", "pay")
+    commands.run(cx, "group", "reset", "billing", "-t", "vault", "--to", "1")
+    run_as(cx, security, ADMIN, "backup create")
+    run_as(cx, security, ADMIN, "backup create --skip groups,acls,quotas")
+    destroy(cx, security.nodes)
+    cx.broker.tables["acl"] = {**acl, "allow_everyone_if_no_acl_found": True, "log_only": True}
+    cx.broker.start()
+
+    def restore(line, **options):
+        return run_as(cx, security, ADMIN, f"backup restore {line}", **options)
+
+    assert re.search(r"add --skip groups,acls\s", restore("--dry-run", code=REFUSED).error)
+    assert "has skipped the quotas" in restore("--dry-run --skip groups,acls").error
+    error = restore("pay", code=REFUSED).error
+    assert "can admit every user" in error and "`acl.log_only`" in error, error
+    ended = restore("vault", code=INCOMPLETE)
+    assert "the groups" in ended.out and re.search(r"no saved ACL applies to topic `vault`.*can admit every user", ended.error), ended
+
+
+@case(fresh=True, only_chronik=True)
+def disabled_acls_are_saved(cx):
+    journal = Journal(cx, Directory(cx))
+    security = Security(cx).attach(cx.broker, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    journal.start()
+    commands.run(cx, "acl", "add", "--user", "hr", "--operation", "Read", "--topic", "pay")
+    cx.broker.stop()
+    cx.broker.tables["acl"]["enabled"] = False
+    cx.broker.start()
+    produce_lines(cx, cx.topic(name="pay"), "secret")
+    journal.wait()
+    equal(journal.backups("restore", "--dry-run", "--prefix", "copy.", "--include", "acls")["acls"], 1)
+    equal(journal.backups("create", "--skip", "users")["acls"], 1)
+    destroy(cx, security.nodes)
+    cx.broker.tables["backup"]["restore_if_empty"] = True
+    cx.broker.start()
+    wait_for_log(cx.broker, "the saved ACLs, because `acl.enabled` is false")
+
+
+@case(fresh=True, only_chronik=True)
 def a_first_denial_does_not_lock_the_restore_out(cx):
     security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS", "allow_everyone_if_no_acl_found": True})
     security.add_user("ann")

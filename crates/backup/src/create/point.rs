@@ -7,7 +7,6 @@ use std::time::Duration;
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::{DescribeQuorumRequest, ListTransactionsRequest};
 use chronik_client::{ApiKey, Cluster, ErrorCode, OffsetQuery, Retry, To, Topics, Versions, leader_silence, message};
-use chronik_operations::acls::read_acls;
 use chronik_operations::groups::{self, Survey, Wanted};
 use chronik_operations::old_kafka::{hides_group_configs, predates};
 use chronik_operations::patterns::Patterns;
@@ -122,7 +121,7 @@ async fn contents(create: &CreateOptions, cluster: &Cluster) -> Result<(Contents
                 configs::read_settings(cluster, Some(&mut lacks)).await.map(|settings| contents.settings = settings)
             }
             Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-            Part::Acls => read_acls(cluster).await.map(|acls| contents.acls = acls).map_err(Error::from),
+            Part::Acls => access::read_acls(cluster).await.map(|acls| contents.acls = acls),
             Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
             Part::Schemas => schemas::find(cluster).await.map(|topic| registry = topic),
             // They follow the ends of the logs.

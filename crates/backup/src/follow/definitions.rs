@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use chronik_operations::acls::read_acls;
 use chronik_operations::quotas::read_quotas;
 use chronik_state::backup::copy::is_repartition_topic;
 use chronik_state::backup::{Lineage, RESTORE_CONFIG};
@@ -98,7 +97,7 @@ impl Definitions {
                     .await
                     .map(|settings| contents.settings = settings),
                 Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-                Part::Acls => read_acls(cluster).await.map(|acls| contents.acls = acls).map_err(Error::from),
+                Part::Acls => access::read_acls(cluster).await.map(|acls| contents.acls = acls),
                 Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
             };
             match result {

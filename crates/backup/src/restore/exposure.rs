@@ -11,10 +11,18 @@ use chronik_tier::backup::{Contents, Summary};
 use chronik_units::text::{harmless, listed};
 
 use super::readers::{Denials, applies, covers, decides_read};
+use super::skipped::has_skipped;
+use crate::access::read_stored_acls;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
+use crate::point::{id_of, parse_id};
 use crate::progress::Observer;
 use crate::requests::patiently;
+use crate::schemas::is_registry;
+
+const NO_CHECKS: &str = "this cluster checks no ACLs, so every client can read";
+const ONLY_LOGS: &str = "this cluster has `acl.log_only`, so every client can read";
+const NO_ACL: &str = "no ACL applies here, so `acl.allow_everyone_if_no_acl_found` can admit every user";
 
 /// Compares the `saved` ACLs with those that the topics will have. An option that names the ACLs makes the error a warning.
 pub(super) async fn check(
@@ -29,57 +37,105 @@ pub(super) async fn check(
     }
     let metadata = cluster.metadata(Topics::All).await?;
     let is_own = metadata.cluster_id.as_deref() == Some(&*summary.cluster_id);
-    let mut protected = Vec::new();
+    let (mut protected, mut unlisted, mut replaced) = (Vec::new(), Vec::new(), BTreeSet::new());
     for topic in &contents.topics {
         let original = topic.configs.get(RESTORE_CONFIG).and_then(|label| label.split(' ').next());
         let original = original.unwrap_or(topic.name.as_str());
-        // A copy beside its original follows today's ACLs of that.
-        let is_beside = is_own && original != topic.name && metadata.topics.contains_key(original);
+        if let Some(live) = metadata.topics.get(original).filter(|_| original != topic.name) {
+            // A copy beside its original follows today's ACLs of that. Those of a namesake are about other records.
+            if is_own && id_of(live) == parse_id(&topic.id) {
+                continue;
+            }
+            replaced.insert(topic.name.as_str());
+        }
         let old = Vec::from_iter(saved.iter().filter(|acl| applies(acl, original)));
-        if !is_beside && is_protected(&old) {
+        if old.is_empty() && !is_registry(topic) {
+            unlisted.push(topic.name.as_str());
+        } else if is_protected(&old) {
             protected.push((topic.name.as_str(), old));
         }
     }
-    if protected.is_empty() {
+    if protected.is_empty() && unlisted.is_empty() {
         return Ok(());
     }
-    let is_chosen = options.restores(Part::Acls) || options.transfer.skip.contains(&Part::Acls);
+    // The ACLs of another backup are only compared, so --include cannot bring them back.
+    let lacks_acls = has_skipped(summary, Part::Acls) && !options.is_whole();
+    let is_chosen = (options.restores(Part::Acls) && !lacks_acls) || options.transfer.skip.contains(&Part::Acls);
+    let other_backup = if lacks_acls { ", and --backup with a backup that has not skipped them" } else { "" };
     let report = |names: &[&str], why: &str, stops: bool| -> Result<(), Error> {
         if names.is_empty() {
             return Ok(());
         }
         let what = harmless(&format!("the saved ACLs limit the readers of {}, and {why}", listed("topic", names)));
         if stops && !is_chosen {
-            let fix = "have an administrator add ACLs for these names, and repeat the command\n\
-                       or add --include acls to restore all saved ACLs\n\
-                       or add --skip acls to leave the readers to the ACLs of this cluster";
-            return Err(Error::NeedsChoice { what, fix: fix.to_owned() });
+            let fix = format!(
+                "have an administrator add ACLs for these names, and repeat the command\n\
+                 or add --include acls to restore all saved ACLs{other_backup}\n\
+                 or add --skip acls to leave the readers to the ACLs of this cluster"
+            );
+            return Err(Error::NeedsChoice { what, fix });
         }
         observer.remark(&format!("warning: {what}"));
         Ok(())
     };
+    // A backup does not tell whether its cluster closed the topics without ACLs.
+    let doubt = |names: &[&str], why: &str| {
+        if !names.is_empty() {
+            // An automatic restore usually has the settings of the lost cluster, and its warnings stay in the status.
+            let kind = if options.automatic_number.is_some() { "note" } else { "warning" };
+            observer.remark(&harmless(&format!(
+                "{kind}: no saved ACL applies to {}, so only super users may have had access, and {why}",
+                listed("topic", names)
+            )));
+        }
+    };
     let all = Vec::from_iter(protected.iter().map(|(name, _)| *name));
     let live = match patiently(cluster, async || Ok(read_enforced_acls(cluster).await?)).await {
         Err(Error::Cluster(error)) if error.is_denied() => {
+            doubt(&unlisted, "reading today's ACLs needs Describe on the cluster");
             return report(&all, "comparing them with today's needs Describe on the cluster", !is_own);
         }
         live => live?,
     };
-    let Some(live) = live else { return report(&all, "this cluster checks no ACLs, so every client can read", false) };
+    let Some(live) = live else {
+        doubt(&unlisted, NO_CHECKS);
+        return report(&all, NO_CHECKS, false);
+    };
+    let (_, is_enforced) = patiently(cluster, async || Box::pin(read_stored_acls(cluster)).await).await?;
+    if !is_enforced {
+        doubt(&unlisted, ONLY_LOGS);
+        report(&all, ONLY_LOGS, false)?;
+    }
     let mut acls = Vec::from_iter(live.iter().chain(&contents.acls).filter_map(known_acl));
     acls.extend_from_slice(&denials.acls);
+    // A copy has got this reader from a namesake of its original, and not from an administrator.
+    let is_inherited = |name: &str, principal: &str| {
+        let admits = |acl: &Acl| acl.permission == Permission::Allow && acl.name == name && acl.principal == principal;
+        replaced.contains(name) && denials.acls.iter().any(admits)
+    };
     let (mut bare, mut wider, mut principals, mut stops) = (Vec::new(), Vec::new(), BTreeSet::new(), false);
-    for (name, old) in &protected {
+    for &(name, ref old) in &protected {
         let new = Vec::from_iter(acls.iter().filter(|acl| applies(acl, name)));
         let further = further_readers(old, &new);
-        bare.extend(new.is_empty().then_some(*name));
-        wider.extend((!further.is_empty()).then_some(*name));
-        stops |= further.iter().any(|(_, is_meant)| !is_meant);
+        bare.extend(new.is_empty().then_some(name));
+        wider.extend((!further.is_empty()).then_some(name));
+        stops |= further.iter().any(|&(principal, is_meant)| !is_meant || is_inherited(name, principal));
         principals.extend(further.into_iter().map(|(principal, _)| principal));
     }
-    if !bare.is_empty() && may_allow_everyone(cluster, metadata.brokers.keys().next().copied()).await {
-        report(&bare, "no ACL applies here, so `acl.allow_everyone_if_no_acl_found` can admit every user", true)?;
+    let (mut still_bare, mut admitted) = (Vec::new(), Vec::new());
+    for &name in &unlisted {
+        let new = Vec::from_iter(acls.iter().filter(|acl| applies(acl, name)));
+        let is_wider =
+            further_readers(&[], &new).iter().any(|&(principal, is_meant)| !is_meant || is_inherited(name, principal));
+        still_bare.extend(new.is_empty().then_some(name));
+        admitted.extend(is_wider.then_some(name));
     }
+    let has_bare = !(bare.is_empty() && still_bare.is_empty());
+    if has_bare && may_allow_everyone(cluster, metadata.brokers.keys().next().copied()).await {
+        report(&bare, NO_ACL, true)?;
+        doubt(&still_bare, NO_ACL);
+    }
+    doubt(&admitted, "the ACLs here allow Read to other users");
     let principals = listed("principal", &Vec::from_iter(principals));
     report(&wider, &format!("the ACLs here also allow Read to {principals}"), stops)
 }

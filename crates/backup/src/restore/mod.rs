@@ -19,6 +19,7 @@ mod records;
 mod retention;
 mod retired;
 mod schema_ids;
+mod skipped;
 mod state;
 mod table_subjects;
 mod tail;

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
-use chronik_operations::acls::known_acl;
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::access::acl::Acl;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
@@ -18,7 +17,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use super::choice::{self, Choice};
 use super::earlier::{self, Earlier, Place, places};
 use super::tail::Tail;
-use super::{newer, omitted, reach, retired, schema_ids, state};
+use super::{newer, omitted, reach, retired, schema_ids, skipped, state};
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
@@ -63,7 +62,7 @@ pub(super) async fn make(
         let lacks = Box::pin(newer::left_out((&manifest, &tail), options, repository, observer)).await?;
         manifest.summary.lacks.extend(lacks);
     }
-    let saved_acls = Vec::from_iter(manifest.contents.acls.iter().filter_map(known_acl));
+    let saved_acls = Box::pin(skipped::check(&mut manifest, options, repository, observer)).await?;
     let label = label.unwrap_or_else(|| format!("--backup {}", manifest.summary.id));
     let mut names: BTreeMap<_, _> =
         manifest.contents.topics.iter().map(|topic| (topic.id.clone(), topic.name.clone())).collect();
@@ -105,9 +104,6 @@ async fn reduce(
     let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
     let wider = wanted.iter().filter(|name| is_pattern(name) && !saved.covers(name));
     summary.lacks.extend(wider.map(|pattern| format!("any topic `{pattern}` outside of the backup's scope")));
-    let skipped =
-        options.include.iter().map(|part| part.name().to_owned()).filter(|part| summary.skipped.contains(part));
-    summary.lacks.extend(skipped.map(|part| format!("the {part}, which the backup has skipped")));
     let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
     if let Some(until_ms) = options.until_ms {
         summary.inexact = Some("each partition ends by the times of its own records".to_owned());

@@ -1,9 +1,12 @@
 //! DescribeAcls (key 29): the ACLs that match a filter, as this node knows them. Versions 1 to 3.
+//!
+//! A request with the tagged field of a backup also gets the ACLs that this node stores but does not enforce, beside SECURITY_DISABLED.
 
 use std::collections::BTreeMap;
 
 use chronik_runtime::blocking::on_another_thread;
 use chronik_state::access::acl::Acls;
+use chronik_wire::backup::{self, BackupQuery};
 use chronik_wire::messages::delete_acls_request::DeleteAclsFilter;
 use chronik_wire::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use chronik_wire::messages::{DescribeAclsRequest, DescribeAclsResponse};
@@ -19,11 +22,15 @@ serves!(DescribeAcls, SecurityApis, Cluster(Describe));
 
 async fn handle(request: Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let body: DescribeAclsRequest = request.decode()?;
-    if let Err(failure) = check_enabled(&request) {
+    let is_of_backup = backup::from_fields::<BackupQuery>(&body.unknown_tagged_fields).is_some();
+    if !is_of_backup && let Err(failure) = check_enabled(&request) {
         return request.reply(&failed(failure));
     }
     let image = request.apis.metadata.image();
-    let response = on_another_thread(move || describe(image.acls(), body)).await.unwrap_or_else(failed);
+    let mut response = on_another_thread(move || describe(image.acls(), body)).await.unwrap_or_else(failed);
+    if is_of_backup && response.error_code == 0 && !request.apis.authorizer.is_enforced() {
+        response.error_code = ErrorCode::SecurityDisabled.code();
+    }
     let items = response.resources.iter().map(|resource| resource.acls.len()).sum();
     request.reply_large(response, items).await
 }
