@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
-use chronik_backup::{Error, Observer, Part, RestoreOptions, TransferOptions, restore, takeover};
+use chronik_backup::{Error, Observer, RestoreOptions, TransferOptions, restore, takeover};
 use chronik_client::{Cluster, ErrorCode};
 use chronik_state::backup::{AUTOMATIC, RESTORE_CONFIG};
 use chronik_state::metadata::topic_name::is_internal;
@@ -164,11 +164,8 @@ async fn restore(journal: &Journal, cluster: &Cluster, repository: &Repository) 
     if journal.node.cluster.is_some() && topics(journal) == Topics::None {
         wait_for_nodes(journal, takeover::replicas_max(repository, number).await?).await;
     }
-    // The lost cluster would not have enforced its ACLs with this configuration either. The restore lists them as lacking.
-    let ignores_acls = journal.node.config.security.ignores_stored_acls && journal.config.source.is_none();
     // No client uses the node's memory yet.
     let transfer = TransferOptions {
-        skip: Vec::from_iter(ignores_acls.then_some(Part::Acls)),
         memory_bytes: Some(journal.node.config.memory.total_bytes / 4),
         ..TransferOptions::default()
     };

@@ -162,7 +162,9 @@ impl OpenTable<'_> {
         let ends_first_copy = is_complete && self.progress.is_first_copy;
         let is_inherited = self.record.head.topic_id != self.progress.topic_id;
         let is_due = has_new_epochs || is_inherited || ends_first_copy || counts_keys || self.progress.sequence == 0;
-        if has_moved || is_due || is_resuming {
+        // The doubts of a takeover have to outlast a restart.
+        let is_taken = self.progress.mode.is_upsert() && context.taken_tables.borrow().contains(&self.record.id);
+        if has_moved || is_due || is_resuming || is_taken {
             self.commit_rows(compute(converter, Converter::finish).await?, is_complete).await?;
             self.publish().await?;
         } else {

@@ -255,8 +255,14 @@ def disabled_acls_are_saved(cx):
     equal(journal.backups("create", "--skip", "users")["acls"], 1)
     destroy(cx, security.nodes)
     cx.broker.tables["backup"]["restore_if_empty"] = True
+    cx.broker.prepare()
+    cx.broker.launch()
+    wait_for_log(cx.broker, "the backup has ACLs, and this cluster checks none")
+    eventually(lambda: not cx.broker.running(), "the node exits")
+    cx.broker.tables["acl"]["enabled"] = True
     cx.broker.start()
-    wait_for_log(cx.broker, "the saved ACLs, because `acl.enabled` is false")
+    assert "User:hr" in commands.run(cx, "acl", "list").out
+    equal(topic_values(cx, "pay"), ["secret"])
 
 
 @case(fresh=True, only_chronik=True)

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use chronik_client::{Cluster, Topics};
 use chronik_operations::acls::{known_acl, read_enforced_acls};
 use chronik_operations::configs::{BROKER, describe};
+use chronik_state::access::GROUP_PREFIX;
 use chronik_state::access::acl::{ALL_PRINCIPALS, Acl, PatternType, Permission, WILDCARD};
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_tier::backup::{Contents, Summary};
@@ -160,7 +161,9 @@ fn further_readers<'a>(old: &[&'a Acl], new: &[&'a Acl]) -> Vec<(&'a str, bool)>
             further.push((allowed.principal.as_str(), names_topic));
         }
         for &denied in old.iter().filter(|acl| is_open(acl, Permission::Deny)) {
-            if meet(&allowed.principal, &denied.principal, ALL_PRINCIPALS)
+            // Any user may belong to a group.
+            let has_group = [allowed, denied].iter().any(|acl| acl.principal.starts_with(GROUP_PREFIX));
+            if (has_group || meet(&allowed.principal, &denied.principal, ALL_PRINCIPALS))
                 && meet(&allowed.host, &denied.host, WILDCARD)
             {
                 further.push((denied.principal.as_str(), false));
@@ -176,4 +179,35 @@ async fn may_allow_everyone(cluster: &Cluster, broker: Option<i32>) -> bool {
     let described = describe(cluster, BROKER, &[id.as_str()]).await.ok().and_then(|mut all| all.pop()?.ok());
     described
         .is_none_or(|found| found.effective.get("allow.everyone.if.no.acl.found").is_none_or(|value| value != "false"))
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_state::access::acl::{Operation, ResourceType};
+
+    use super::*;
+
+    fn read(principal: &str, permission: Permission) -> Acl {
+        Acl {
+            resource_type: ResourceType::Topic,
+            name: "pay".to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: principal.to_owned(),
+            host: WILDCARD.to_owned(),
+            operation: Operation::Read,
+            permission,
+        }
+    }
+
+    #[test]
+    fn a_lost_denial_may_admit_a_member_of_a_group() {
+        for (reader, other, is_admitted) in
+            [("Group:staff", "User:eve", true), ("User:eve", "Group:interns", true), ("User:ann", "User:eve", false)]
+        {
+            let (allowed, denied) = (read(reader, Permission::Allow), read(other, Permission::Deny));
+            let expected = Vec::from_iter(is_admitted.then_some((other, false)));
+            assert_eq!(further_readers(&[&allowed, &denied], &[&allowed]), expected);
+            assert_eq!(further_readers(&[&allowed, &denied], &[&allowed, &denied]), []);
+        }
+    }
 }

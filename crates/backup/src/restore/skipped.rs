@@ -26,9 +26,6 @@ pub(super) async fn check(
     let (mut acls, mut avoidable, mut other_id) = (known_acls(contents), Vec::new(), None);
     let (is_automatic, id) = (options.automatic_number.is_some(), summary.id.clone());
     let warn = |text: String| observer.remark(&harmless(&format!("warning: {text}")));
-    if is_automatic && !acls.is_empty() && !options.restores(Part::Acls) {
-        summary.lacks.push("the saved ACLs, because `acl.enabled` is false".to_owned());
-    }
     for part in Part::ALL {
         let (name, is_wanted) = (part.name(), options.restores(part));
         let is_compared = part == Part::Acls && !options.transfer.skip.contains(&part);
@@ -48,14 +45,17 @@ pub(super) async fn check(
             }
             _ => {}
         }
-        match other.filter(|other| has_part(&other.contents, part)).map(|other| other.summary.id) {
+        let other = other.filter(|other| has_part(&other.contents, part)).map(|other| other.summary);
+        let covers =
+            other.as_ref().is_some_and(|other| other.selection.is_empty() || other.selection == summary.selection);
+        match other.map(|other| other.id) {
             _ if !is_wanted => {}
             _ if options.include.contains(&part) => {
                 summary.lacks.push(format!("the {name}, which the backup has skipped"));
             }
             Some(other) if options.backup.is_none() && options.is_whole() && !is_automatic => {
                 avoidable.push(name);
-                other_id.get_or_insert(other);
+                other_id = other_id.or(covers.then_some(other));
             }
             Some(other) if options.backup.is_none() => {
                 summary.lacks.push(format!("the {name}, which the backup has skipped, and backup {other} has"));
@@ -63,17 +63,17 @@ pub(super) async fn check(
             _ => warn(format!("backup {id} has skipped the {name}, so the restore brings none back")),
         }
     }
-    let Some(other) = other_id else { return Ok(acls) };
+    if avoidable.is_empty() {
+        return Ok(acls);
+    }
+    // A backup of fewer topics is no choice.
+    let choice = other_id.map(|other| format!("choose another one, such as --backup {}\nor ", harmless(&other)));
     Err(Error::NeedsChoice {
         what: harmless(&format!(
             "backup {id} has skipped the {}, which other backups have",
             avoidable.join(" and the ")
         )),
-        fix: format!(
-            "choose another one, such as --backup {}\nor restore without these parts: add --skip {}",
-            harmless(&other),
-            avoidable.join(",")
-        ),
+        fix: format!("{}restore without these parts: add --skip {}", choice.unwrap_or_default(), avoidable.join(",")),
     })
 }
 
