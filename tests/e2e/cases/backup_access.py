@@ -255,10 +255,7 @@ def disabled_acls_are_saved(cx):
     equal(journal.backups("create", "--skip", "users")["acls"], 1)
     destroy(cx, security.nodes)
     cx.broker.tables["backup"]["restore_if_empty"] = True
-    cx.broker.prepare()
-    cx.broker.launch()
-    wait_for_log(cx.broker, "the backup has ACLs, and this cluster checks none")
-    eventually(lambda: not cx.broker.running(), "the node exits")
+    refuses_to_start(cx.broker, "the backup has ACLs, and this cluster checks none")
     cx.broker.tables["acl"]["enabled"] = True
     cx.broker.start()
     assert "User:hr" in commands.run(cx, "acl", "list").out
