@@ -203,6 +203,21 @@ def a_named_restore_opens_no_protected_topic_unasked(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_restore_names_the_revoked_access_that_it_brings_back(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    produce_lines(cx, cx.topic(name="orders"), "record")
+    for rule in "alice --topic orders", "bob --topic pay":
+        commands.run(cx, "acl", "add", "--operation", "Read", "--user", *rule.split())
+    run_as(cx, security, ADMIN, "backup create")
+    commands.run(cx, "acl", "remove", "--topic", "pay", "--yes")
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    assert "User:bob" not in run_as(cx, security, ADMIN, "backup restore orders --dry-run").error
+    for option in "--dry-run", "":
+        error = run_as(cx, security, ADMIN, f"backup restore orders --include acls {option}".strip()).error
+        assert "`User:bob` access to resource `Topic:pay`" in error and "User:alice" not in error, error
+
+
+@case(fresh=True, only_chronik=True)
 def a_namesake_does_not_open_the_records_of_a_deleted_topic(cx):
     security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
     produce_lines(cx, cx.topic(name="pay"), "secret")

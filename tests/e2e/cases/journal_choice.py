@@ -86,6 +86,33 @@ def an_automatic_restore_names_a_later_backup_with_more_records(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True)
+def an_old_journal_names_the_later_backup_of_a_successor(cx):
+    journal = start_with_base(cx)
+    cx.broker.stop()
+    cx.use(cx.new_broker("successor")).start()
+    journal.backups("restore")
+    produce_lines(cx, "orders", "later")
+    later = journal.backups("create")["backup"]
+    [lacks] = journal.backups("restore", "orders", "--prefix", "old.", code=INCOMPLETE)["lacks"]
+    assert all(word in lacks for word in ("`orders`", "another cluster", f"--backup {later}")), lacks
+    journal.backups("restore", "--prefix", "new.", "--backup", later)
+    equal(topic_values(cx, "new.orders"), ["base", "journal", "later"])
+
+
+@case(fresh=True, only_chronik=True)
+def a_pattern_names_the_topics_of_an_earlier_backup(cx):
+    backups = Backups(cx, Directory(cx))
+    for topic in "orders", "offers", "pay":
+        produce_lines(cx, cx.topic(name=topic), "a")
+    earlier = backups("create")["backup"]
+    commands.run(cx, "topic", "delete", "offers", "pay", "--yes")
+    backups("create")
+    error = backups.run("restore", "o*", "--prefix", "copy.").error
+    assert f"leaves out topic `offers`, which the earlier backup {earlier} has" in error, error
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
 def the_bases_of_a_deleted_journal_do_not_expire(cx):
     journal = start_with_base(cx)
     destroy(cx, journal.nodes)

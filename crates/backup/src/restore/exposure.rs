@@ -1,6 +1,6 @@
 //! Stops a restore that would open a topic to users whom the saved ACLs kept out. Named topics come back without those ACLs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
 use chronik_operations::acls::{known_acl, read_enforced_acls};
@@ -24,6 +24,7 @@ use crate::schemas::is_registry;
 const NO_CHECKS: &str = "this cluster checks no ACLs, so every client can read";
 const ONLY_LOGS: &str = "this cluster has `acl.log_only`, so every client can read";
 const NO_ACL: &str = "no ACL applies here, so `acl.allow_everyone_if_no_acl_found` can admit every user";
+const PRINCIPALS_NAMED_MAX: usize = 20;
 
 /// Compares the `saved` ACLs with those that the topics will have. An option that names the ACLs makes the error a warning.
 pub(super) async fn check(
@@ -71,7 +72,7 @@ pub(super) async fn check(
         if stops && !is_chosen {
             let fix = format!(
                 "have an administrator add ACLs for these names, and repeat the command\n\
-                 or add --include acls to restore all saved ACLs{other_backup}\n\
+                 or add --include acls to restore all saved ACLs, also revoked ones and those of other topics{other_backup}\n\
                  or add --skip acls to leave the readers to the ACLs of this cluster"
             );
             return Err(Error::NeedsChoice { what, fix });
@@ -139,6 +140,47 @@ pub(super) async fn check(
     doubt(&admitted, "the ACLs here allow Read to other users");
     let principals = listed("principal", &Vec::from_iter(principals));
     report(&wider, &format!("the ACLs here also allow Read to {principals}"), stops)
+}
+
+/// Names the access that the restored ACLs add to a cluster in use. An administrator may have revoked it since the backup.
+pub(super) async fn warn_of_grants(
+    options: &RestoreOptions,
+    cluster: &Cluster,
+    contents: &Contents,
+    observer: &dyn Observer,
+) -> Result<(), Error> {
+    // An automatic restore finds no ACLs but those of its own earlier run.
+    if contents.acls.is_empty() || options.automatic_number.is_some() {
+        return Ok(());
+    }
+    let live = match patiently(cluster, async || Ok(read_enforced_acls(cluster).await?)).await {
+        // This user cannot create ACLs either.
+        Err(Error::Cluster(error)) if error.is_denied() => None,
+        live => live?,
+    };
+    let Some(live) = live.filter(|live| !(live.is_empty() && options.is_whole())) else { return Ok(()) };
+    let live: BTreeSet<Acl> = live.iter().filter_map(known_acl).collect();
+    let added = contents.acls.iter().filter_map(known_acl);
+    let mut grants = BTreeMap::<String, BTreeSet<String>>::new();
+    for acl in added.filter(|acl| acl.permission == Permission::Allow && !live.contains(acl)) {
+        let kind = format!("{:?}", acl.resource_type);
+        let star = if acl.pattern_type == PatternType::Literal { "" } else { "*" };
+        grants.entry(acl.principal).or_default().insert(format!("{kind}:{}{star}", acl.name));
+    }
+    for (principal, resources) in grants.iter().take(PRINCIPALS_NAMED_MAX) {
+        observer.remark(&harmless(&format!(
+            "warning: saved ACLs that this cluster lacks, and may have revoked, give {} access to {}",
+            listed("principal", &[principal.as_str()]),
+            listed("resource", &Vec::from_iter(resources.iter().map(String::as_str)))
+        )));
+    }
+    if grants.len() > PRINCIPALS_NAMED_MAX {
+        observer.remark(&format!(
+            "warning: {} principals in all gain access. Check them with `chronik-server acl list`",
+            grants.len()
+        ));
+    }
+    Ok(())
 }
 
 /// Returns whether the ACLs of a topic keep any user from reading it.

@@ -72,6 +72,7 @@ pub async fn run(
     retention::warn(warned.into_iter(), "add --set retention.ms=-1", observer);
     let denials = Box::pin(readers::plan(options, cluster, &contents, observer)).await?;
     Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved_acls, &denials), observer)).await?;
+    Box::pin(exposure::warn_of_grants(options, cluster, &contents, observer)).await?;
     if options.transfer.dry_run {
         return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes });
     }

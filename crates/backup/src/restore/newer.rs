@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_operations::patterns::Patterns;
+use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::backup::journal::{CHOICE_MS, Head};
 use chronik_state::backup::order::Order;
 use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
@@ -118,6 +118,7 @@ pub(super) async fn check_start(
 }
 
 /// Returns the lines for `Summary::lacks` that name the later backups with more records of the wanted topics, whatever their scope is.
+/// A backup of another cluster counts too, because that may be the successor of the point's cluster.
 pub(super) async fn left_out(
     (point, tail): (&Manifest, &Tail),
     options: &RestoreOptions,
@@ -127,9 +128,11 @@ pub(super) async fn left_out(
     let summaries = Catalogue::load(repository).await?.summaries;
     let (mut scopes, mut named, mut lacks) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for summary in summaries.iter().rev() {
-        let is_later = summary.cluster_id == point.summary.cluster_id && summary.point_ms > point.summary.point_ms;
+        let (is_own, is_later) =
+            (summary.cluster_id == point.summary.cluster_id, summary.point_ms > point.summary.point_ms);
+        let scope = (&summary.cluster_id, &summary.selection);
         // The newest backup of a scope stands for the earlier ones.
-        if !is_later || summary.journal_number.is_some() || scopes.contains(&summary.selection) {
+        if !is_later || summary.journal_number.is_some() || scopes.contains(&scope) {
             continue;
         }
         let id = &summary.id;
@@ -143,21 +146,28 @@ pub(super) async fn left_out(
             read => read?,
         };
         if summary.lacks.is_empty() {
-            scopes.insert(&summary.selection);
+            scopes.insert(scope);
         }
-        if order(point, tail, &backup) == Order::Journal {
+        // The offsets of two clusters do not tell which is later.
+        if is_own && order(point, tail, &backup) == Order::Journal {
             continue;
         }
         let longer = longer_topics(&backup, point).into_iter();
         let longer = longer.filter(|topic| !is_registry(topic) || options.restores(Part::Schemas));
         let mut names =
             Patterns::new(&options.transfer.topics).choose(longer.map(|topic| topic.name.clone()), |_| false).names;
-        names.retain(|name| named.insert(name.clone()));
+        names.retain(|name| named.insert((&summary.cluster_id, name.clone())));
         if !names.is_empty() {
             let topics = listed("topic", &Vec::from_iter(names.iter().map(String::as_str)));
-            lacks.push(format!(
-                "later records of {topics}, which backup {id} has: restore them by name with --backup {id}"
-            ));
+            lacks.push(if is_own {
+                format!("later records of {topics}, which backup {id} has: restore them by name with --backup {id}")
+            } else {
+                format!(
+                    "any later records of {topics} in the newer backup {id} of another cluster, {}: if that cluster has replaced \
+                     the restored one, restore them with --backup {id}",
+                    summary.cluster_id
+                )
+            });
         }
     }
     Ok(lacks)
@@ -177,6 +187,33 @@ pub(super) async fn warn_of_longer_backup(
                 "warning: backup {0} has an earlier time than {1}, but more records: a clock was wrong, or the cluster has lost \
                  records since. To restore it, add --backup {0}",
                 summary.id, chosen.summary.id
+            )));
+        }
+    }
+}
+
+/// Warns of the topics that match a wanted pattern in one of the `earlier` backups, newest first, and that the `chosen` one lacks.
+pub(super) async fn warn_of_earlier_topics(
+    wanted: &[String],
+    chosen: &Manifest,
+    earlier: impl Iterator<Item = &Summary>,
+    repository: &Repository,
+    observer: &dyn Observer,
+) {
+    if !wanted.iter().any(|name| is_pattern(name)) {
+        return;
+    }
+    let mut known: BTreeSet<String> = chosen.contents.topics.iter().map(|topic| topic.name.clone()).collect();
+    for summary in earlier.take(EARLIER_BACKUPS_MAX) {
+        let Ok(backup) = repository.manifest(&summary.id).await else { continue };
+        let saved = backup.contents.topics.iter().filter(|topic| !is_registry(topic)).map(|topic| topic.name.clone());
+        let mut names = Patterns::new(wanted).choose(saved, |_| false).names;
+        names.retain(|name| known.insert(name.clone()));
+        if !names.is_empty() {
+            let topics = listed("topic", &Vec::from_iter(names.iter().map(String::as_str)));
+            observer.remark(&harmless(&format!(
+                "warning: the restore leaves out {topics}, which the earlier backup {} has; restore each by its name",
+                summary.id
             )));
         }
     }
