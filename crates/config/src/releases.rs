@@ -18,6 +18,7 @@ const RELEASES: &[(&str, i16)] = &[
     ("0.15", 13),
     ("0.16", 13),
     ("0.17", 13),
+    ("0.18", 13),
     (THIS_VERSION, LevelRange::OURS.max),
 ];
 
@@ -60,6 +61,7 @@ mod tests {
         assert_eq!(level_of("0.15"), Ok(13));
         assert_eq!(level_of("0.16"), Ok(13));
         assert_eq!(level_of("0.17"), Ok(13));
+        assert_eq!(level_of("0.18"), Ok(13));
     }
 
     #[test]
