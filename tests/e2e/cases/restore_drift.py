@@ -4,12 +4,13 @@ import shutil
 import subprocess
 import time
 
-from harness import acls
+from harness import acls, commands
 from harness.backups import MIB, Backups, commit, committed, destroy, records
 from harness.commands import INCOMPLETE
 from harness.compaction import COMPACT, compact
 from harness.configs import config_values
 from harness.context import equal, eventually
+from harness.journal import produce_lines
 from harness.records import deliver, produce_all
 from harness.registry import breadth, case
 from harness.store import Directory
@@ -110,3 +111,23 @@ def an_equal_last_chunk_hides_no_replaced_record(cx):
     restored = records(cx, f"r.{topic}")
     equal(restored[17].value, b"new")
     equal(restored, records(cx, topic))
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_names_a_predecessor_and_later_offsets(cx):
+    backups = Backups(cx, Directory(cx))
+    produce_lines(cx, cx.topic(name="orders"), "old")
+    earlier = backups("create")["backup"]
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    produce_lines(cx, cx.topic(name="orders"), "a", "b")
+    commit(cx, "billing", "orders", 1)
+    backups("create")
+    backups("create", "orders")
+    restore = ("restore", "--prefix", "copy.", "--dry-run")
+    for names in (), ("orders",):
+        assert f"for the old records, add --backup {earlier}" in backups.run(*restore, *names).error
+    commit(cx, "billing", "orders", 2)
+    later = backups("create", "orders")["backup"]
+    [lacks] = backups(*restore, code=INCOMPLETE)["lacks"]
+    assert "later offsets of group `billing`" in lacks and later in lacks, lacks
+    backups(*restore, "--skip", "groups")

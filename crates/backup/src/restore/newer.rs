@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::backup::journal::{CHOICE_MS, Head};
+use chronik_state::backup::later::{Candidate, Search, has_later_records, has_moved};
 use chronik_state::backup::order::Order;
 use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
@@ -117,8 +118,7 @@ pub(super) async fn check_start(
     Ok(())
 }
 
-/// Returns the lines for `Summary::lacks` that name the later backups with more records of the wanted topics, whatever their scope is.
-/// A backup of another cluster counts too, because that may be the successor of the point's cluster.
+/// Returns the lines for `Summary::lacks` that name the later backups with more records or other offsets of the wanted topics.
 pub(super) async fn left_out(
     (point, tail): (&Manifest, &Tail),
     options: &RestoreOptions,
@@ -126,13 +126,10 @@ pub(super) async fn left_out(
     observer: &dyn Observer,
 ) -> Result<Vec<String>, Error> {
     let summaries = Catalogue::load(repository).await?.summaries;
-    let (mut scopes, mut named, mut lacks) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    let mut search = Search::after(&point.summary.cluster_id, point.summary.point_ms);
+    let (mut named_topics, mut named_groups, mut lacks) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for summary in summaries.iter().rev() {
-        let (is_own, is_later) =
-            (summary.cluster_id == point.summary.cluster_id, summary.point_ms > point.summary.point_ms);
-        let scope = (&summary.cluster_id, &summary.selection);
-        // The newest backup of a scope stands for the earlier ones.
-        if !is_later || summary.journal_number.is_some() || scopes.contains(&scope) {
+        if !search.wants(candidate(summary)) {
             continue;
         }
         let id = &summary.id;
@@ -145,78 +142,105 @@ pub(super) async fn left_out(
             }
             read => read?,
         };
-        if summary.lacks.is_empty() {
-            scopes.insert(scope);
-        }
-        // The offsets of two clusters do not tell which is later.
-        if is_own && order(point, tail, &backup) == Order::Journal {
+        if !search.on_read(candidate(summary), order(point, tail, &backup)) {
             continue;
         }
         let longer = longer_topics(&backup, point).into_iter();
         let longer = longer.filter(|topic| !is_registry(topic) || options.restores(Part::Schemas));
         let mut names =
             Patterns::new(&options.transfer.topics).choose(longer.map(|topic| topic.name.clone()), |_| false).names;
-        names.retain(|name| named.insert((&summary.cluster_id, name.clone())));
-        if !names.is_empty() {
-            let topics = listed("topic", &Vec::from_iter(names.iter().map(String::as_str)));
-            lacks.push(if is_own {
-                format!("later records of {topics}, which backup {id} has: restore them by name with --backup {id}")
-            } else {
-                format!(
-                    "any later records of {topics} in the newer backup {id} of another cluster, {}: if that cluster has replaced \
-                     the restored one, restore them with --backup {id}",
-                    summary.cluster_id
-                )
-            });
-        }
+        names.retain(|name| named_topics.insert((&summary.cluster_id, name.clone())));
+        lacks.extend(list("topic", &names).map(|topics| later_records(&topics, summary, &point.summary)));
+        let mut groups = if options.restores(Part::Groups) { moved_groups(&backup, point) } else { Vec::new() };
+        groups.retain(|name| named_groups.insert(name.clone()));
+        lacks.extend(list("group", &groups).map(|groups| {
+            format!("later offsets of {groups}, which backup {id} has: restore their topics by name with --backup {id}")
+        }));
     }
     Ok(lacks)
 }
 
-/// Warns if one of the `earlier` backups, newest first, has more records than the `chosen` one.
-pub(super) async fn warn_of_longer_backup(
-    chosen: &Manifest,
-    earlier: impl Iterator<Item = &Summary>,
-    repository: &Repository,
-    observer: &dyn Observer,
-) {
-    for summary in earlier.take(EARLIER_BACKUPS_MAX) {
-        let Ok(backup) = repository.manifest(&summary.id).await else { continue };
-        if order(chosen, &Tail::default(), &backup) == Order::Backup {
-            return observer.remark(&harmless(&format!(
-                "warning: backup {0} has an earlier time than {1}, but more records: a clock was wrong, or the cluster has lost \
-                 records since. To restore it, add --backup {0}",
-                summary.id, chosen.summary.id
-            )));
-        }
-    }
-}
-
-/// Warns of the topics that match a wanted pattern in one of the `earlier` backups, newest first, and that the `chosen` one lacks.
-pub(super) async fn warn_of_earlier_topics(
+/// Warns of the wanted records that the `chosen` backup lacks, and one of the `earlier` ones has. Those come newest first.
+pub(super) async fn warn_of_earlier(
     wanted: &[String],
     chosen: &Manifest,
     earlier: impl Iterator<Item = &Summary>,
     repository: &Repository,
     observer: &dyn Observer,
 ) {
-    if !wanted.iter().any(|name| is_pattern(name)) {
-        return;
-    }
-    let mut known: BTreeSet<String> = chosen.contents.topics.iter().map(|topic| topic.name.clone()).collect();
-    for summary in earlier.take(EARLIER_BACKUPS_MAX) {
-        let Ok(backup) = repository.manifest(&summary.id).await else { continue };
-        let saved = backup.contents.topics.iter().filter(|topic| !is_registry(topic)).map(|topic| topic.name.clone());
-        let mut names = Patterns::new(wanted).choose(saved, |_| false).names;
-        names.retain(|name| known.insert(name.clone()));
-        if !names.is_empty() {
-            let topics = listed("topic", &Vec::from_iter(names.iter().map(String::as_str)));
-            observer.remark(&harmless(&format!(
-                "warning: the restore leaves out {topics}, which the earlier backup {} has; restore each by its name",
-                summary.id
-            )));
+    let warn = |text: String| observer.remark(&harmless(&format!("warning: {text}")));
+    let restored = BTreeSet::from_iter(chosen.contents.topics.iter().map(|topic| topic.name.as_str()));
+    let mut known_ids = BTreeSet::from_iter(chosen.contents.topics.iter().map(|topic| topic.id.clone()));
+    let (has_pattern, mut has_longer) = (wanted.iter().any(|name| is_pattern(name)), false);
+    for Summary { id, .. } in earlier.take(EARLIER_BACKUPS_MAX) {
+        let Ok(backup) = repository.manifest(id).await else { continue };
+        if !has_longer && order(chosen, &Tail::default(), &backup) == Order::Backup {
+            has_longer = true;
+            warn(format!(
+                "backup {id} has an earlier time than {}, but more records: a clock was wrong, or the cluster has lost \
+                 records since. To restore it, add --backup {id}",
+                chosen.summary.id
+            ));
+        }
+        let gone =
+            backup.contents.topics.iter().filter(|topic| !is_registry(topic) && known_ids.insert(topic.id.clone()));
+        let gone = Patterns::new(wanted).choose(gone.map(|topic| topic.name.clone()), |_| false).names;
+        let (recreated, deleted): (Vec<_>, Vec<_>) =
+            gone.into_iter().partition(|name| restored.contains(name.as_str()));
+        if let Some(topics) = list("topic", &recreated) {
+            warn(format!(
+                "{topics}: deleted and created again after backup {id}; for the old records, add --backup {id}"
+            ));
+        }
+        if let Some(topics) = list("topic", &deleted).filter(|_| has_pattern) {
+            warn(format!(
+                "the restore leaves out {topics}, which the earlier backup {id} has; restore each by its name"
+            ));
         }
     }
+}
+
+fn list(noun: &str, names: &[String]) -> Option<String> {
+    (!names.is_empty()).then(|| listed(noun, &Vec::from_iter(names.iter().map(String::as_str))))
+}
+
+fn candidate(summary: &Summary) -> Candidate<'_> {
+    Candidate {
+        cluster_id: &summary.cluster_id,
+        selection: &summary.selection,
+        skipped: &summary.skipped,
+        point_ms: summary.point_ms,
+        is_base: summary.journal_number.is_some(),
+        is_complete: summary.lacks.is_empty(),
+    }
+}
+
+fn later_records(topics: &str, Summary { id, cluster_id, .. }: &Summary, point: &Summary) -> String {
+    if *cluster_id == point.cluster_id {
+        return format!("later records of {topics}, which backup {id} has: restore them by name with --backup {id}");
+    }
+    format!(
+        "any later records of {topics} in the newer backup {id} of another cluster, {cluster_id}: if that cluster has replaced \
+         the restored one, restore them with --backup {id}"
+    )
+}
+
+/// Returns the groups of which the backup has other offsets in the topics of the point.
+fn moved_groups(backup: &Manifest, point: &Manifest) -> Vec<String> {
+    let ids = BTreeSet::from_iter(backup.contents.topics.iter().map(|topic| &topic.id));
+    let common = point.contents.topics.iter().filter(|topic| ids.contains(&topic.id));
+    let common = BTreeMap::from_iter(common.map(|topic| (&topic.name, topic)));
+    let at_point = BTreeMap::from_iter(point.contents.groups.iter().flat_map(|group| {
+        group.offsets.iter().map(move |saved| ((&group.name, &saved.topic, saved.partition), saved.offset))
+    }));
+    let moved = backup.contents.groups.iter().filter(|group| {
+        group.offsets.iter().any(|later| {
+            let partition = common.get(&later.topic).and_then(|topic| topic.partitions.get(later.partition as usize));
+            let before = at_point.get(&(&group.name, &later.topic, later.partition)).copied();
+            partition.is_some_and(|partition| has_moved(before, later.offset, partition.end_offset))
+        })
+    });
+    moved.map(|group| group.name.clone()).collect()
 }
 
 fn order(point: &Manifest, tail: &Tail, backup: &Manifest) -> Order {
@@ -246,7 +270,7 @@ fn longer_topics<'a>(backup: &'a Manifest, point: &Manifest) -> Vec<&'a Topic> {
     let is_longer = |topic: &&Topic| {
         topic.partitions.iter().enumerate().any(|(index, partition)| {
             let before = known.get(topic.id.as_str()).and_then(|before| before.partitions.get(index));
-            partition.end_offset > before.map_or(0, |before| before.end_offset).max(partition.start_offset)
+            has_later_records(&(partition.start_offset..partition.end_offset), before.map(|before| before.end_offset))
         })
     };
     backup.contents.topics.iter().filter(is_longer).collect()

@@ -220,9 +220,7 @@ async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dy
             }
             if options.until_ms.is_none() {
                 let earlier = summaries.iter().filter(|other| other.point_ms < summary.point_ms);
-                Box::pin(newer::warn_of_longer_backup(&manifest, earlier, repository, observer)).await;
-                let earlier = summaries.iter().filter(|other| other.point_ms < summary.point_ms);
-                Box::pin(newer::warn_of_earlier_topics(wanted, &manifest, earlier, repository, observer)).await;
+                Box::pin(newer::warn_of_earlier(wanted, &manifest, earlier, repository, observer)).await;
             }
             return Ok(manifest);
         }

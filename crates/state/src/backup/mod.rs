@@ -7,6 +7,7 @@ pub mod descent;
 pub mod dispute;
 pub mod hold;
 pub mod journal;
+pub mod later;
 mod lineage;
 pub mod liveness;
 pub mod order;
