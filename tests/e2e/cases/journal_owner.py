@@ -1,6 +1,7 @@
 """One journal has one writer: beside staging, a copy of the disks, and a cluster that was wrongly taken for lost."""
 
 import shutil
+import signal
 import subprocess
 
 from harness import commands, http
@@ -9,7 +10,7 @@ from harness.context import equal, eventually
 from harness.journal import KEYS, Journal, produce_lines, restored_values, topic_values
 from harness.registry import breadth, case
 from harness.starts import refuses_to_start, switch_to
-from harness.store import Directory
+from harness.store import S3, Directory
 from harness.topics import delete_before
 
 
@@ -198,3 +199,27 @@ def three_nodes_start_from_a_growing_journal(cx):
         node.tables["backup"] = {"restore_from": store.url}
     staging.start()
     equal(topic_values(cx, "orders"), ["real"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def the_base_after_a_writer_without_notes_outlasts_a_restart(cx):
+    journal = Journal(cx, S3(cx))
+    keys = cx.broker.tables.pop("backup")
+    journal.start()
+    produce_lines(cx, cx.topic(name="orders"), "real")
+    follow = journal.backups.start("follow", "-b", cx.bootstrap)
+    first = eventually(lambda: journal.keys() and journal.head()["base_id"], "the first base is adopted", timeout_s=90)
+    follow.send_signal(signal.SIGINT)
+    equal(follow.wait(90), 0)
+    cx.broker.stop()
+    cx.broker.tables["backup"] = keys
+    journal.store.fail("forbidden", methods=("PUT",), path="/manifests/")
+    for _ in range(2):
+        journal.start().wait()
+        cx.broker.stop()
+        assert journal.entry(journal.keys()[-1])["due_base"]["compares_chunks"]
+    journal.store.heal()
+    journal.start()
+    eventually(lambda: journal.head()["base_id"] != first, "the next writer makes the base", timeout_s=90)
+    assert "due_base" not in journal.entry(journal.keys()[-1])

@@ -75,9 +75,8 @@ pub(super) struct Rounds<'a> {
     checked_ends: BTreeMap<LogKey, i64>,
     /// The journal has changed without this writer during the present base.
     is_base_unwatched: bool,
+    /// The last base is older than its interval. The entries carry the other reasons for a base.
     wants_base: bool,
-    /// Only its last batch has shown that a log continues the journal, so the next base compares all its chunks.
-    doubts_chunks: bool,
     /// The last point that was copied in full is from version 0.16 or later. Earlier ones have removed tombstones without a trace.
     trusts_expiries: bool,
     /// By the ID of each topic.
@@ -126,7 +125,6 @@ impl<'a> Rounds<'a> {
             checked_ends,
             is_base_unwatched: false,
             wants_base: false,
-            doubts_chunks: false,
             trusts_expiries: false,
             retentions: BTreeMap::new(),
             store_checked: None,
@@ -398,9 +396,6 @@ impl<'a> Rounds<'a> {
                 (copy.trusts_expiries, copy.is_outlasted) = (self.trusts_expiries, is_outlasted);
                 copy.is_doubted = keeps_notes && self.writer.doubts(&self.last.entry.head, key);
                 copy.only_compares = self.room.needs_small_entry();
-                self.doubts_chunks |= copy.is_doubted;
-                // Compaction may have removed the batches that differ from the journal's, and a base reads such a log in full.
-                self.wants_base |= copy.is_doubted && delete_retention_ms.is_some();
                 if let Some(end) = point.ends.get(&key) {
                     let is_new_leader = self.checked_epochs.get(&key) != Some(&end.leader_epoch);
                     if is_new_leader {
@@ -501,6 +496,9 @@ impl<'a> Rounds<'a> {
             entry.full_number = number;
         }
         (entry.interval_ms, entry.point_interval_ms) = (entry.head.heartbeat_ms, Some(options.interval_ms));
+        let has_gap = entry.gaps.iter().any(|gap| gaps::needs_base(gap));
+        let has_doubt = copies.iter().any(|copy| copy.is_doubted);
+        entry.due_base = entry.due_base.next(number, entry.head.base_number, has_gap, has_doubt);
         changes::enter(&mut entry, &self.snapshot, definitions, groups, copies);
         if let Some(notebook) = self.context.monitor.notebook() {
             notebook.note_entry(&mut entry.head).await;
@@ -514,10 +512,8 @@ impl<'a> Rounds<'a> {
             .newest_base_ms
             .is_none_or(|base_ms| time_ms.abs_diff(base_ms) >= options.base_interval_ms as u64);
         self.wants_base &= stored.entry.head.adoption_number != number;
-        self.doubts_chunks &= stored.entry.head.adoption_number != number;
         let is_long = number - stored.entry.head.adoption_number >= IDLE_ENTRIES_MAX;
-        self.wants_base |=
-            ((has_changes || is_long) && is_base_old) || stored.entry.gaps.iter().any(|gap| gaps::needs_base(gap));
+        self.wants_base |= (has_changes || is_long) && is_base_old;
         gaps::report(self.context, &stored.entry);
         (self.last, self.damage, self.stored_at) = (stored, None, Some(self.round_began));
         Ok(())
@@ -533,15 +529,15 @@ impl<'a> Rounds<'a> {
 
     fn advance_base(&mut self, expired_ids: Option<Vec<String>>) {
         let (head, is_idle) = (&self.last.entry.head, matches!(*self.bases.stage.borrow(), Stage::Idle));
-        let damage = self.last.entry.damage.as_ref();
+        let (damage, due) = (self.last.entry.damage.as_ref(), self.last.entry.due_base);
         let heals = head.base_id.is_none() || damage.is_some();
         // Only a base that begins after the entry with the damage ends it.
         let is_early = damage.is_some_and(|damage| damage.number > head.number);
         if let Some(ids) = expired_ids {
             self.bases.enter(Stage::Expiring(head.clone(), ids));
-        } else if is_idle && !is_early && (self.wants_base || heals) {
+        } else if is_idle && !is_early && (self.wants_base || heals || !due.is_none()) {
             (self.checked_ends, self.is_base_unwatched) = (BTreeMap::new(), false);
-            self.bases.enter(Stage::Creating(head.clone(), heals || self.doubts_chunks));
+            self.bases.enter(Stage::Creating(head.clone(), heals || due.compares_chunks));
         }
     }
 

@@ -5,6 +5,7 @@ pub mod copy;
 pub mod deletion;
 pub mod descent;
 pub mod dispute;
+pub mod due;
 pub mod hold;
 pub mod journal;
 pub mod later;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::copy::Fingerprint;
+use chronik_state::backup::due::DueBase;
 use chronik_state::backup::journal::Head;
 use serde::{Deserialize, Serialize};
 
@@ -82,6 +83,8 @@ pub struct Entry {
     /// In the first entry of a history that continues a restored point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    #[serde(default, with = "DueBaseFields", skip_serializing_if = "DueBase::is_none")]
+    pub due_base: DueBase,
 }
 
 /// The point from which a cluster was restored.
@@ -180,6 +183,13 @@ struct HeadFields {
     noted_disk_id: u64,
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "DueBase")]
+struct DueBaseFields {
+    number: u64,
+    compares_chunks: bool,
+}
+
 impl Entry {
     pub const VERSION: u64 = 1;
     /// The distance between the full entries that follow the adoption of a base. Readers rely on it.
@@ -232,6 +242,7 @@ impl StoredEntry {
             check: self.entry.check,
             deletion_number: self.entry.deletion_number,
             damage: self.entry.damage.clone(),
+            due_base: self.entry.due_base,
             ..Entry::default()
         }
     }
