@@ -2,20 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use chronik_client::backup::{self, Action, BackupQuery};
 use chronik_client::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use chronik_client::messages::create_acls_request::AclCreation;
 use chronik_client::messages::{
-    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest, DescribeAclsRequest,
-    DescribeUserScramCredentialsRequest,
+    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest, DescribeUserScramCredentialsRequest,
 };
 use chronik_client::stored_users::{StoredCredential, StoredUsers};
-use chronik_client::{Cluster, ClusterError, ErrorCode, To, Versions, message};
-use chronik_operations::acls::{VERSIONS as ACLS, read_enforced_acls};
+use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_operations::acls::VERSIONS as ACLS;
 use chronik_operations::if_served;
 use chronik_operations::quotas::{VERSIONS as QUOTAS, read_quotas};
-use chronik_state::access::acl::AclFilter;
-use chronik_tier::backup::{Acl, Credential, Quota};
+use chronik_tier::backup::{Acl, Contents, Credential, Quota};
 use chronik_units::text::counted;
 
 use super::requests::check;
@@ -24,7 +21,6 @@ use crate::progress::Observer;
 
 const ITEMS_PER_REQUEST: usize = 500;
 const USERS: Versions = Versions::new(0, 0);
-const ACLS_WITH_TAGGED_FIELDS: Versions = Versions::new(2, 3);
 
 pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Error> {
     let request = message!(DescribeUserScramCredentialsRequest {
@@ -57,62 +53,26 @@ pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Re
             stored_key,
             server_key,
         };
-        let unknown_tagged_fields =
-            StoredUsers { credentials: users.concat().into_iter().map(stored).collect() }.to_fields();
-        let response = cluster
-            .ask(To::Any, &message!(AlterUserScramCredentialsRequest { unknown_tagged_fields }), USERS, |_| 0)
-            .await?;
-        // There is no result from a broker that ignores the field, or that denies the whole API.
-        let result = response.results.first().ok_or(Error::CredentialsRefused)?;
-        check("restore the users", result.error_code, result.error_message.as_deref())?;
+        import_users(cluster, users.concat().into_iter().map(stored).collect()).await?;
     }
     Ok(())
 }
 
-/// Returns all ACLs, also those that a node stores while it has ACLs disabled.
-pub(super) async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, Error> {
-    match read_enforced_acls(cluster).await? {
-        Some(acls) => Ok(acls),
-        None => Ok(Box::pin(read_stored_acls(cluster)).await?.0),
-    }
+/// An import of no user needs the same rights, and changes nothing.
+pub(super) async fn check_users(cluster: &Cluster) -> Result<(), Error> {
+    import_users(cluster, Vec::new()).await
 }
 
-/// Also returns false if the broker says that it does not enforce them. Only Chronik 0.18 or later lists disabled ACLs, and tells of `acl.log_only`.
-pub(super) async fn read_stored_acls(cluster: &Cluster) -> Result<(Vec<Acl>, bool), Error> {
-    let query = BackupQuery { action: Action::Status.into(), ..BackupQuery::default() };
-    let request = message!(DescribeAclsRequest {
-        resource_type_filter: AclFilter::ANY,
-        resource_name_filter: None,
-        pattern_type_filter: AclFilter::ANY,
-        principal_filter: None,
-        host_filter: None,
-        operation: AclFilter::ANY,
-        permission_type: AclFilter::ANY,
-        unknown_tagged_fields: backup::to_fields(&query),
-    });
-    let response = match cluster.ask(To::Any, &request, ACLS_WITH_TAGGED_FIELDS, |response| response.error_code).await {
-        Err(ClusterError::Version { .. }) => return Ok((Vec::new(), true)),
-        response => response?,
-    };
-    let is_enforced = response.error_code != ErrorCode::SecurityDisabled.code();
-    if is_enforced {
-        check("read the ACLs", response.error_code, response.error_message.as_deref())?;
-    }
-    let acls = response.resources.iter().flat_map(|resource| {
-        resource.acls.iter().map(|acl| Acl {
-            resource_type: resource.resource_type,
-            resource_name: resource.resource_name.to_string(),
-            pattern_type: resource.pattern_type,
-            principal: acl.principal.to_string(),
-            host: acl.host.to_string(),
-            operation: acl.operation,
-            permission_type: acl.permission_type,
-        })
-    });
-    Ok((acls.collect(), is_enforced))
+async fn import_users(cluster: &Cluster, credentials: Vec<StoredCredential>) -> Result<(), Error> {
+    let unknown_tagged_fields = StoredUsers { credentials }.to_fields();
+    let request = message!(AlterUserScramCredentialsRequest { unknown_tagged_fields });
+    let response = cluster.ask(To::Any, &request, USERS, |_| 0).await?;
+    // There is no result from a broker that ignores the field, or that denies the whole API.
+    let result = response.results.first().ok_or(Error::CredentialsRefused)?;
+    check("restore the users", result.error_code, result.error_message.as_deref())
 }
 
-pub(super) async fn restore_acls(cluster: &Cluster, saved: &[Acl]) -> Result<(), Error> {
+pub(super) async fn restore_acls(cluster: &Cluster, saved: &Contents, observer: &dyn Observer) -> Result<(), Error> {
     let creation = |acl: &Acl| {
         message!(AclCreation {
             resource_type: acl.resource_type,
@@ -124,19 +84,45 @@ pub(super) async fn restore_acls(cluster: &Cluster, saved: &[Acl]) -> Result<(),
             permission_type: acl.permission_type,
         })
     };
-    let mut creations: Vec<_> = saved.iter().map(creation).collect();
+    let mut creations: Vec<_> = saved.acls.iter().map(creation).collect();
     // Denials (2) before permissions (3), so that an interrupted restore allows no more than a complete one.
     creations.sort_by_key(|creation| creation.permission_type);
     for creations in creations.chunks(ITEMS_PER_REQUEST) {
         let request = message!(CreateAclsRequest { creations: creations.to_vec() });
         for result in cluster.ask(To::Any, &request, ACLS, |_| 0).await?.results {
+            if result.error_code == ErrorCode::SecurityDisabled.code() && saved.acl_mode.is_unenforced() {
+                warn_of_unenforced(saved.acls.len(), observer);
+                return Ok(());
+            }
             check("restore the ACLs", result.error_code, result.error_message.as_deref())?;
         }
     }
     Ok(())
 }
 
+pub(super) fn warn_of_unenforced(count: usize, observer: &dyn Observer) {
+    observer.remark(&format!(
+        "warning: the restore leaves out {} that the saved cluster did not enforce, because this one has ACLs disabled. Add \
+         the needed ones when you enable ACLs",
+        counted(count, "ACL")
+    ));
+}
+
+pub(super) async fn check_quotas(cluster: &Cluster, saved: &[Quota]) -> Result<(), Error> {
+    add_quotas(cluster, saved, true).await.map(drop)
+}
+
 pub(super) async fn restore_quotas(cluster: &Cluster, saved: &[Quota], observer: &dyn Observer) -> Result<(), Error> {
+    let kept = add_quotas(cluster, saved, false).await?;
+    if kept > 0 {
+        let quotas = counted(kept, "quota");
+        observer.remark(&format!("warning: the cluster keeps another value than the saved one for {quotas}"));
+    }
+    Ok(())
+}
+
+/// Returns the number of quotas that keep another value.
+async fn add_quotas(cluster: &Cluster, saved: &[Quota], validate_only: bool) -> Result<usize, Error> {
     let existing: BTreeMap<_, _> =
         read_quotas(cluster).await?.into_iter().map(|quota| (quota.entity, quota.values)).collect();
     let (mut missing, mut changed) = (saved.to_vec(), 0);
@@ -144,12 +130,6 @@ pub(super) async fn restore_quotas(cluster: &Cluster, saved: &[Quota], observer:
         let Some(found) = existing.get(&*entity) else { continue };
         changed += values.iter().filter(|(key, value)| found.get(*key).is_some_and(|kept| kept != *value)).count();
         values.retain(|key, _| !found.contains_key(key));
-    }
-    if changed > 0 {
-        observer.remark(&format!(
-            "warning: the cluster keeps another value than the saved one for {}",
-            counted(changed, "quota")
-        ));
     }
     let entries = missing.iter().filter(|quota| !quota.values.is_empty()).map(|quota| {
         let entity = quota.entity.iter().map(|(kind, name)| {
@@ -159,10 +139,10 @@ pub(super) async fn restore_quotas(cluster: &Cluster, saved: &[Quota], observer:
         message!(EntryData { entity: entity.collect(), ops: ops.collect() })
     });
     for entries in entries.collect::<Vec<_>>().chunks(ITEMS_PER_REQUEST) {
-        let request = message!(AlterClientQuotasRequest { entries: entries.to_vec() });
+        let request = message!(AlterClientQuotasRequest { entries: entries.to_vec(), validate_only });
         for result in cluster.ask(To::Any, &request, QUOTAS, |_| 0).await?.entries {
             check("restore the quotas", result.error_code, result.error_message.as_deref())?;
         }
     }
-    Ok(())
+    Ok(changed)
 }

@@ -16,8 +16,8 @@ use crate::error::Error;
 use crate::progress::Observer;
 pub(super) use chronik_operations::configs::TOPIC;
 use chronik_operations::configs::{self, BROKER, CLIENT_METRICS, GROUP, TEAM};
-use chronik_operations::if_served;
 use chronik_operations::old_kafka::serves;
+use chronik_operations::{ErrorKind, if_served};
 
 use super::requests::{check, patiently};
 
@@ -95,6 +95,10 @@ pub(super) async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str
 
 /// Makes all changes in one request, which the cluster commits as a whole.
 pub(super) async fn alter(cluster: &Cluster, resource_type: i8, changes: &[Change<'_>]) -> Result<(), Error> {
+    send(cluster, resource_type, changes, false).await
+}
+
+async fn send(cluster: &Cluster, resource_type: i8, changes: &[Change<'_>], validate_only: bool) -> Result<(), Error> {
     let resources = changes.iter().filter(|(_, configs)| !configs.is_empty()).map(|(name, configs)| {
         let configs = configs.iter().map(|(name, value)| {
             message!(AlterableConfig {
@@ -105,7 +109,7 @@ pub(super) async fn alter(cluster: &Cluster, resource_type: i8, changes: &[Chang
         });
         message!(AlterConfigsResource { resource_type, resource_name: (*name).into(), configs: configs.collect() })
     });
-    let request = message!(IncrementalAlterConfigsRequest { resources: resources.collect() });
+    let request = message!(IncrementalAlterConfigsRequest { resources: resources.collect(), validate_only });
     let Some(first) = request.resources.first() else { return Ok(()) };
     let to = first.resource_name.parse().ok().filter(|_| resource_type == BROKER).map_or(To::Any, To::Broker);
     patiently(cluster, async || {
@@ -187,13 +191,51 @@ pub(super) async fn restore_settings(
     saved: &[Settings],
     observer: &dyn Observer,
 ) -> Result<(), Error> {
+    for missing in missing_settings(cluster, saved, &|text| observer.remark(text)).await? {
+        alter(cluster, missing.resource_type, &[change_to(&missing)]).await?;
+    }
+    Ok(())
+}
+
+/// Fails if the cluster would refuse [`restore_settings`].
+pub(super) async fn check_settings(cluster: &Cluster, saved: &[Settings]) -> Result<(), Error> {
+    let missing = missing_settings(cluster, saved, &|_| ()).await?;
+    for settings in &missing {
+        match send(cluster, settings.resource_type, &[change_to(settings)], true).await {
+            Err(Error::Cluster(error))
+                if error.kind() == ErrorKind::Rejected && awaits_defaults(settings, &missing) => {}
+            checked => checked?,
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the cluster judges these `settings` by configs of all brokers that are still `missing`.
+fn awaits_defaults(settings: &Settings, missing: &[Settings]) -> bool {
+    let defaults = missing.iter().filter(|other| other.resource_type == BROKER && other.name.is_empty());
+    defaults.flat_map(|defaults| defaults.configs.keys()).any(|key| match settings.resource_type {
+        GROUP => key.starts_with("group.") || key.starts_with("errors.deadletterqueue."),
+        BROKER => !settings.name.is_empty() && key.starts_with("max.connections.per.ip"),
+        _ => false,
+    })
+}
+
+fn change_to(settings: &Settings) -> Change<'_> {
+    (settings.name.as_str(), settings.configs.iter().map(|(key, value)| (key.as_str(), Some(value.as_str()))).collect())
+}
+
+async fn missing_settings(
+    cluster: &Cluster,
+    saved: &[Settings],
+    remark: &dyn Fn(&str),
+) -> Result<Vec<Settings>, Error> {
     let brokers = cluster.metadata(Topics::None).await?.brokers;
     let existing = patiently(cluster, async || read_settings(cluster, None).await).await?;
-    for Settings { resource_type, name, configs } in saved {
+    let mut missing = saved.to_vec();
+    missing.retain_mut(|Settings { resource_type, name, configs }| {
         if *resource_type == BROKER && name.parse().is_ok_and(|id| !brokers.contains_key(&id)) {
-            observer
-                .remark(&format!("note: the configs of broker {name} are left out, because no such broker is running"));
-            continue;
+            remark(&format!("note: the configs of broker {name} are left out, because no such broker is running"));
+            return false;
         }
         let existing = existing.iter().find(|found| found.resource_type == *resource_type && found.name == *name);
         let kept = |key: &String| existing.and_then(|found| found.configs.get(key));
@@ -202,13 +244,12 @@ pub(super) async fn restore_settings(
         if !changed.is_empty() {
             let (keys, owner) =
                 (listed("config", &changed), if name.is_empty() { "all brokers" } else { name.as_str() });
-            observer.remark(&harmless(&format!(
+            remark(&harmless(&format!(
                 "warning: the cluster keeps another value than the saved one for {keys} of {owner}"
             )));
         }
-        let missing = configs.iter().filter(|(key, _)| !existing.is_some_and(|found| found.configs.contains_key(*key)));
-        alter(cluster, *resource_type, &[(name, missing.map(|(key, value)| (&**key, Some(&**value))).collect())])
-            .await?;
-    }
-    Ok(())
+        configs.retain(|key, _| kept(key).is_none());
+        true
+    });
+    Ok(missing)
 }

@@ -60,6 +60,9 @@ pub enum Error {
     /// The store does not have what the restore was asked for. `fix` has a line for each thing that it has.
     #[error("{what}")]
     NeedsChoice { what: String, fix: String },
+    /// The restore would give users access that they did not have. `fix` has a line for each way on.
+    #[error("{what}")]
+    WiderAccess { what: String, fix: String },
     /// The journal is not in a state for the task.
     #[error("{what}")]
     Journal { what: String, fix: &'static str },

@@ -8,7 +8,7 @@
 //! - `options`, `progress`
 //! - `budget`, `error`
 //! - `lease`, `requests`
-//! - `access`, `catalogue`, `chain`, `configs`, `point`, `server_state`
+//! - `access`, `catalogue`, `chain`, `configs`, `point`, `protection`, `server_state`
 //! - `dispute`, `schemas`
 //! - `create`, `delete`, `restore`, `verify`
 //! - `follow`, `takeover`
@@ -27,6 +27,7 @@ mod lease;
 mod options;
 mod point;
 mod progress;
+mod protection;
 mod requests;
 pub mod restore;
 mod schemas;

@@ -65,6 +65,8 @@ pub struct RestoreOptions {
     pub replication_factor: Option<i16>,
     /// The parts to restore although topics are named or renamed.
     pub include: Vec<Part>,
+    /// Goes on although users get access that they did not have.
+    pub allow_wider_access: bool,
     pub transfer: TransferOptions,
 }
 
@@ -122,6 +124,10 @@ impl RestoreOptions {
     pub(super) fn restores(&self, part: Part) -> bool {
         let is_of_topics = matches!(part, Part::Groups | Part::Links);
         !self.transfer.skip.contains(&part) && (self.is_whole() || is_of_topics || self.include.contains(&part))
+    }
+
+    pub(super) fn accepts_wider_access(&self) -> bool {
+        self.allow_wider_access || self.transfer.skip.contains(&Part::Acls)
     }
 
     /// Returns the name under which a saved topic comes back.

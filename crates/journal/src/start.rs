@@ -25,9 +25,10 @@ const NODES_PATIENCE: Duration = Duration::from_secs(60);
 /// A refusal may come from a node that lacks the newest metadata, so it counts only after so many attempts in a row.
 const REFUSALS_MAX: u32 = 10;
 
-const NO_ACLS: &str = "the backup has ACLs, and this cluster checks none. Set `acl.enabled` and start again. To open the topics to \
-                       all clients, start on empty data directories without the keys of [backup], and run `chronik-server \
-                       backup restore --store URL --skip users,acls`";
+const WEAKER_ACLS: &str = "give all nodes the table [acl] of the saved cluster, with `acl.enabled`, and start again. To open the \
+                           topics to more clients, start on empty data directories without the keys of [backup], and run \
+                           `chronik-server backup restore --store URL` with --allow-wider-access, or in a cluster without ACLs \
+                           with --skip users,acls";
 const IN_THE_WAY: &str = "if the cluster is in use, start it without the keys of [backup], delete the topics that `chronik-server \
                           cluster status` reports as UNFINISHED_RESTORE, and add the keys again. If it has never served clients, \
                           start on empty data directories";
@@ -104,8 +105,9 @@ fn remedy_for_refusal(error: &Error, is_borrowed: bool) -> Option<&'static str> 
     match error {
         Error::InPart(_, error) => remedy_for_refusal(error, is_borrowed),
         Error::TopicExists(_) | Error::OtherRestore { .. } | Error::RegistryExists => Some(IN_THE_WAY),
+        Error::WiderAccess { .. } => Some(WEAKER_ACLS),
         Error::Cluster(error) => match error.code()? {
-            ErrorCode::SecurityDisabled => Some(NO_ACLS),
+            ErrorCode::SecurityDisabled => Some(WEAKER_ACLS),
             ErrorCode::InvalidConfig => Some(if is_borrowed { takeover::BORROW_BY_HAND } else { takeover::BY_HAND }),
             _ => None,
         },

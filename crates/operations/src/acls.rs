@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use chronik_client::backup::{self, Action, BackupQuery};
 use chronik_client::messages::create_acls_request::AclCreation;
 use chronik_client::messages::delete_acls_request::DeleteAclsFilter;
 use chronik_client::messages::{
@@ -10,12 +11,16 @@ use chronik_client::messages::{
 };
 use chronik_client::{Cluster, ClusterError, ErrorCode, To, Versions, message};
 use chronik_state::access::acl::{Acl, AclFilter, CHANGES_MAX, Operation, PatternType, Permission, ResourceType};
+use chronik_state::backup::exposure::AclMode;
 use chronik_tier::backup::Acl as RawAcl;
 
 use crate::{OperationError, if_served, refusal};
 
 /// The versions of the APIs for ACLs.
 pub const VERSIONS: Versions = Versions::new(1, 3);
+const WITH_TAGGED_FIELDS: Versions = Versions::new(2, 3);
+/// A filter with this principal keeps a response small.
+const NO_PRINCIPAL: &str = "User:";
 
 /// The ACLs of a cluster.
 pub struct Described {
@@ -45,12 +50,25 @@ pub async fn read_acls(cluster: &Cluster) -> Result<Vec<RawAcl>, OperationError>
 
 /// The same; `None` if the broker that answers has no authorizer.
 pub async fn read_enforced_acls(cluster: &Cluster) -> Result<Option<Vec<RawAcl>>, OperationError> {
-    let response = if_served(ask(cluster, None).await)?;
-    let Some(response) = response.filter(|response| response.error_code != ErrorCode::SecurityDisabled.code()) else {
-        return Ok(None);
-    };
-    crate::check("read the ACLs", response.error_code, response.error_message.as_deref())?;
-    Ok(Some(raw_acls(&response)))
+    let (acls, is_enabled) = raw_answer(ask(cluster, None).await)?;
+    Ok(is_enabled.then_some(acls))
+}
+
+/// Returns all ACLs, and whether the broker enforces them. Only Chronik 0.18 or later lists disabled ACLs, and tells of `acl.log_only`.
+pub async fn read_stored(cluster: &Cluster) -> Result<(Vec<RawAcl>, bool), OperationError> {
+    raw_answer(ask_for_stored(cluster, To::Any, None).await)
+}
+
+/// Returns whether a broker has ACLs disabled, only logs their denials, or enforces them.
+pub async fn mode_of(cluster: &Cluster, broker: i32) -> Result<AclMode, OperationError> {
+    let (to, principal) = (To::Broker(broker), Some(NO_PRINCIPAL));
+    match raw_answer(ask_for_stored(cluster, to, principal).await) {
+        Ok((_, false)) => {}
+        Err(error) if !error.is_denied() => return Err(error),
+        _ => return Ok(AclMode::Enforced),
+    }
+    let (_, is_enabled) = raw_answer(send(cluster, to, &request(principal), VERSIONS).await)?;
+    Ok(if is_enabled { AclMode::LogOnly } else { AclMode::Disabled })
 }
 
 /// Returns an ACL as this server stores it; `None` if it has a type or an operation that this server lacks.
@@ -67,7 +85,34 @@ pub fn known_acl(read: &RawAcl) -> Option<Acl> {
 }
 
 async fn ask(cluster: &Cluster, principal: Option<&str>) -> Result<DescribeAclsResponse, ClusterError> {
-    let request = message!(DescribeAclsRequest {
+    send(cluster, To::Any, &request(principal), VERSIONS).await
+}
+
+async fn ask_for_stored(
+    cluster: &Cluster,
+    to: To<'_>,
+    principal: Option<&str>,
+) -> Result<DescribeAclsResponse, ClusterError> {
+    let mut tagged = request(principal);
+    tagged.unknown_tagged_fields =
+        backup::to_fields(&BackupQuery { action: Action::Status.into(), ..BackupQuery::default() });
+    match send(cluster, to, &tagged, WITH_TAGGED_FIELDS).await {
+        Err(ClusterError::Version { .. }) => send(cluster, to, &request(principal), VERSIONS).await,
+        response => response,
+    }
+}
+
+async fn send(
+    cluster: &Cluster,
+    to: To<'_>,
+    request: &DescribeAclsRequest,
+    versions: Versions,
+) -> Result<DescribeAclsResponse, ClusterError> {
+    cluster.ask(to, request, versions, |response| response.error_code).await
+}
+
+fn request(principal: Option<&str>) -> DescribeAclsRequest {
+    message!(DescribeAclsRequest {
         resource_type_filter: AclFilter::ANY,
         resource_name_filter: None,
         pattern_type_filter: AclFilter::ANY,
@@ -75,8 +120,17 @@ async fn ask(cluster: &Cluster, principal: Option<&str>) -> Result<DescribeAclsR
         host_filter: None,
         operation: AclFilter::ANY,
         permission_type: AclFilter::ANY,
-    });
-    cluster.ask(To::Any, &request, VERSIONS, |response| response.error_code).await
+    })
+}
+
+/// Returns the ACLs of a response, and false if it says SECURITY_DISABLED or the broker lacks the API.
+fn raw_answer(response: Result<DescribeAclsResponse, ClusterError>) -> Result<(Vec<RawAcl>, bool), OperationError> {
+    let Some(response) = if_served(response)? else { return Ok((Vec::new(), false)) };
+    let is_enabled = response.error_code != ErrorCode::SecurityDisabled.code();
+    if is_enabled {
+        crate::check("read the ACLs", response.error_code, response.error_message.as_deref())?;
+    }
+    Ok((raw_acls(&response), is_enabled))
 }
 
 fn parse_all(response: &DescribeAclsResponse) -> Result<Described, OperationError> {

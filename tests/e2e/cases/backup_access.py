@@ -147,7 +147,8 @@ def a_renamed_topic_keeps_its_denials(cx):
     for rule in "eve --operation Read --topic *", "eve --operation All --topic payroll --deny", "ann --operation Read --topic old. --prefixed":
         commands.run(cx, "acl", "add", "--user", *rule.split())
     run_as(cx, security, ADMIN, "backup create")
-    assert "Read to principal `User:ann`" in run_as(cx, security, ADMIN, "backup restore --prefix old.").error
+    for option, code in ("", REFUSED), ("--allow-wider-access", 0):
+        assert "Read to principal `User:ann`" in run_as(cx, security, ADMIN, f"backup restore --prefix old. {option}", code=code).error
     equal(run_as(cx, security, "eve", "consume old.orders --exit").out, "record\n")
     run_as(cx, security, "eve", "consume old.payroll --exit", code=DENIED)
     assert "`User:eve` do not apply" in run_as(cx, security, ADMIN, "backup restore payroll --prefix open. --skip acls").error
@@ -212,8 +213,9 @@ def a_restore_names_the_revoked_access_that_it_brings_back(cx):
     commands.run(cx, "acl", "remove", "--topic", "pay", "--yes")
     commands.run(cx, "topic", "delete", "orders", "--yes")
     assert "User:bob" not in run_as(cx, security, ADMIN, "backup restore orders --dry-run").error
-    for option in "--dry-run", "":
-        error = run_as(cx, security, ADMIN, f"backup restore orders --include acls {option}".strip()).error
+    for option, code in ("--dry-run", REFUSED), ("", REFUSED), ("--allow-wider-access", 0):
+        assert "User:bob" not in commands.run(cx, "acl", "list").out
+        error = run_as(cx, security, ADMIN, f"backup restore orders --include acls {option}", code=code).error
         assert "`User:bob` access to resource `Topic:pay`" in error and "User:alice" not in error, error
 
 
@@ -251,12 +253,13 @@ def a_restore_names_skipped_parts_and_weaker_protection(cx):
     assert "has skipped the quotas" in restore("--dry-run --skip groups,acls").error
     error = restore("pay", code=REFUSED).error
     assert "can admit every user" in error and "`acl.log_only`" in error, error
-    ended = restore("vault", code=INCOMPLETE)
+    restore("vault", code=REFUSED)
+    ended = restore("vault --allow-wider-access", code=INCOMPLETE)
     assert "the groups" in ended.out and re.search(r"no saved ACL applies to topic `vault`.*can admit every user", ended.error), ended
 
 
 @case(fresh=True, only_chronik=True)
-def disabled_acls_are_saved(cx):
+def disabled_acls_come_back_disabled(cx):
     journal = Journal(cx, Directory(cx))
     security = Security(cx).attach(cx.broker, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
     journal.start()
@@ -266,11 +269,21 @@ def disabled_acls_are_saved(cx):
     cx.broker.start()
     produce_lines(cx, cx.topic(name="pay"), "secret")
     journal.wait()
-    equal(journal.backups("restore", "--dry-run", "--prefix", "copy.", "--include", "acls")["acls"], 1)
+    journal.backups.run("restore", "--dry-run", "--prefix", "copy.", "--include", "acls", code=REFUSED)
     equal(journal.backups("create", "--skip", "users")["acls"], 1)
+    staging = cx.new_broker("staging")
+    staging.tables["backup"] = {"restore_from": journal.store.url}
+    staging.start()
+    wait_for_log(staging, "leaves out 1 ACL")
+    equal(commands.run(cx, "consume", "pay", "--exit", bootstrap=staging.bootstrap).out, "secret\n")
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    assert "leaves out 1 ACL" in journal.backups.run("restore", "--skip", "users").error
     destroy(cx, security.nodes)
     cx.broker.tables["backup"]["restore_if_empty"] = True
-    refuses_to_start(cx.broker, "the backup has ACLs, and this cluster checks none")
+    cx.broker.start()
+    equal(topic_values(cx, "pay"), ["secret"])
+    cx.broker.stop()
     cx.broker.tables["acl"]["enabled"] = True
     cx.broker.start()
     assert "User:hr" in commands.run(cx, "acl", "list").out
@@ -366,3 +379,5 @@ def staging_without_acls_refuses_a_journal_with_some(cx):
     staging = cx.new_broker("staging")
     staging.tables["backup"] = {"restore_from": journal.store.url}
     refuses_to_start(staging, "--skip users,acls")
+    Security(cx).attach(staging, acl={"enabled": True, "log_only": True})
+    refuses_to_start(staging, "`acl.log_only`")

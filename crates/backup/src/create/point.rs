@@ -121,7 +121,7 @@ async fn contents(create: &CreateOptions, cluster: &Cluster) -> Result<(Contents
                 configs::read_settings(cluster, Some(&mut lacks)).await.map(|settings| contents.settings = settings)
             }
             Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-            Part::Acls => access::read_acls(cluster).await.map(|acls| contents.acls = acls),
+            Part::Acls => Box::pin(crate::protection::save(cluster, &mut contents)).await,
             Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
             Part::Schemas => schemas::find(cluster).await.map(|topic| registry = topic),
             // They follow the ends of the logs.

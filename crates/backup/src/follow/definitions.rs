@@ -15,7 +15,7 @@ use crate::create::find_hidden;
 use crate::error::Error;
 use crate::options::{Part, TransferOptions};
 use crate::point::{Point, id_of};
-use crate::{access, configs, server_state};
+use crate::{access, configs, protection, server_state};
 
 /// The nodes' files also decide on configs, and another broker does not report changes at all.
 const REFRESH_EVERY: Duration = Duration::from_secs(60);
@@ -97,7 +97,7 @@ impl Definitions {
                     .await
                     .map(|settings| contents.settings = settings),
                 Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-                Part::Acls => access::read_acls(cluster).await.map(|acls| contents.acls = acls),
+                Part::Acls => Box::pin(protection::save(cluster, contents)).await,
                 Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
             };
             match result {

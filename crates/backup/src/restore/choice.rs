@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use chronik_client::{Cluster, Topics};
-use chronik_operations::acls::read_enforced_acls;
 use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::patterns::Patterns;
 use chronik_state::backup::journal::Head;
@@ -27,7 +26,6 @@ use crate::chain::Chain;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
-use crate::requests::patiently;
 
 /// In the value of [`RESTORE_CONFIG`], the number of the entry and the name of the command follow this.
 const ENTRY_MARK: &str = " # entry ";
@@ -65,6 +63,7 @@ struct Label {
 pub(super) async fn make(
     options: &RestoreOptions,
     cluster: &Cluster,
+    checks_acls: bool,
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Choice, Error> {
@@ -107,7 +106,7 @@ pub(super) async fn make(
         writer: (is_owner || writer_ms.is_some()).then_some(cluster),
         owner_ms: is_owner.then_some(writer_ms.unwrap_or(i64::MIN)),
     };
-    if let Some(number) = Box::pin(interrupted(&chain, cluster, &unfinished, options, observer)).await? {
+    if let Some(number) = Box::pin(interrupted(&chain, checks_acls, &unfinished, options, observer)).await? {
         let mut point = load(number).await?;
         if point.is_begun {
             observer.remark("note: continuing the interrupted restore, up to the point that it had chosen");
@@ -337,7 +336,7 @@ fn command_name(options: &RestoreOptions, checksum: &str) -> String {
 /// users have all rights. Elsewhere the restore chooses afresh, and stops at a topic with the label of another point.
 async fn interrupted(
     chain: &Chain<'_>,
-    cluster: &Cluster,
+    checks_acls: bool,
     unfinished: &BTreeSet<Label>,
     options: &RestoreOptions,
     observer: &dyn Observer,
@@ -347,20 +346,13 @@ async fn interrupted(
         if expected.as_deref() != Some(label.command.trim_end_matches(INCOMPLETE_MARK)) {
             continue;
         }
-        if Box::pin(checks_acls(cluster)).await? {
+        if checks_acls {
             observer.remark("note: in a cluster with ACLs, an interrupted restore continues at an older point only with its --until");
             return Ok(None);
         }
         return Ok(Some(label.number));
     }
     Ok(None)
-}
-
-async fn checks_acls(cluster: &Cluster) -> Result<bool, Error> {
-    match patiently(cluster, async || Ok(read_enforced_acls(cluster).await?)).await {
-        Err(Error::Cluster(error)) if error.is_denied() => Ok(true),
-        acls => Ok(acls?.is_some()),
-    }
 }
 
 /// Returns the name of the command that has begun to restore one of the `topics` of entry `number`.

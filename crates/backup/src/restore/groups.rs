@@ -1,15 +1,45 @@
 //! Restores the offsets of groups.
 
 use chronik_client::Cluster;
+use chronik_operations::groups::catalogue::Catalogue;
 use chronik_operations::{OperationError, groups};
 use chronik_tier::backup::Group;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::error::Error;
-use crate::options::Part;
+use crate::options::{Part, RestoreOptions};
+use crate::requests::patiently;
 
 const PARALLEL_GROUPS: usize = 8;
 const OFFSETS_SHOWN_MAX: usize = 100;
+
+/// Returns what [`restore`] would return now, and changes nothing.
+pub(super) async fn check(cluster: &Cluster, saved: &[Group], options: &RestoreOptions) -> Result<Vec<String>, Error> {
+    // No client joins a group before an automatic restore has ended.
+    if saved.is_empty() || options.automatic_number.is_some() {
+        return Ok(Vec::new());
+    }
+    let live = patiently(cluster, async || Ok(Catalogue::load(cluster).await?)).await?.groups;
+    let (in_part, mut lines) = (|error: Error| Error::InPart(Part::Groups, Box::new(error)), Vec::new());
+    for group in saved {
+        let Some(found) = live.get(&group.name) else { continue };
+        if (found.kind == "share") != group.is_share_group {
+            return Err(in_part(Error::NeedsChoice {
+                what: format!(
+                    "group `{}` is a {} group here, and of another type in the backup",
+                    group.name, found.kind
+                ),
+                fix: "delete that group, or restore the groups under other names with --group-prefix".to_owned(),
+            }));
+        }
+        match found.state.as_str() {
+            "Empty" | "Dead" => {}
+            _ if options.is_whole() => return Err(in_part(OperationError::HasMembers(group.name.clone()).into())),
+            _ => lines.push(left_out(group)),
+        }
+    }
+    Ok(lines)
+}
 
 /// Returns a line for each group that keeps its offsets because it has members.
 ///

@@ -16,6 +16,7 @@ mod plan;
 mod reach;
 mod readers;
 mod records;
+mod refusals;
 mod retention;
 mod retired;
 mod schema_ids;
@@ -38,6 +39,7 @@ use super::requests::patiently;
 use super::{access, configs};
 use crate::error::Error;
 use crate::progress::Observer;
+use crate::protection::Live;
 
 /// The result of [`run`].
 pub struct Restored {
@@ -54,14 +56,16 @@ pub async fn run(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
-    let (Manifest { mut summary, contents }, tail, saved_acls) =
-        Box::pin(plan::make(options, cluster, repository, observer)).await?;
+    let live = patiently(cluster, async || Live::read(cluster).await).await?;
+    let (Manifest { mut summary, mut contents }, tail, saved) =
+        Box::pin(plan::make(options, cluster, live.checks_acls, repository, observer)).await?;
+    exposure::fit_acls(options, &mut contents, &live, observer)?;
     if tail.adoption_number.is_some() {
         crate::dispute::warn(repository, observer).await?;
     }
     let part_bytes = tail.parts.iter().map(|part| part.name.size_bytes).collect();
     let missing = topics::missing(cluster, &contents.topics).await?;
-    topics::create(cluster, &missing, true).await?;
+    topics::validate(cluster, &missing).await?;
     state::write(cluster, &contents.state.records, true).await?;
     // Manifests have only the newest timestamp of a chunk, and entries the time of arrival. The copy finds the older batches.
     let is_expiring = |topic: &&Topic| {
@@ -70,10 +74,11 @@ pub async fn run(
     };
     let (warned, others): (Vec<_>, Vec<_>) = contents.topics.iter().partition(is_expiring);
     retention::warn(warned.into_iter(), "add --set retention.ms=-1", observer);
-    let denials = Box::pin(readers::plan(options, cluster, &contents, observer)).await?;
-    Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved_acls, &denials), observer)).await?;
-    Box::pin(exposure::warn_of_grants(options, cluster, &contents, observer)).await?;
+    Box::pin(refusals::check(cluster, &contents, &live)).await?;
+    let copies = Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved, &live), observer)).await?;
+    let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options)).await?;
     if options.transfer.dry_run {
+        summary.lacks.extend(busy_groups);
         return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes });
     }
     let journal = tail
@@ -83,7 +88,7 @@ pub async fn run(
     observer.remark(&harmless(&format!("restoring backup {} of cluster {}{journal}", summary.id, summary.cluster_id)));
     let work = async {
         restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users], observer).await?;
-        topics::create(cluster, &missing, false).await?;
+        topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
         let budget = Budget::new(repository, &options.transfer);
         let expiring =
@@ -103,7 +108,7 @@ pub async fn run(
         table_subjects::name_originals(cluster, &contents.topics, observer).await;
         observer.before_opening(&summary.lacks).await;
         // Denials come last, because they may apply to the user of the restore.
-        Box::pin(readers::deny_and_open(cluster, &denials, &contents.topics, observer)).await.map(|()| lacks)
+        Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await.map(|()| lacks)
     };
     let lacks = until_interrupted(Box::pin(work), observer).await.inspect_err(|_| {
         observer.remark(
@@ -146,7 +151,7 @@ async fn restore_parts(
             Part::Settings => configs::restore_settings(cluster, &saved_settings(contents, false), observer).await,
             Part::Quotas => access::restore_quotas(cluster, &contents.quotas, observer).await,
             Part::Users => access::restore_users(cluster, &contents.users).await,
-            Part::Acls => access::restore_acls(cluster, &contents.acls).await,
+            Part::Acls => access::restore_acls(cluster, contents, observer).await,
         };
         patiently(cluster, attempt).await.map_err(|error| Error::InPart(*part, Box::new(error)))?;
     }

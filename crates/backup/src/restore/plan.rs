@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
 use chronik_operations::patterns::{Patterns, is_pattern};
-use chronik_state::access::acl::Acl;
+use chronik_state::backup::exposure::Protection;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::{
@@ -33,16 +33,17 @@ const DISORDER_MS_MAX: i64 = 10_000;
 pub(super) async fn make(
     options: &RestoreOptions,
     cluster: &Cluster,
+    checks_acls: bool,
     repository: &Repository,
     observer: &dyn Observer,
-) -> Result<(Manifest, Tail, Vec<Acl>), Error> {
+) -> Result<(Manifest, Tail, Protection), Error> {
     reach::check_time(options, observer).await?;
     let mut is_successor = false;
     let wants_last = options.backup.is_none() && options.until_ms.is_none();
     // A point and a base are restored whole, without a look at the times of their records.
     let whole = RestoreOptions { until_ms: None, ..options.clone() };
     let (options, mut manifest, mut tail, label) =
-        match Box::pin(choice::make(options, cluster, repository, observer)).await? {
+        match Box::pin(choice::make(options, cluster, checks_acls, repository, observer)).await? {
             Choice::Backups => (options, choose(options, repository, observer).await?, Tail::default(), None),
             Choice::Base(id) => {
                 let base = choose(&RestoreOptions { backup: Some(id), ..whole.clone() }, repository, observer).await?;

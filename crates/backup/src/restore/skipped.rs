@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use chronik_operations::acls::known_acl;
-use chronik_state::access::acl::Acl;
+use chronik_state::backup::exposure::Protection;
 use chronik_tier::backup::{Contents, Manifest, Repository, Summary};
 use chronik_units::text::harmless;
 
@@ -11,6 +10,7 @@ use crate::catalogue::Catalogue;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
+use crate::protection::saved_in;
 use crate::schemas::is_registry;
 use crate::server_state::parts_of;
 
@@ -22,8 +22,8 @@ pub(super) async fn check(
     options: &RestoreOptions,
     repository: &Repository,
     observer: &dyn Observer,
-) -> Result<Vec<Acl>, Error> {
-    let (mut acls, mut avoidable, mut other_id) = (known_acls(contents), Vec::new(), None);
+) -> Result<Protection, Error> {
+    let (mut acls, mut avoidable, mut other_id) = (saved_in(contents), Vec::new(), None);
     let (is_automatic, id) = (options.automatic_number.is_some(), summary.id.clone());
     let warn = |text: String| observer.remark(&harmless(&format!("warning: {text}")));
     for part in Part::ALL {
@@ -39,7 +39,7 @@ pub(super) async fn check(
             keep_topics_of(contents, &mut other.contents);
         }
         match &other {
-            Some(other) if is_compared => acls = known_acls(&other.contents),
+            Some(other) if is_compared => acls = saved_in(&other.contents),
             None if is_compared => {
                 warn(format!("backup {id} has no ACLs to compare, so its topics may get more readers"))
             }
@@ -120,8 +120,4 @@ fn has_part(contents: &Contents, part: Part) -> bool {
         Part::Links => has_state() || contents.topics.iter().any(|topic| !topic.link_configs.is_empty()),
         Part::Tables => has_state(),
     }
-}
-
-fn known_acls(contents: &Contents) -> Vec<Acl> {
-    contents.acls.iter().filter_map(known_acl).collect()
 }

@@ -12,6 +12,8 @@ use crate::error::Error;
 use crate::requests::{check, not_yet, patiently};
 
 const PARALLEL_TOPICS: usize = 8;
+/// The limit of one CreateTopics request.
+const PARTITIONS_PER_REQUEST: usize = 10_000;
 
 /// Returns the topics that have to be created.
 pub(super) async fn missing<'a>(cluster: &Cluster, topics: &'a [Topic]) -> Result<Vec<&'a Topic>, Error> {
@@ -23,9 +25,24 @@ pub(super) async fn missing<'a>(cluster: &Cluster, topics: &'a [Topic]) -> Resul
     .await
 }
 
-pub(super) async fn create(cluster: &Cluster, topics: &[&Topic], validate_only: bool) -> Result<(), Error> {
-    let results = stream::iter(topics)
-        .map(|topic| patiently(cluster, async move || create_one(cluster, topic, validate_only).await));
+/// Fails if the cluster would refuse the topics. It gets them together, because their sum may exceed a limit, such as that of a team.
+pub(super) async fn validate(cluster: &Cluster, mut topics: &[&Topic]) -> Result<(), Error> {
+    while !topics.is_empty() {
+        let mut partitions = 0;
+        let beyond = topics.iter().position(|topic| {
+            partitions += topic.partitions.len();
+            partitions > PARTITIONS_PER_REQUEST
+        });
+        let (first, rest) = topics.split_at(beyond.unwrap_or(topics.len()).max(1));
+        patiently(cluster, async || send(cluster, first, true).await).await?;
+        topics = rest;
+    }
+    Ok(())
+}
+
+pub(super) async fn create(cluster: &Cluster, topics: &[&Topic]) -> Result<(), Error> {
+    let results =
+        stream::iter(topics.chunks(1)).map(|one| patiently(cluster, async move || send(cluster, one, false).await));
     results.buffer_unordered(PARALLEL_TOPICS).try_collect().await
 }
 
@@ -52,20 +69,27 @@ pub(super) async fn prepare(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<c
     .await
 }
 
-async fn create_one(cluster: &Cluster, topic: &Topic, validate_only: bool) -> Result<(), Error> {
+fn creatable(topic: &Topic) -> CreatableTopic {
     let configs = topic.configs.iter().map(|(name, value)| {
         message!(CreatableTopicConfig { name: name.as_str().into(), value: Some(value.as_str().into()) })
     });
-    let topics = vec![message!(CreatableTopic {
+    message!(CreatableTopic {
         name: topic.name.as_str().into(),
         num_partitions: topic.partitions.len() as i32,
         replication_factor: topic.replication_factor,
         configs: configs.collect(),
-    })];
+    })
+}
+
+async fn send(cluster: &Cluster, topics: &[&Topic], validate_only: bool) -> Result<(), Error> {
+    let topics = topics.iter().copied().map(creatable).collect();
     let request = message!(CreateTopicsRequest { topics, validate_only });
     for result in cluster.ask(To::Any, &request, Versions::new(2, 7), |_| 0).await?.topics {
-        let checked =
-            check(&format!("create topic `{}`", topic.name), result.error_code, result.error_message.as_deref());
+        let checked = check(
+            &format!("create topic `{}`", result.name.as_str()),
+            result.error_code,
+            result.error_message.as_deref(),
+        );
         match (ErrorCode::from_code(result.error_code), checked) {
             // The response to an earlier attempt may have been lost. `prepare` checks whose topic it is.
             (Some(ErrorCode::TopicAlreadyExists), _) => {}

@@ -146,6 +146,9 @@ pub(crate) struct RestoreArguments {
     /// Parts to restore although topics are named or renamed. `tables` continues the tables of a lost cluster [default: groups,links]
     #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part_of(&Part::ALL))]
     pub(super) include: Vec<Part>,
+    /// Restore although topics get more readers than they had, or revoked ACLs come back
+    #[arg(long)]
+    pub(super) allow_wider_access: bool,
     #[command(flatten)]
     pub(super) transfer: TransferArguments,
 }
@@ -253,6 +256,7 @@ impl RestoreArguments {
             group_prefix: self.group_prefix.clone(),
             rename: self.rename.clone(),
             set: self.set.clone(),
+            allow_wider_access: self.allow_wider_access,
             include: self.include.clone(),
             transfer: self.transfer.options(),
         }

@@ -46,7 +46,7 @@ impl From<Error> for Failure {
                 unreadable_backup(Exit::Failed, &what, &fix)
             }
             Error::Journal { fix, .. } => failed(Exit::Refused, fix),
-            Error::NeedsChoice { fix, .. } => failed(Exit::Refused, &fix),
+            Error::NeedsChoice { fix, .. } | Error::WiderAccess { fix, .. } => failed(Exit::Refused, &fix),
             Error::Interrupted => failed(Exit::Interrupted, "repeat the command"),
             Error::SeveralClusters => {
                 failed(Exit::Usage, "choose one with --backup ID; chronik-server backup list shows them")

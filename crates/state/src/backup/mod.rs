@@ -6,6 +6,7 @@ pub mod deletion;
 pub mod descent;
 pub mod dispute;
 pub mod due;
+pub mod exposure;
 pub mod hold;
 pub mod journal;
 pub mod later;
@@ -14,6 +15,7 @@ pub mod liveness;
 pub mod order;
 pub mod point;
 pub mod reach;
+pub mod readers;
 #[cfg(test)]
 mod tests;
 mod users;

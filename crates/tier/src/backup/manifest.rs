@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use chronik_state::backup::exposure::AclMode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -56,9 +57,24 @@ pub struct Contents {
     pub settings: Vec<Settings>,
     pub users: Vec<Credential>,
     pub acls: Vec<Acl>,
+    /// Versions before 0.19 ignore it.
+    #[serde(default, with = "AclModeName", skip_serializing_if = "AclMode::is_unknown")]
+    pub acl_mode: AclMode,
     pub quotas: Vec<Quota>,
     #[serde(default, skip_serializing_if = "ServerState::is_empty")]
     pub state: ServerState,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "AclMode", rename_all = "snake_case")]
+pub(super) enum AclModeName {
+    Disabled,
+    LogOnly,
+    Open,
+    Enforced,
+    Closed,
+    #[serde(other)]
+    Unknown,
 }
 
 /// The metadata of links and tables. Versions before 0.14 ignore it.

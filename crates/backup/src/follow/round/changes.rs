@@ -34,6 +34,7 @@ pub(super) fn enter(
     copies: &[LogCopy<'_>],
 ) {
     let is_full = entry.is_full();
+    entry.acl_mode = definitions.acl_mode;
     if is_full {
         entry.deleted = stored.deleted.clone();
         entry.deleted.retain(|_, number| *number >= entry.head.first_point_number);

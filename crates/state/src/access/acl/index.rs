@@ -57,6 +57,17 @@ impl Acls {
         self.sorted.contains_key(acl)
     }
 
+    /// Returns this set with further ACLs.
+    pub fn with(mut self, further: impl Iterator<Item = Acl>) -> Acls {
+        further.for_each(|acl| self.insert(&acl));
+        self
+    }
+
+    /// Returns the ACLs that apply to a topic.
+    pub(crate) fn of_topic<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Acl> {
+        self.applying((ResourceType::Topic, PatternType::Literal, name)).flat_map(Entries::iter)
+    }
+
     pub(crate) fn insert(&mut self, acl: &Acl) {
         if self.contains(acl) {
             return;

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::copy::Fingerprint;
 use chronik_state::backup::due::DueBase;
+use chronik_state::backup::exposure::AclMode;
 use chronik_state::backup::journal::Head;
 use serde::{Deserialize, Serialize};
 
 use super::Digest;
-use crate::backup::manifest::decode_line;
+use crate::backup::manifest::{AclModeName, decode_line};
 use crate::backup::{BackupError, Contents, Group, checksum};
 
 const CHECKSUM_DIGITS: usize = 32;
@@ -83,6 +84,9 @@ pub struct Entry {
     /// In the first entry of a history that continues a restored point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    /// Each entry repeats it, because a writer before version 0.19 would not store new definitions for a change of it.
+    #[serde(default, with = "AclModeName", skip_serializing_if = "AclMode::is_unknown")]
+    pub acl_mode: AclMode,
     #[serde(default, with = "DueBaseFields", skip_serializing_if = "DueBase::is_none")]
     pub due_base: DueBase,
 }
@@ -242,6 +246,7 @@ impl StoredEntry {
             check: self.entry.check,
             deletion_number: self.entry.deletion_number,
             damage: self.entry.damage.clone(),
+            acl_mode: self.entry.acl_mode,
             due_base: self.entry.due_base,
             ..Entry::default()
         }

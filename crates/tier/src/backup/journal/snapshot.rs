@@ -38,6 +38,7 @@ impl Snapshot {
             self.logs.retain(|id, _| ids.contains(id));
             self.definitions = definitions.clone();
         }
+        self.definitions.acl_mode = entry.acl_mode;
         for group in &entry.groups {
             match group.offsets.is_empty() {
                 true => self.groups.remove(&group.name),

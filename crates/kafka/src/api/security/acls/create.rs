@@ -8,6 +8,7 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::{check_enabled, known};
 use crate::api::security::SecurityApis;
+use crate::context::Caller;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
@@ -31,7 +32,12 @@ async fn create(
     request: &Request<'_, SecurityApis>,
     creations: &[AclCreation],
 ) -> Result<Vec<AclCreationResult>, Failure> {
-    check_enabled(request)?;
+    // An automatic restore brings disabled ACLs back. A node without an explicit `acl.enabled = false` would begin to enforce them.
+    let config = &request.apis.config;
+    let is_restore = request.connection.caller == Caller::Node && config.backup.is_some();
+    if !(is_restore && config.security.ignores_stored_acls) {
+        check_enabled(request)?;
+    }
     let parsed: Vec<_> = creations.iter().map(parse).collect();
     let valid: Vec<&Acl> = parsed.iter().flatten().collect();
     request.apis.metadata.submit(request.thread(), |controller| controller.create_acls(&valid)).await??;

@@ -1,0 +1,204 @@
+//! Finds the access that a restore would widen, and decides whether that needs the operator's consent (ADR 0083).
+
+#[cfg(test)]
+mod tests;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use super::readers::{CopyAcls, Readers};
+use crate::access::acl::{Acl, Acls, PatternType, Permission, ResourceType, WILDCARD};
+
+/// The way in which a node applies ACLs, from the weakest to the strictest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AclMode {
+    /// The backup is from before version 0.19, or the user may not describe the cluster.
+    #[default]
+    Unknown,
+    Disabled,
+    LogOnly,
+    /// It enforces them, and a resource without ACLs admits every user.
+    Open,
+    /// It enforces them, and has not told whether it is open or closed.
+    Enforced,
+    /// It enforces them, and a resource without ACLs admits only super users.
+    Closed,
+}
+
+/// The ACLs of a cluster, and their effect.
+#[derive(Clone, Debug, Default)]
+pub struct Protection {
+    pub acls: Acls,
+    pub mode: AclMode,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct RestoredTopic<'a> {
+    pub saved_name: &'a str,
+    pub name: &'a str,
+    pub namesake: Namesake,
+    /// Clients reach the schemas by the rights to other topics.
+    pub is_registry: bool,
+}
+
+/// The topic of the cluster that has the old name of a renamed one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Namesake {
+    Absent,
+    Original,
+    /// Its ACLs are about other records.
+    Other,
+}
+
+/// The protection of the restored topics before and after.
+pub struct Comparison<'a> {
+    pub saved: &'a Protection,
+    /// With all ACLs that the restore adds.
+    pub restored: &'a Protection,
+    pub copies: &'a CopyAcls,
+    /// The cluster has made the backup.
+    pub is_own: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Exposure {
+    pub barrier: Barrier,
+    pub cause: Cause,
+    pub needs_consent: bool,
+}
+
+/// The rule that has kept users from a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Barrier {
+    SavedAcls,
+    /// Today's ACLs of the original, for a copy beside it.
+    Original,
+    /// It had no ACL in a closed cluster.
+    Closed,
+    /// It had no ACL, and the backup does not tell whether its cluster was closed.
+    PerhapsClosed,
+}
+
+/// The reason why that rule may not hold after the restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    Unreadable,
+    Disabled,
+    LogOnly,
+    NoAcl,
+    FurtherReaders,
+}
+
+#[derive(Debug, Default)]
+pub struct Exposed<'a> {
+    pub topics: Vec<&'a str>,
+    /// For [`Cause::FurtherReaders`].
+    pub principals: BTreeSet<&'a str>,
+}
+
+/// The resources of a cluster in use, to which a restore adds saved ACLs.
+pub struct Resources<'a> {
+    pub restored_topics: BTreeSet<&'a str>,
+    pub restored_groups: BTreeSet<&'a str>,
+    pub other_topics: BTreeSet<&'a str>,
+    /// The cluster has made the backup, so it has revoked each saved ACL that it lacks.
+    pub is_own: bool,
+}
+
+impl AclMode {
+    pub fn is_unknown(&self) -> bool {
+        *self == AclMode::Unknown
+    }
+
+    /// Returns whether the ACLs are known to keep no client out.
+    pub fn is_unenforced(self) -> bool {
+        matches!(self, AclMode::Disabled | AclMode::LogOnly)
+    }
+}
+
+impl<'a> Comparison<'a> {
+    /// Returns the topics that get more readers, or may get them.
+    pub fn exposures(&self, topics: &[RestoredTopic<'a>]) -> BTreeMap<Exposure, Exposed<'a>> {
+        let mut found = BTreeMap::<Exposure, Exposed<'a>>::new();
+        for topic in topics {
+            let before = if topic.namesake == Namesake::Original { self.restored } else { self.saved };
+            let old = Readers::of(&before.acls, topic.saved_name);
+            let Some(barrier) = barrier(topic, before, &old) else { continue };
+            let has_held = barrier != Barrier::PerhapsClosed && !before.mode.is_unenforced();
+            let mut add = |cause: Cause, is_unmeant: bool, acls: &[&'a Acl]| {
+                let exposed =
+                    found.entry(Exposure { barrier, cause, needs_consent: has_held && is_unmeant }).or_default();
+                exposed.topics.push(topic.name);
+                exposed.principals.extend(acls.iter().map(|&acl| acl.principal.as_str()));
+            };
+            if let Some((cause, is_unmeant)) = self.weaker_mode(before.mode) {
+                add(cause, is_unmeant, &[]);
+            }
+            if self.restored.mode < AclMode::LogOnly {
+                continue;
+            }
+            let new = Readers::of(&self.restored.acls, topic.name);
+            if !new.has_acls && self.restored.mode != AclMode::Closed {
+                add(Cause::NoAcl, true, &[]);
+            }
+            let gained = old.gained_in(&new);
+            if !gained.is_empty() {
+                add(Cause::FurtherReaders, !gained.iter().all(|acl| self.is_meant(acl, topic)), gained.as_slice());
+            }
+        }
+        found
+    }
+
+    /// Returns a cause that concerns all topics, and whether it needs consent. A cluster of an unknown mode may have had the present one.
+    fn weaker_mode(&self, before: AclMode) -> Option<(Cause, bool)> {
+        match self.restored.mode {
+            _ if before.is_unenforced() => None,
+            AclMode::Unknown => Some((Cause::Unreadable, !self.is_own)),
+            AclMode::Disabled => Some((Cause::Disabled, !(before.is_unknown() && self.is_own))),
+            AclMode::LogOnly => Some((Cause::LogOnly, !before.is_unknown())),
+            AclMode::Open | AclMode::Enforced | AclMode::Closed => None,
+        }
+    }
+
+    /// Returns whether an administrator has admitted this reader to this very topic.
+    fn is_meant(&self, acl: &Acl, topic: &RestoredTopic<'_>) -> bool {
+        let is_inherited = topic.namesake == Namesake::Other && self.copies.first.contains(acl);
+        acl.permission == Permission::Allow && names_one(acl) && !is_inherited
+    }
+}
+
+impl Resources<'_> {
+    /// Returns whether a saved permission that the cluster lacks would open more than the restored topics and groups.
+    pub fn needs_consent(&self, grant: &Acl) -> bool {
+        let name = grant.name.as_str();
+        match grant.resource_type {
+            ResourceType::Topic if names_one(grant) && self.restored_topics.contains(name) => false,
+            ResourceType::Group if names_one(grant) && self.restored_groups.contains(name) => false,
+            _ if self.is_own => true,
+            ResourceType::Topic if names_one(grant) => self.other_topics.contains(name),
+            ResourceType::Topic if grant.pattern_type == PatternType::Prefixed => {
+                self.other_topics.range::<&str, _>(name..).next().is_some_and(|topic| topic.starts_with(name))
+            }
+            ResourceType::Topic | ResourceType::Cluster => !self.other_topics.is_empty(),
+            _ => false,
+        }
+    }
+}
+
+/// Returns none if every user could read the topic.
+fn barrier(topic: &RestoredTopic<'_>, before: &Protection, readers: &Readers<'_>) -> Option<Barrier> {
+    let unless_copy = |barrier| if topic.namesake == Namesake::Original { Barrier::Original } else { barrier };
+    match before.mode {
+        _ if readers.admits_everyone() => None,
+        _ if readers.has_acls => Some(unless_copy(Barrier::SavedAcls)),
+        _ if topic.is_registry => None,
+        AclMode::Closed => Some(unless_copy(Barrier::Closed)),
+        AclMode::Enforced => Some(Barrier::PerhapsClosed),
+        AclMode::Unknown if !before.acls.is_empty() => Some(Barrier::PerhapsClosed),
+        _ => None,
+    }
+}
+
+fn names_one(acl: &Acl) -> bool {
+    acl.pattern_type == PatternType::Literal && acl.name != WILDCARD
+}

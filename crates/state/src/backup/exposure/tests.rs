@@ -1,0 +1,99 @@
+//! The readers of a topic `pay` before and after its restore.
+
+use super::*;
+use crate::access::acl::Operation;
+use crate::access::acl::Permission::{Allow, Deny};
+use crate::backup::readers::topic_acl;
+
+const PAY: RestoredTopic<'static> =
+    RestoredTopic { saved_name: "pay", name: "pay", namesake: Namesake::Absent, is_registry: false };
+
+/// A name that ends with `+` is a prefix.
+fn read(permission: Permission, principal: &str, name: &str) -> Acl {
+    let pattern_type = if name.ends_with('+') { PatternType::Prefixed } else { PatternType::Literal };
+    Acl { pattern_type, ..topic_acl(name.trim_end_matches('+'), permission, Operation::Read, principal, WILDCARD) }
+}
+
+fn protection(mode: AclMode, acls: &[&Acl]) -> Protection {
+    Protection { acls: Acls::default().with(acls.iter().copied().cloned()), mode }
+}
+
+fn causes(saved: &Protection, restored: &Protection, topic: RestoredTopic<'_>) -> Vec<(Cause, bool)> {
+    let copies = CopyAcls::default();
+    let found = Comparison { saved, restored, copies: &copies, is_own: false }.exposures(&[topic]);
+    found.keys().map(|exposure| (exposure.cause, exposure.needs_consent)).collect()
+}
+
+#[test]
+fn the_same_acls_and_settings_expose_nothing() {
+    let (allowed, denied) = (read(Allow, "User:*", "p+"), read(Deny, "User:eve", "pay"));
+    for mode in [AclMode::Disabled, AclMode::LogOnly, AclMode::Open, AclMode::Closed] {
+        for same in [protection(mode, &[]), protection(mode, &[&allowed, &denied])] {
+            assert!(causes(&same, &same, PAY).is_empty(), "{same:?}");
+        }
+    }
+}
+
+#[test]
+fn a_topic_without_acls_was_protected_only_in_a_closed_cluster() {
+    let other = read(Allow, "User:ann", "orders");
+    let from = |mode| causes(&protection(mode, &[&other]), &protection(AclMode::Open, &[&other]), PAY);
+    assert_eq!(from(AclMode::Closed), [(Cause::NoAcl, true)]);
+    assert_eq!(from(AclMode::Unknown), [(Cause::NoAcl, false)]);
+    assert!(from(AclMode::Disabled).is_empty());
+}
+
+#[test]
+fn a_weaker_mode_needs_consent() {
+    let acl = read(Allow, "User:ann", "pay");
+    let between = |old, new| causes(&protection(old, &[&acl]), &protection(new, &[&acl]), PAY);
+    assert_eq!(between(AclMode::Open, AclMode::Disabled), [(Cause::Disabled, true)]);
+    assert_eq!(between(AclMode::Open, AclMode::LogOnly), [(Cause::LogOnly, true)]);
+    assert_eq!(between(AclMode::Unknown, AclMode::LogOnly), [(Cause::LogOnly, false)]);
+}
+
+#[test]
+fn a_lost_denial_may_admit_a_member_of_a_group() {
+    for (reader, other, is_admitted) in
+        [("Group:staff", "User:eve", true), ("User:eve", "Group:interns", true), ("User:ann", "User:eve", false)]
+    {
+        let (allowed, denied) = (read(Allow, reader, "pay"), read(Deny, other, "pay"));
+        let saved = protection(AclMode::Closed, &[&allowed, &denied]);
+        let expected = Vec::from_iter(is_admitted.then_some((Cause::FurtherReaders, true)));
+        assert_eq!(causes(&saved, &protection(AclMode::Closed, &[&allowed]), PAY), expected);
+    }
+}
+
+#[test]
+fn a_further_reader_of_a_copy_is_meant_only_by_its_whole_name() {
+    let copy = RestoredTopic { name: "old.pay", namesake: Namesake::Original, ..PAY };
+    for (name, needs_consent) in [("old.+", true), ("old.pay", false)] {
+        let live = protection(AclMode::Closed, &[&read(Allow, "User:ann", name)]);
+        assert_eq!(causes(&Protection::default(), &live, copy), [(Cause::FurtherReaders, needs_consent)]);
+    }
+}
+
+#[test]
+fn a_copy_gets_the_denials_and_a_bare_one_the_readers_of_its_original() {
+    let of_copy = |acls: &[&Acl]| {
+        let (live, mut copies) = (protection(AclMode::Open, acls).acls, CopyAcls::default());
+        copies.add(&live, &live, "pay", "copy");
+        Vec::from_iter(copies.all().cloned())
+    };
+    let (allowed, denied) = (read(Allow, "User:ann", "p+"), read(Deny, "User:eve", "p+"));
+    assert_eq!(of_copy(&[&allowed, &denied, &read(Deny, "User:bob", "*")]), [read(Deny, "User:eve", "copy")]);
+    assert_eq!(of_copy(&[&denied]), [read(Deny, "User:eve", "copy")]);
+    assert_eq!(of_copy(&[&allowed]), [read(Allow, "User:ann", "copy")]);
+    assert_eq!(of_copy(&[&Acl { operation: Operation::Write, ..allowed }]), [read(Deny, "User:ANONYMOUS", "copy")]);
+}
+
+#[test]
+fn a_grant_beyond_the_restored_topics_needs_consent() {
+    let verdicts = |is_own| {
+        let (restored_topics, other_topics) = (BTreeSet::from(["pay"]), BTreeSet::from(["orders"]));
+        let resources = Resources { restored_topics, restored_groups: BTreeSet::new(), other_topics, is_own };
+        ["pay", "gone", "p+", "orders", "o+", "*"].map(|name| resources.needs_consent(&read(Allow, "User:bob", name)))
+    };
+    assert_eq!(verdicts(true), [false, true, true, true, true, true]);
+    assert_eq!(verdicts(false), [false, false, false, true, true, true]);
+}

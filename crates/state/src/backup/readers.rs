@@ -1,0 +1,118 @@
+//! Compares the readers of two topics, and decides the ACLs of a copy under another name. ACLs go by names.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::access::GROUP_PREFIX;
+use crate::access::acl::{ALL_PRINCIPALS, Acl, Acls, Operation, PatternType, Permission, ResourceType, WILDCARD};
+
+/// A denial of Read to this principal is the first ACL of a copy whose original has no readers to pass on.
+const ANONYMOUS: &str = "User:ANONYMOUS";
+
+/// The ACLs that renamed topics need.
+#[derive(Debug, Default)]
+pub struct CopyAcls {
+    /// The denials of Read on the old names.
+    pub denials: BTreeSet<Acl>,
+    /// The copies to which no ACL applies, although one applies to the old name.
+    pub bare: Vec<String>,
+    /// Their further ACLs, so that `acl.allow_everyone_if_no_acl_found` does not open them.
+    pub first: BTreeSet<Acl>,
+}
+
+/// The ACLs that decide on Read for one topic.
+#[derive(Default)]
+pub(super) struct Readers<'a> {
+    /// An ACL of any operation applies to the topic.
+    pub(super) has_acls: bool,
+    acls: Vec<&'a Acl>,
+    /// Their permissions, principals and hosts.
+    keys: BTreeSet<(Permission, &'a str, &'a str)>,
+}
+
+impl CopyAcls {
+    /// `merged` are the `live` ACLs with the restored ones. Only live ones pass a reader on, because a saved one may have been revoked.
+    pub fn add(&mut self, live: &Acls, merged: &Acls, original: &str, copy: &str) {
+        let read = |acl: &Acl| topic_acl(copy, acl.permission, Operation::Read, &acl.principal, &acl.host);
+        let (old, new) = (Readers::of(merged, original), Readers::of(merged, copy));
+        let denials = Vec::from_iter(old.with(Permission::Deny).filter(|acl| !new.denies(acl)).map(read));
+        if old.has_acls && live.of_topic(copy).next().is_none() {
+            let mut first = Vec::from_iter(Readers::of(live, original).with(Permission::Allow).map(read));
+            if first.is_empty() && denials.is_empty() {
+                first.push(topic_acl(copy, Permission::Deny, Operation::Read, ANONYMOUS, WILDCARD));
+            }
+            self.bare.push(copy.into());
+            self.first.extend(first);
+        }
+        self.denials.extend(denials);
+    }
+
+    /// Returns the denials first, so that an interrupted restore allows no more than a complete one.
+    pub fn all(&self) -> impl Iterator<Item = &Acl> {
+        self.denials.iter().chain(&self.first)
+    }
+}
+
+/// Returns an ACL for exactly this topic.
+pub fn topic_acl(topic: &str, permission: Permission, operation: Operation, principal: &str, host: &str) -> Acl {
+    Acl {
+        principal: principal.into(),
+        resource_type: ResourceType::Topic,
+        pattern_type: PatternType::Literal,
+        name: topic.into(),
+        host: host.into(),
+        operation,
+        permission,
+    }
+}
+
+impl<'a> Readers<'a> {
+    pub(super) fn of(acls: &'a Acls, topic: &'a str) -> Readers<'a> {
+        let mut readers = Readers::default();
+        for acl in acls.of_topic(topic) {
+            readers.has_acls = true;
+            if matches!(acl.operation, Operation::Read | Operation::All) {
+                readers.acls.push(acl);
+                readers.keys.insert((acl.permission, acl.principal.as_str(), acl.host.as_str()));
+            }
+        }
+        readers
+    }
+
+    pub(super) fn admits_everyone(&self) -> bool {
+        self.keys.contains(&(Permission::Allow, ALL_PRINCIPALS, WILDCARD))
+            && self.with(Permission::Deny).next().is_none()
+    }
+
+    /// Returns the ACLs whose principals can read only the `new` topic: its further permissions, and the denials that it lacks.
+    pub(super) fn gained_in(&self, new: &Readers<'a>) -> Vec<&'a Acl> {
+        let allowed = Vec::from_iter(new.with(Permission::Allow).filter(|acl| !new.denies(acl)));
+        let is_lost = |denied: &&Acl| !new.denies(denied) && allowed.iter().any(|acl| may_share_clients(acl, denied));
+        let mut gained = Vec::from_iter(self.with(Permission::Deny).filter(is_lost));
+        gained.extend(allowed.into_iter().filter(|acl| !self.covers(Permission::Allow, acl)));
+        gained
+    }
+
+    fn with(&self, permission: Permission) -> impl Iterator<Item = &'a Acl> {
+        self.acls.iter().copied().filter(move |acl| acl.permission == permission)
+    }
+
+    fn denies(&self, other: &Acl) -> bool {
+        self.covers(Permission::Deny, other)
+    }
+
+    /// Returns whether an ACL gives this permission to all clients of `other`.
+    fn covers(&self, permission: Permission, other: &Acl) -> bool {
+        [other.principal.as_str(), ALL_PRINCIPALS].into_iter().any(|principal| {
+            [other.host.as_str(), WILDCARD].into_iter().any(|host| self.keys.contains(&(permission, principal, host)))
+        })
+    }
+}
+
+/// Any user may belong to a group.
+fn may_share_clients(one: &Acl, other: &Acl) -> bool {
+    let meet = |one: &str, other: &str, any: &str| one == other || one == any || other == any;
+    let has_group = [one, other].iter().any(|acl| acl.principal.starts_with(GROUP_PREFIX));
+    (has_group || meet(&one.principal, &other.principal, ALL_PRINCIPALS)) && meet(&one.host, &other.host, WILDCARD)
+}

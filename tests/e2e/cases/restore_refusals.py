@@ -1,0 +1,126 @@
+"""A restore refuses before its first write, and `--dry-run` refuses the same."""
+
+from harness import acls, commands
+from harness.backups import Backups, destroy, run_as
+from harness.commands import INCOMPLETE, REFUSED
+from harness.configs import config_values
+from harness.context import equal, eventually
+from harness.journal import produce_lines, topic_values
+from harness.levels import set_level
+from harness.registry import breadth, case
+from harness.security import ADMIN, start_secured
+from harness.store import Directory
+from harness.topics import delete_before
+
+DENIED = 5
+BROKER = 4
+CLOSED = {"enabled": True, "super_users": "User:ANONYMOUS"}
+
+
+def set_config(cx, *config):
+    acls.anonymous(cx.broker).do("IncrementalAlterConfigs", acls.config(*config))
+
+
+def refuses(cx, run, line, text):
+    """`run` runs a command line and accepts any exit code. Returns that code."""
+
+    def state():
+        lists = [commands.run(cx, noun, "list", code=None).out for noun in ("topic", "acl")]
+        return lists, config_values(cx, "broker", str(cx.broker.node_id))
+
+    before, dry, real = state(), run(f"{line} --dry-run"), run(line)
+    assert dry.code == real.code != 0 and text in dry.error and text in real.error, (dry, real)
+    equal(state(), before)
+    return real.code
+
+
+def runner(cx, security, user):
+    return lambda line: run_as(cx, security, user, f"backup {line}", code=None)
+
+
+@case(fresh=True, only_chronik=True)
+def a_weaker_cluster_gets_no_protected_topic_unasked(cx):
+    security = start_secured(cx, acl=CLOSED)
+    run = runner(cx, security, ADMIN)
+    for topic in "pay", "vault":
+        produce_lines(cx, cx.topic(name=topic), "secret")
+    commands.run(cx, "acl", "add", "--user", "hr", "--operation", "Read", "--topic", "pay")
+    set_config(cx, BROKER, "", "message.max.bytes", "2000000")
+    equal(run("create").code, 0)
+    for acl, line, text in [
+        ({"enabled": False}, "restore", "this cluster checks none"),
+        ({"enabled": False}, "restore pay", "checks no ACLs"),
+        (CLOSED | {"log_only": True}, "restore", "`acl.log_only`"),
+        (CLOSED | {"allow_everyone_if_no_acl_found": True}, "restore", "topic `vault`, so only super users had access"),
+    ]:
+        destroy(cx, security.nodes)
+        cx.broker.tables["acl"] = acl
+        cx.broker.start()
+        equal(refuses(cx, run, line, text), REFUSED)
+    equal(run("restore --allow-wider-access").code, 0)
+    assert "User:hr" in commands.run(cx, "acl", "list").out
+
+
+@case(fresh=True, only_chronik=True)
+def a_missing_right_stops_a_restore_before_it_begins(cx):
+    security = start_secured(cx, acl=CLOSED)
+    security.add_user("ann")
+    run, line = runner(cx, security, "ann"), "restore pay --prefix old."
+
+    def allow(rule, user="ann"):
+        commands.run(cx, "acl", "add", "--user", user, "--operation", *rule.split())
+
+    produce_lines(cx, cx.topic(name="pay"), "deleted", "kept")
+    delete_before(cx, "pay", 1)
+    commands.run(cx, "group", "reset", "billing", "-t", "pay", "--to", "1")
+    set_config(cx, BROKER, "", "message.max.bytes", "2000000")
+    for rule in "Describe --cluster", "Create --topic *", "Read --topic *", "DescribeConfigs --topic *":
+        allow(rule)
+    run_as(cx, security, ADMIN, "backup create")
+    for part in "settings", "acls", "users":
+        equal(refuses(cx, run, f"{line} --include {part}", f"--skip {part}"), DENIED)
+    for text, rule in [("group `old.billing`", "Read --group *"), *((f"needs {right}", f"{right} --topic *") for right in ("AlterConfigs", "Write", "Delete"))]:
+        equal(refuses(cx, run, line, text), DENIED)
+        allow(rule)
+    allow("Read --topic *", "eve")
+    allow("Read --topic pay --deny", "eve")
+    equal(refuses(cx, run, line, "needs Alter on the cluster"), REFUSED)
+    allow("Alter --cluster")
+    equal((run(line).code, topic_values(cx, "old.pay")), (0, ["kept"]))
+
+
+@case(fresh=True, only_chronik=True)
+def members_and_limits_stop_a_restore_before_it_begins(cx):
+    backups = Backups(cx, Directory(cx))
+
+    def run(line):
+        return backups.run(*line.split(), code=None)
+
+    for topic in "orders", "offers":
+        produce_lines(cx, cx.topic(name=topic), "record")
+    commands.run(cx, "group", "reset", "billing", "-t", "orders", "--to", "1")
+    backups("create")
+    commands.run(cx, "topic", "delete", "orders", "offers", "--yes")
+    commands.run(cx, "team", "set", "shop", "prefixes=shop.", "max.partitions=1")
+    refuses(cx, run, "restore --prefix shop.", "max.partitions")
+    consumer = cx.consumer("billing")
+    consumer.subscribe([cx.topic(name="other")])
+    eventually(lambda: (consumer.poll(0.1), consumer.assignment())[1], "the group has a member", timeout_s=60)
+    equal(refuses(cx, run, "restore", "has members"), REFUSED)
+    equal(run("restore orders --dry-run").code, INCOMPLETE)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_lower_level_stops_a_restore_before_it_begins(cx):
+    security = start_secured(cx, acl=CLOSED)
+    run = runner(cx, security, ADMIN)
+    cx.topic(name="pay")
+    commands.run(cx, "team", "set", "shop", "prefixes=shop.", "max.partitions=1")
+    commands.run(cx, "acl", "add", "--principal", "Group:interns", "--operation", "Read", "--topic", "pay", "--deny")
+    equal(run("create").code, 0)
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    equal(set_level(cx.broker, 12), None)
+    refuses(cx, run, "restore --skip acls", "chronik.version 13")
+    refuses(cx, run, "restore --skip settings", "chronik.version 13")
