@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use chronik_state::ids::{OFFSET_MAX, Offset, TimestampMs};
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::partition::producers::{AbortedFile, Producers};
+use rustc_hash::FxHashSet;
 
 use super::adopt::ReplayedEnd;
 use super::segment::Segment;
@@ -131,7 +132,7 @@ impl PartitionLog {
     /// true. Appends go on meanwhile, and belong to the next row. With `may_update` the row may rely on the previous one.
     pub(crate) fn capture(&self, may_update: bool, now_ms: TimestampMs) -> Result<Captured, UpkeepError> {
         // With this row, replay no longer repeats the deletion of an earlier log with this id, so its removal has to be durable.
-        let follows_removal = self.shared.lists.lock().removed.contains(&self.id);
+        let follows_removal = self.shared.lists.lock().removed.contains_key(&self.id);
         let _writer = self.lock_segments();
         self.write_aborted_files();
         let (row, aborted_files) = {
@@ -166,8 +167,8 @@ impl PartitionLog {
 
     /// Notes that what was captured is durable.
     pub(crate) fn settle(&self, captured: &Captured) {
-        let is_captured = |segment: &Arc<Segment>| captured.segments.iter().any(|other| Arc::ptr_eq(other, segment));
-        self.state.lock().unsynced.retain(|segment| !is_captured(segment) || segment.may_be_unsynced());
+        let synced: FxHashSet<_> = captured.segments.iter().map(Arc::as_ptr).collect();
+        self.state.lock().unsynced.retain(|segment| !synced.contains(&Arc::as_ptr(segment)) || segment.may_be_unsynced());
         if let Some(kept) = &captured.aborted_files {
             self.remove_other_aborted_files(kept);
         }

@@ -166,7 +166,7 @@ impl Shared {
     }
 
     pub(crate) fn note_removed(&self, id: LogId) {
-        self.lists.lock().removed.push(id);
+        *self.lists.lock().removed.entry(id).or_default() += 1;
         self.unsettled.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -217,16 +217,15 @@ pub(crate) struct Lists {
     pub(crate) removing: FxHashSet<LogId>,
     /// Deletions that no checkpoint knows yet, and where at the earliest their entries lie, oldest first.
     deletions: FxHashMap<LogId, Vec<Lsn>>,
-    /// Removed; the next checkpoint says so.
-    pub(crate) removed: Vec<LogId>,
+    /// Removed so many times; the next checkpoint says so.
+    pub(crate) removed: BTreeMap<LogId, usize>,
 }
 
 impl Lists {
     /// Where the entry of the oldest deletion may lie whose files are not gone: replay must not start behind it.
     pub(crate) fn first_pending_deletion(&self) -> Option<Lsn> {
-        let mut done: FxHashMap<LogId, usize> = FxHashMap::default();
-        self.removed.iter().for_each(|id| *done.entry(*id).or_default() += 1);
-        let pending = self.deletions.iter().filter_map(|(id, lsns)| lsns.get(done.get(id).copied().unwrap_or(0)));
+        let pending =
+            self.deletions.iter().filter_map(|(id, lsns)| lsns.get(self.removed.get(id).copied().unwrap_or(0)));
         pending.min().copied()
     }
 }

@@ -44,6 +44,7 @@ impl Storage {
             let replay_lsn = lists.first_pending_deletion().unwrap_or(appended).min(appended);
             (std::mem::take(&mut lists.dirty), std::mem::take(&mut lists.removed), replay_lsn)
         };
+        let removed = Vec::from_iter(removed.into_iter().flat_map(|(id, count)| std::iter::repeat_n(id, count)));
         let settled = dirty.len() + removed.len();
         // A truncation lists its log again.
         dirty.sort_unstable();

@@ -94,7 +94,7 @@ impl Storage {
             match &removed {
                 // Before another log of this name can be made, whose row is to come after this. As much is unsettled as before.
                 Ok(()) => {
-                    lists.removed.push(*id);
+                    *lists.removed.entry(*id).or_default() += 1;
                     lists.opened.remove(id);
                     shared.leaving.fetch_sub(1, Ordering::Relaxed);
                 }
