@@ -10,7 +10,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `calls`, `scheduler`, `scope`, `workers`
+//! - `calls`, `presence`, `scheduler`, `scope`, `workers`
 //! - `page_cache`, `posix`
 //! - `linux`, `portable`: the files of the two sides of `chronik-platform`
 //! - `real`, `scheduled`, `sectors`
@@ -30,6 +30,7 @@ mod linux;
 mod page_cache;
 mod portable;
 mod posix;
+mod presence;
 mod real;
 mod scheduled;
 mod scheduler;
@@ -39,6 +40,7 @@ mod workers;
 
 pub use calls::DiskCalls;
 pub use chronik_state::disk::schedule::IoClass;
+pub use presence::Presence;
 pub use real::RealDisk;
 pub use scheduled::ScheduledDisk;
 pub use scheduler::{ClassUsage, DiskUsage, Scheduler};
@@ -192,6 +194,10 @@ pub trait DiskFile: Send + Sync {
     }
     /// Whether it can still be opened by a name, for example that of a copy made of links.
     fn has_name(&self) -> io::Result<bool>;
+    /// Returns whether `path` still leads to this file. It does not wait for the disk while that is so.
+    fn presence(&self, _path: &Path) -> Presence {
+        Presence::Present
+    }
     /// The descriptor, where there is one, for `sendfile`.
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;
 }

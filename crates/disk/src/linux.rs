@@ -7,11 +7,11 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use rustix::fs::{FallocateFlags, OFlags};
+use rustix::fs::{AtFlags, CWD, FallocateFlags, OFlags, StatxFlags, statx};
 use rustix::io::{ReadWriteFlags, pwritev2};
 
 use super::page_cache::{self, DirtyPages};
-use super::{DiskFile, FileHandle, OpenMode, are_large_blocks, posix, total_bytes};
+use super::{DiskFile, FileHandle, OpenMode, Presence, are_large_blocks, posix, presence, total_bytes};
 
 /// A file without reserved space may take so much more than its length: its last block, and the list of its extents.
 const OVERHEAD_BYTES: u64 = 64 << 10;
@@ -36,15 +36,25 @@ fn open_wal(path: &Path) -> io::Result<FileHandle> {
     }
 }
 
+/// The two numbers of a device, and that of a file on it.
+type Inode = (u32, u32, u64);
+
+/// Asks for no timestamp: from Linux 6.13 on, the next write would then have to update the inode.
+fn inode(base: BorrowedFd<'_>, path: &Path) -> Option<Inode> {
+    let found = statx(base, path, AtFlags::EMPTY_PATH | AtFlags::STATX_DONT_SYNC, StatxFlags::INO).ok()?;
+    Some((found.stx_dev_major, found.stx_dev_minor, found.stx_ino))
+}
+
 /// One descriptor; also the half of a [`DirectFile`].
 struct BufferedFile {
     file: File,
     dirty: DirtyPages,
+    inode: OnceLock<Option<Inode>>,
 }
 
 impl BufferedFile {
     fn new(file: File) -> Self {
-        BufferedFile { file, dirty: DirtyPages::default() }
+        BufferedFile { file, dirty: DirtyPages::default(), inode: OnceLock::new() }
     }
 }
 
@@ -121,6 +131,11 @@ impl DiskFile for BufferedFile {
 
     fn has_name(&self) -> io::Result<bool> {
         posix::has_name(&self.file)
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        let own = *self.inode.get_or_init(|| inode(self.file.as_fd(), Path::new("")));
+        if own.is_some() && own == inode(CWD, path) { Presence::Present } else { presence::of(&self.file, path) }
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
@@ -241,6 +256,10 @@ impl DiskFile for CachedFile {
         self.cached.has_name()
     }
 
+    fn presence(&self, path: &Path) -> Presence {
+        self.cached.presence(path)
+    }
+
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         self.cached.descriptor()
     }
@@ -312,6 +331,10 @@ impl DiskFile for DirectFile {
 
     fn has_name(&self) -> io::Result<bool> {
         self.direct.has_name()
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        self.direct.presence(path)
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, fallocate, fsync};
 use rustix::io::{Errno, pwritev, retry_on_intr};
 
-use super::{DiskFile, FileHandle, OpenMode, posix};
+use super::{DiskFile, FileHandle, OpenMode, Presence, posix, presence};
 
 /// The errors with which a file system says that it lacks a call.
 const UNSUPPORTED: [Errno; 5] = [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS, Errno::NOTTY, Errno::INVAL];
@@ -91,6 +91,10 @@ impl DiskFile for PortableFile {
 
     fn has_name(&self) -> io::Result<bool> {
         posix::has_name(&self.file)
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        presence::of(&self.file, path)
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {

@@ -78,6 +78,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
+    use crate::Presence;
 
     const SIDES: &[fn(&Path, OpenMode) -> io::Result<FileHandle>] = &[
         portable::open,
@@ -103,9 +104,13 @@ mod tests {
             file.allocate(1 << 20).unwrap();
             assert_eq!(file.length().unwrap(), 1 << 20);
             assert!(file.has_name().unwrap() && file.modified_ms().unwrap().is_some());
+            assert_eq!(file.presence(&path), Presence::Present);
             RealDisk.remove(&path).unwrap();
             RealDisk.sync_directory(directory.path()).unwrap();
             assert!(!file.has_name().unwrap());
+            assert_eq!(file.presence(&path), Presence::Missing);
+            open(&path, OpenMode::Write).unwrap();
+            assert_eq!(file.presence(&path), Presence::Replaced);
         }
     }
 

@@ -15,8 +15,8 @@ use chronik_state::disk::schedule::{IoClass, OPERATION_BYTES};
 use super::scheduler::Scheduler;
 use super::scope::{Scope, is_cache_only};
 use super::{
-    BLOCK_BYTES, DIRECT_BYTES, Disk, DiskFile, DiskSpace, FOLIO_BYTES_MAX, FileHandle, OpenMode, are_large_blocks,
-    total_bytes,
+    BLOCK_BYTES, DIRECT_BYTES, Disk, DiskFile, DiskSpace, FOLIO_BYTES_MAX, FileHandle, OpenMode, Presence,
+    are_large_blocks, total_bytes,
 };
 
 /// A read up to this size is simply tried. A larger one that misses would start all its I/O outside of a turn.
@@ -324,6 +324,10 @@ impl DiskFile for ScheduledFile {
 
     fn has_name(&self) -> io::Result<bool> {
         self.file.has_name()
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        self.file.presence(path)
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {

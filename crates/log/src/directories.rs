@@ -6,6 +6,7 @@ mod codec;
 mod open;
 pub mod set_back;
 mod twin;
+mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,10 +21,13 @@ use parking_lot::Mutex;
 use thiserror::Error;
 
 pub use self::open::{Opening, Prepare, check_data_dir, check_new_node, known_paths};
+use self::witness::Witness;
+pub use self::witness::open_first;
 use crate::disk::{BLOCK_BYTES, Disk, DiskCalls, DiskSpace};
 use crate::identity::Identity;
 use crate::partition::PartitionLog;
 use crate::storage::{Recovered, Storage};
+use crate::wal::recover::WalEnd;
 
 const LABEL: &str = "label";
 const LEDGER: &str = "ledger";
@@ -293,6 +297,12 @@ impl Directories {
             logs.extend(ids.filter_map(|log| Some((log, storage.log(log)?))));
         }
         logs
+    }
+
+    /// Notes in `data_dir` that the store with this index has reached `end`. A start that finds less reports the loss.
+    pub fn note_wal_end(&self, index: u8, end: WalEnd) -> io::Result<()> {
+        let first = &self.open[0].storage;
+        Witness { disk: first.disk(), data_dir: first.directory(), store: self.open[usize::from(index)].id }.note(end)
     }
 
     /// Saves the ledger with the present stamps. From then on, a start recognises each earlier copy of a store.

@@ -8,6 +8,9 @@ use chronik_state::partition::producers::ProducerError;
 
 use crate::disk::{is_full, lacks_descriptors};
 
+/// The cause of an error about a file that has left its path.
+pub(crate) const DISPLACED: &str = "it was deleted, renamed, replaced or unmounted while the node ran";
+
 /// The storage has stopped for good: what is on disk can no longer be known. The node must end; the next start
 /// reads what is there.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -15,6 +18,18 @@ use crate::disk::{is_full, lacks_descriptors};
 pub struct Fatal(String);
 
 impl Fatal {
+    /// Returns the reason for a file that has left its path.
+    pub fn displaced(path: &Path) -> Self {
+        Fatal(format!(
+            "{} is gone: {DISPLACED}\n\n\
+             The next start needs this file, so further records would be lost. The log names the files that the node \
+             has written back.\n\n\
+             Fix: keep other programs out of the node's directories, bring back a moved or unmounted one, and start the \
+             node again (docs/operate/disks.md)",
+            path.display()
+        ))
+    }
+
     pub(crate) fn io(doing: &str, path: &Path, error: &io::Error) -> Self {
         Fatal(format!("{doing} {} failed: {error}", path.display()))
     }

@@ -7,12 +7,12 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `batch`, `disk`, `large_copy`, `mutation`
-//! - `chunk`, `committed`, `copies`, `damage`, `disk_probe`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `torn`, `vote`
+//! - `chunk`, `committed`, `copies`, `damage`, `disk_probe`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `torn`, `vote`, `write_back`
 //! - `gather`, `wal`
 //! - `checkpoint`, `options`
 //! - `partition`, `wal_directory`
 //! - `storage`
-//! - `directories`
+//! - `directories`, `guard`
 
 pub mod batch;
 mod checkpoint;
@@ -25,6 +25,7 @@ pub mod disk;
 mod disk_probe;
 mod errors;
 mod gather;
+mod guard;
 mod identity;
 mod large_copy;
 pub mod mark;
@@ -39,12 +40,14 @@ pub mod torn;
 pub mod vote;
 mod wal;
 mod wal_directory;
+mod write_back;
 
 pub use chunk::ChunkSlice;
 pub use copies::{CopyEvent, CopyingDisk};
 pub use damage::DamagedSegment;
 pub use disk_probe::probe_disk;
 pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError, WalDirectoryError};
+pub use guard::GuardedDisk;
 pub use options::StorageOptions;
 pub use partition::{Admission, MemoryRead, NonEmptyBatches, first_in_batch};
 pub use partition::{Append, Appended, Behind, Checked, FileRange, LogConfig, MendError, PartitionLog, Piece, Place, ReadOutcome, ReadRequest, Replicate, TimestampOffset};
@@ -53,7 +56,7 @@ pub use partition::{Compact, CompactError, Compacted, Inspected, RepairTerms, Se
 pub use mutation::Mutation;
 pub use storage::{CopyStep, LogCopy, LogCopyError, Pressure, Recovered, Storage, wal_file_bytes};
 pub use wal::commit::{Begun, Commit, OpenCommit};
-pub use wal::recover::{AcceptedLoss, WalLoss};
+pub use wal::recover::{AcceptedLoss, WalEnd, WalLoss};
 pub use wal::{Lsn, SyncClass};
 pub use wal_directory::{WalMove, find_wal_directory};
 pub use identity::{Identity, IdentityError};

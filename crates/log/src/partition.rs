@@ -36,6 +36,7 @@ mod behind;
 mod compact;
 mod cut;
 pub(crate) mod departure;
+mod displaced;
 mod empty;
 mod files;
 mod index;
@@ -175,6 +176,8 @@ struct State {
     index: Option<IndexBuilder>,
     /// The next batch opens a new segment whatever the size of this one.
     roll_next: bool,
+    /// The active segments that were written back since the last inspection, which reports them.
+    restored: u8,
     opened: Option<Opened>,
     /// It was cut since its row in the checkpoint: replay would cut it again, and look at the segments to do so.
     cut: bool,
@@ -424,6 +427,7 @@ impl State {
             first_timestamp: None,
             index: None,
             roll_next: false,
+            restored: 0,
             opened: None,
             cut: false,
             replayed_end: None,

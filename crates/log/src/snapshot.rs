@@ -12,7 +12,7 @@ use thiserror::Error;
 use crate::disk::{Disk, OpenMode};
 
 const DIRECTORY: &str = "metadata";
-const SUFFIX: &str = ".snapshot";
+pub(crate) const SUFFIX: &str = ".snapshot";
 const MAGIC: [u8; 8] = *b"CHKSNAP\0";
 /// Version 1 had no membership, and no compression.
 const VERSION: u32 = 2;

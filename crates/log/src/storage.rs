@@ -20,7 +20,7 @@ use crate::partition::{LogConfig, PartitionLog};
 use crate::run_files::RunFiles;
 use crate::wal::Lsn;
 use crate::wal::commit::{Begun, Commit};
-use crate::wal::recover::WalLoss;
+use crate::wal::recover::{WalEnd, WalLoss};
 use crate::wal_directory::{WalDirectory, WalMove};
 
 mod checkpointer;
@@ -202,6 +202,18 @@ impl Storage {
     /// Everything before this has been appended.
     pub fn appended_lsn(&self) -> Lsn {
         self.shared.wal.appended_lsn()
+    }
+
+    /// Returns the durable end of the write-ahead log.
+    pub fn wal_end(&self) -> WalEnd {
+        self.shared.wal.end()
+    }
+
+    /// Stops the storage for good, and waits for a checkpoint that is being written. No later write counts.
+    pub fn halt(&self, reason: Fatal) {
+        self.shared.wal.stop(reason);
+        self.shared.wal.wake_committers();
+        drop(self.shared.checkpointer.lock());
     }
 
     /// Reads which segments were damaged when the last run ended.

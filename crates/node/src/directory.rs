@@ -1,23 +1,21 @@
 //! Opens the data directory, and gives a new one its identity.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use chronik_controller::control::Contradicted;
 use chronik_controller::metadata;
-use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir, check_new_node, set_back};
+use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir, check_new_node, open_first};
 use chronik_log::disk::{Disk, OpenMode, ScheduledDisk};
 use chronik_log::{
-    AcceptedLoss, CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageError, StorageOptions,
-    WalLoss, WalMove, mark,
+    CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark,
 };
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::{Config, KAFKA_VARIABLES_FILE};
 use chronik_runtime::ids::{random_id, readable_id};
 use chronik_state::discovery::UNNUMBERED;
-use chronik_state::stores::{FIRST_STORE_ID, StoreId};
 use tracing::{error, info, warn};
 
 use crate::discovery::discovers;
@@ -37,11 +35,7 @@ pub(crate) fn open_directory(
         check_new_node(disk.as_ref(), &config.data_dir, &config.data_dirs)?;
     }
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
-    let (storage, recovered) = if found.is_some() && marks_losses(config) {
-        open_and_mark_loss(&disk, &options)?
-    } else {
-        Storage::open(disk, options, now_ms())?
-    };
+    let (storage, recovered) = open_first(disk, options, now_ms())?;
     report_loss(&recovered);
     if let Some(WalMove { from, to, bytes }) = &recovered.moved_wal {
         info!(from = %from.display(), to = %to.display(), bytes, "moved the write-ahead log, because wal_dir has changed");
@@ -84,47 +78,6 @@ pub(crate) fn open_directory(
     Ok((identity, storage, recovered))
 }
 
-/// A follower gets its records from its leader again. In a cluster, the mark would let a replica that a move has added truncate
-/// the only copy of committed records, and that needs an operator.
-fn marks_losses(config: &Config) -> bool {
-    config.cluster.is_none() && !config.follows()
-}
-
-/// Opens the storage of `data_dir`. An unreadable last commit is marked before it is given up, because that opening hides it.
-fn open_and_mark_loss(disk: &Arc<dyn Disk>, options: &StorageOptions) -> Result<(Arc<Storage>, Recovered), StartError> {
-    let open =
-        |accepted_loss| Storage::open(Arc::clone(disk), StorageOptions { accepted_loss, ..options.clone() }, now_ms());
-    let opened = open(AcceptedLoss::Nothing);
-    if !opened.as_ref().is_err_and(StorageError::is_damaged_entry) {
-        return Ok(opened?);
-    }
-    let path = set_back_path(&options.data_directory, FIRST_STORE_ID);
-    let was_marked = disk.open(&path, OpenMode::Read).is_ok();
-    set_back::mark_first(disk.as_ref(), &options.data_directory).map_err(StartError::Mark)?;
-    let opened = open(AcceptedLoss::LastCommit);
-    if !was_marked && opened.as_ref().is_err_and(StorageError::is_damaged_entry) {
-        // The damage needs a repair, so this start has given up nothing.
-        let _ = disk.remove(&path);
-    }
-    Ok(opened?)
-}
-
-/// Marks the further stores that have given up an unreadable last commit, so that the metadata gets their loss.
-fn mark_losses(directories: &Directories, disk: &dyn Disk, data_dir: &Path) -> std::io::Result<()> {
-    for store in directories.online(|_| false) {
-        if directories.open[usize::from(store.index)].recovered.wal_loss.is_some() {
-            disk.open(&set_back_path(data_dir, store.id), OpenMode::Write)?;
-            disk.sync_directory(&data_dir.join("metadata"))?;
-        }
-    }
-    Ok(())
-}
-
-/// Returns the file that [`set_back`] reads for a store (docs/format.md).
-fn set_back_path(data_dir: &Path, store: StoreId) -> PathBuf {
-    data_dir.join(format!("metadata/set-back-{:032x}", u128::from_be_bytes(store)))
-}
-
 /// Opens the directories of `data_dirs` beside the `first`, each with its own scheduler, and logs those that are offline.
 pub(crate) fn open_stores(
     disk: &Arc<dyn Disk>,
@@ -138,9 +91,6 @@ pub(crate) fn open_stores(
     };
     let opening = Opening { new_id: Some(&random_id), ..opening(config, identity, &prepare) };
     let directories = Directories::open(config.absolute_data_dir(), Arc::clone(first), &opening)?;
-    if marks_losses(config) {
-        mark_losses(&directories, first.disk(), &config.data_dir).map_err(StartError::Mark)?;
-    }
     directories.open.iter().for_each(|directory| report_loss(&directory.recovered));
     for directory in &directories.open {
         if let Err(error) = directory.storage.remove_unfinished_copies() {
@@ -161,12 +111,12 @@ pub(crate) fn opening<'a>(config: &'a Config, identity: &Identity, prepare: &'a 
 }
 
 fn report_loss(recovered: &Recovered) {
-    if let Some(WalLoss { path, position }) = &recovered.wal_loss {
+    if let Some(WalLoss { path, position, what }) = &recovered.wal_loss {
         error!(
             file = %path.display(),
             position,
-            "the disk cannot read the sector at the end of the write-ahead log. If it held the last commit before \
-             the crash, this node has lost those records, and fetches them if another replica has them. Check the disk"
+            "{what}. The disk has failed, or is an older copy. This node has lost the records from there on, and fetches \
+             them if another replica has them. Check the disk"
         );
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! - `broker_configs`, `discovery`, `error`, `limits`, `memory`, `wiring`
 //! - `report`
-//! - `control_socket`, `directory`, `disk_mover`, `metrics`, `store_watch`
+//! - `control_socket`, `directory`, `disk_mover`, `file_watch`, `metrics`, `store_watch`
 //! - `observe`, `offline`, `prepare`
 //! - `gateway`, `node`
 //! - `leave`
@@ -18,6 +18,7 @@ mod directory;
 mod discovery;
 mod disk_mover;
 mod error;
+mod file_watch;
 mod gateway;
 #[cfg(feature = "harness")]
 pub mod harness;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_controller::metadata::{note_possible_loss, read_stored};
-use chronik_log::directories::{Directories, Directory, Opening, check_new_node, set_back};
+use chronik_log::directories::{Directories, Directory, Opening, check_new_node, open_first, set_back};
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
@@ -194,7 +194,7 @@ fn open_stopped(
         logs_at_stop_max: usize::MAX,
         ..directory::storage_options(config)
     };
-    match Storage::open(disk, options, now_ms()) {
+    match open_first(disk, options, now_ms()) {
         Err(StorageError::Locked { .. }) => Err(CompactError::InUse(config.data_dir.clone())),
         opened => Ok(opened.map_err(StartError::Storage)?),
     }

@@ -6,8 +6,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use chronik_link::SourceSettings;
-use chronik_log::UpkeepError;
 use chronik_log::disk::RealDisk;
+use chronik_log::{GuardedDisk, UpkeepError};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::task::boxed;
@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use crate::error::{RunError, StartError};
+use crate::file_watch::FileWatch;
 use crate::node::{Node, Ready};
 use crate::observe::{Observer, Phase};
 use crate::prepare::Prepared;
@@ -52,7 +53,9 @@ fn run_node(
     let (mut terminate, mut interrupt) =
         runtime.block_on(async { signals(config.stops_on_hangup) }).map_err(StartError::System)?;
     observer.enter(Phase::Recovering);
-    let mut prepared = Prepared::open(Arc::new(RealDisk), config)?;
+    let disk = Arc::new(GuardedDisk::new(Arc::new(RealDisk)));
+    let mut prepared = Prepared::open(Arc::<GuardedDisk>::clone(&disk), config)?;
+    disk.guard(prepared.directories.open.iter().map(|directory| &*directory.storage));
     observer.enter(if prepared.config.follows() { Phase::AwaitingLeader } else { Phase::Founding });
     let founded = runtime.block_on(async {
         tokio::select! {
@@ -72,6 +75,7 @@ fn run_node(
     if let Some(levels) = observer.log_levels() {
         node.serve_log_levels(levels);
     }
+    let files = FileWatch::spawn(&disk, &node.runtime.stores).map_err(StartError::System)?;
     // First, because a reactor never commits for these stores itself.
     let stores = node.spawn_stores(runtime).map_err(StartError::System)?;
     let (mut threads, dealt) = node.spawn_reactors().map_err(StartError::System)?;
@@ -145,7 +149,7 @@ fn run_node(
     });
     let threads_failed = runtime.block_on(async {
         tokio::select! {
-            failed = close(&node, threads, writers, stores) => failed,
+            failed = close(&node, threads, writers, stores, files) => failed,
             why = give_up_on_threads(&node) => Err(RunError::Failed(why)),
             _ = terminate.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
             _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
@@ -188,6 +192,7 @@ async fn close(
     threads: Vec<JoinHandle<()>>,
     committers: Vec<JoinHandle<()>>,
     stores: StoreWatch,
+    files: FileWatch,
 ) -> Result<bool, RunError> {
     let node = Arc::clone(node);
     let (tell, told) = oneshot::channel();
@@ -213,6 +218,7 @@ async fn close(
                 warn!("the next start will treat this shutdown as a crash: {error}");
             }
         }
+        files.close();
         let _ = tell.send(failed);
     });
     closer.map_err(StartError::System)?;

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_log::committed::CommittedIndex;
-use chronik_log::directories::{Directories, DirectoryError, Opening, set_back};
+use chronik_log::directories::set_back::{self, Cause};
+use chronik_log::directories::{Directories, DirectoryError, Opening};
 use chronik_log::disk::{BLOCK_BYTES, Disk};
 use chronik_log::records::BatchBuilder;
 use chronik_log::snapshot::{self, Snapshot};
@@ -73,20 +74,41 @@ fn after_a_crash_only_entries_to_replay_are_lost_and_never_silently() {
 
 #[test]
 fn an_interrupted_repair_of_a_further_disk_leaves_the_damage_or_the_mark() {
+    interrupt_opening(AcceptedLoss::AllAfterDamage, Cause::Accepted, |disk, wal| {
+        disk.rot(wal, BLOCK_BYTES as u64 + 400, 0);
+        Faults::default()
+    });
+}
+
+#[test]
+fn an_interrupted_start_does_not_hide_the_unreadable_last_commit_of_a_further_disk() {
+    interrupt_opening(AcceptedLoss::LastCommit, Cause::LostEnd, |disk, wal| Faults {
+        bad_block: disk.block_of(wal, 3),
+        ..Faults::default()
+    });
+}
+
+/// Cuts the power at each step of opening a further disk, whose three commits have this `damage`.
+fn interrupt_opening(accepted_loss: AcceptedLoss, cause: Cause, damage: fn(&SimDisk, &Path) -> Faults) {
     let (damaged, first) = filled();
     let started = open_stores(&damaged, first, AcceptedLoss::Nothing, Some(&|| [2; 16])).unwrap();
     (0..3).for_each(|_| append(&started.open[1].storage, LOG, 700));
     let is_wal = |(path, _): &(PathBuf, u64)| path.extension().is_some_and(|own| own == "wal");
     let (wal, _) = damaged.files_below(Path::new(SECOND)).into_iter().find(is_wal).unwrap();
-    damaged.rot(&wal, BLOCK_BYTES as u64 + 400, 0);
+    let bad_block = damage(&damaged, &wal).bad_block;
     for operations in 1..u64::MAX {
         let repaired = damaged.restart(Stop::PowerCut);
         let (first, _) = open(&repaired, AcceptedLoss::Nothing).unwrap();
-        repaired.set_faults(Faults { cut_at: Some(repaired.operations() + operations), ..Faults::default() });
-        let stores = open_stores(&repaired, first, AcceptedLoss::AllAfterDamage, None);
+        repaired.set_faults(Faults {
+            cut_at: Some(repaired.operations() + operations),
+            bad_block,
+            ..Faults::default()
+        });
+        let stores = open_stores(&repaired, first, accepted_loss, None);
         let disk = repaired.restart(Stop::PowerCut);
+        disk.set_faults(Faults { bad_block, ..Faults::default() });
         let (first, _) = open(&disk, AcceptedLoss::Nothing).unwrap();
-        let is_marked = set_back::logs(&first, root()).unwrap().is_some();
+        let is_marked = set_back::logs(&first, root(), cause).unwrap().is_some();
         if repaired.is_powered() {
             assert!(is_marked && stores.unwrap().open[1].recovered.wal_loss.is_some());
             break;

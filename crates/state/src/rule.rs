@@ -387,6 +387,8 @@ rules! {
         NewerStoresSetBackTheFirst,
         /// The metadata gets the loss of each sole replica in a marked store. Else a table goes on without its records.
         SetBackLogsAreDeclared,
+        /// Without an operator, no loss is declared during a move. Else the added replica truncates the only copy of the records.
+        LostEndsSpareMoves,
         /// An empty `data_dir` on another file system founds no cluster. Else an empty cluster serves in place of the real one.
         OtherDisksFoundNoCluster,
         /// Neither does one that has not changed since before the last start. Else a clone of the blank volume passes for a wipe.

@@ -7,9 +7,10 @@ from pathlib import Path
 
 from harness import tables
 from harness.commands import FAILED, Ended
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.disks import give, layout
 from harness.journal import set_variables
+from harness.moves import reassign
 from harness.records import produce_all
 from harness.recovery import recover
 from harness.registry import breadth, case
@@ -77,6 +78,24 @@ def a_table_stops_for_an_unreadable_last_commit_of_a_further_disk(cx):
     lose_last_commit(cx, "data", "second")
 
 
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=400)
+def a_table_stops_for_an_unreadable_last_commit_of_a_sole_replica(cx):
+    cluster = cx.new_cluster()
+    for node in cluster.nodes:
+        give(node, "second")
+        node.tables["tables"] = {"url": (cx.directory / "tables").as_uri()}
+    (cx.directory / "tables").mkdir()
+    cluster.start()
+    node, topic = cluster[1], tables.TableTopic(cx, cluster[2], "append", partitions=1, configs={"min.insync.replicas": "1"})
+    reassign(node, topic.name, [1])
+    eventually(lambda: cluster.partitions(topic.name)[0].replicas == [1], "one replica is left", timeout_s=60)
+    topic.send().until_complete()
+    topic.configure({"chronik.table": "none"})
+    topic.until(state="off")
+    crash_and_check(cx, node, node.directory / "second", topic, 0)
+
+
 def lose_last_commit(cx, *names):
     """The last of the directories loses a record that the table has not read."""
     node = cx.new_broker("node")
@@ -88,6 +107,11 @@ def lose_last_commit(cx, *names):
     # No turn is under way after it.
     node.stop()
     node.start()
+    crash_and_check(cx, node, directory, topic, partition)
+    assert "the end of a write-ahead log was unreadable" in node.log_path.read_text()
+
+
+def crash_and_check(cx, node, directory, topic, partition):
     producer = cx.producer()
     producer.produce(topic.name, b"the last commit", partition=partition)
     equal(producer.flush(tables.WAIT_S), 0)

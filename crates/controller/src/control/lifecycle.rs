@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use chronik_log::directories::set_back;
+use chronik_log::directories::set_back::{self, Cause};
 use chronik_log::{Lsn, mark};
 use chronik_runtime::config::SyncPolicy;
 use chronik_runtime::metrics::Rpc;
@@ -125,9 +125,10 @@ impl Synced {
 
 async fn register(control: &Control) {
     let data_dir = &control.node_config.data_dir;
-    let behind = match set_back::logs(&control.storage, data_dir) {
-        Ok(logs) => logs,
-        Err(error) => {
+    let causes = [Cause::Accepted, Cause::LostEnd];
+    let (behind, lost_ends) = match causes.map(|cause| set_back::logs(&control.storage, data_dir, cause)) {
+        [Ok(behind), Ok(lost_ends)] => (behind, lost_ends),
+        [Err(error), _] | [_, Err(error)] => {
             return control.shutdown.fail(&format_args!("the directory metadata in data_dir cannot be read: {error}"));
         }
     };
@@ -144,6 +145,7 @@ async fn register(control: &Control) {
         listeners: super::listeners::of_config(&control.node_config),
         is_torn: control.storage.is_torn(),
         set_back: behind.iter().flatten().copied().map(StoredReplica::of_log).collect(),
+        lost_ends: lost_ends.iter().flatten().copied().map(StoredReplica::of_log).collect(),
     };
     if request.is_torn {
         warn!(
@@ -165,8 +167,8 @@ async fn register(control: &Control) {
             Some(Refusal::None) => {
                 // Before the first heartbeat, by which it is let in: from then on its disk has to know of this run.
                 let taken = mark::REGISTERS.take(control.storage.disk(), &control.node_config.data_dir);
-                let forget = || set_back::forget(control.storage.disk(), data_dir);
-                let taken = taken.and_then(|_| behind.is_some().then(forget).transpose());
+                let forget = |cause| set_back::forget(control.storage.disk(), data_dir, cause);
+                let taken = taken.and_then(|_| causes.into_iter().try_for_each(forget));
                 return match taken.and_then(|_| request.is_torn.then(|| control.storage.forget_torn()).transpose()) {
                     Ok(_) => {}
                     Err(error) => control.shutdown.fail(&format_args!(

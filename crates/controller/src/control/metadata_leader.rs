@@ -42,6 +42,7 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
     let last_run = LastRun { stopped_epoch: request.stopped_epoch, metadata_end_offset: request.metadata_end_offset };
     let (site, mut reason) = (request.from.as_ref().and_then(Introduction::site), String::new());
     let set_back = Vec::from_iter(request.set_back.iter().filter_map(StoredReplica::log));
+    let lost_ends = Vec::from_iter(request.lost_ends.iter().filter_map(StoredReplica::log));
     let decided = control.metadata.submit_at(&control.reactor, |controller, offset| {
         if !controller.image().is_member(id, registration.directory_id) {
             let refusal = if levels.contains(members::LEVEL) { Refusal::NoMember } else { Refusal::Duplicate };
@@ -61,6 +62,7 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
         let mut admitted = controller.admit_broker(&start, &registration, last_run, offset);
         if admitted.reply.is_ok() {
             controller.declare_set_back(id, &set_back, &mut admitted.records);
+            controller.declare_lost_ends(id, &lost_ends, &mut admitted.records);
         }
         let reply = admitted.reply.map_err(|error| {
             warn!(node = id, "broker registration rejected: {error}");

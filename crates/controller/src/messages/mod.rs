@@ -244,6 +244,9 @@ pub(crate) struct RegisterRequest {
     /// The replicas whose later records an operator has given up. A metadata leader of version 0.16 ignores them.
     #[prost(message, repeated, tag = "12")]
     pub(crate) set_back: Vec<StoredReplica>,
+    /// The replicas in stores that have lost the end of their write-ahead log. A metadata leader of version 0.18 ignores them.
+    #[prost(message, repeated, tag = "13")]
+    pub(crate) lost_ends: Vec<StoredReplica>,
 }
 
 /// The advertised address of an entry of `[[listeners]]`.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use chronik_consensus::{Membership, Message, SavedSnapshot, Settings as MemberSettings};
-use chronik_log::directories::set_back;
+use chronik_log::directories::set_back::{self, Cause};
 use chronik_log::disk::Disk;
 use chronik_log::snapshot::{self as snapshot_file, Snapshot, SnapshotError};
 use chronik_log::vote::{self, Vote, VoteError};
@@ -85,7 +85,7 @@ pub enum LoadError {
     #[error("a disk with replicas is offline\n\nA node runs without one of its disks only at chronik.version 11 or later, and neither as a configured leader nor as its follower.\n\nFix: bring back the disk that the lines above name, or replace the node (docs/operate/disks.md)")]
     OfflineDisk,
     /// The marks of disks that lack records cannot be read or removed.
-    #[error("the files metadata/set-back-* in data_dir cannot be used: {0}\n\nFix: check that disk (df, dmesg)")]
+    #[error("the files metadata/set-back-* or lost-end-* in data_dir cannot be used: {0}\n\nFix: check that disk (df, dmesg)")]
     SetBack(std::io::Error),
     /// The disk failed.
     #[error("{0}")]
@@ -172,9 +172,12 @@ impl Metadata {
             raft.member.campaign();
             settle_alone(&mut raft)?;
             check_max_level(raft.applied(), config)?;
+            // It fetches these records from its leader again.
+            set_back::forget(storage.disk(), &config.data_dir, Cause::LostEnd).map_err(LoadError::SetBack)?;
         } else if alone {
             broker_epoch = lead_alone(&mut raft, config, identity)?;
-            declare_set_back(&mut raft, storage, config)?;
+            declare_set_back(&mut raft, storage, config, Cause::Accepted)?;
+            declare_set_back(&mut raft, storage, config, Cause::LostEnd)?;
         }
         if alone {
             // All at once what the group of one has decided so far, of which nobody has heard.
@@ -288,9 +291,9 @@ fn lead_alone(raft: &mut MetadataRaft, config: &Config, identity: &Identity) -> 
     Ok(broker_epoch)
 }
 
-/// Stores the loss of the records that an operator has given up with an older disk or a repair.
-fn declare_set_back(raft: &mut MetadataRaft, storage: &Storage, config: &Config) -> Result<(), LoadError> {
-    let Some(logs) = set_back::logs(storage, &config.data_dir).map_err(LoadError::SetBack)? else { return Ok(()) };
+/// Stores the loss of the records that stores have given up for this cause.
+fn declare_set_back(raft: &mut MetadataRaft, storage: &Storage, config: &Config, cause: Cause) -> Result<(), LoadError> {
+    let Some(logs) = set_back::logs(storage, &config.data_dir, cause).map_err(LoadError::SetBack)? else { return Ok(()) };
     let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
     let mut records = Vec::new();
     controller.declare_set_back(config.node_id, &logs, &mut records);
@@ -299,9 +302,13 @@ fn declare_set_back(raft: &mut MetadataRaft, storage: &Storage, config: &Config)
         settle_alone(raft)?;
         raft.forget_entries();
         storage.commit()?;
-        warn!(partitions = records.len(), "an older disk or a repair was accepted: partitions may lack acknowledged records");
+        let why = match cause {
+            Cause::Accepted => "an older disk or a repair was accepted",
+            Cause::LostEnd => "the end of a write-ahead log was unreadable or missing",
+        };
+        warn!(partitions = records.len(), "{why}: partitions may lack acknowledged records");
     }
-    set_back::forget(storage.disk(), &config.data_dir).map_err(LoadError::SetBack)
+    set_back::forget(storage.disk(), &config.data_dir, cause).map_err(LoadError::SetBack)
 }
 
 /// It leads everything, whoever did before, and those that it is told of are its followers.

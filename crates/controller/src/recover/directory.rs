@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_consensus::{Payload, SavedSnapshot};
-use chronik_log::directories::{Directories, DirectoryError, Opening};
+use chronik_log::directories::{Directories, DirectoryError, Opening, open_first};
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::vote::{self, Vote};
 use chronik_log::{
@@ -58,7 +58,7 @@ impl Directory {
             logs_at_stop_max: usize::MAX,
             ..StorageOptions::new(path)
         };
-        let (storage, _) = match Storage::open(disk, options, now_ms()) {
+        let (storage, _) = match open_first(disk, options, now_ms()) {
             Err(StorageError::Locked { .. }) => {
                 let why = "a node or another command runs in it, or it is given twice";
                 let fix = "stop all nodes of the cluster, and give each directory once";

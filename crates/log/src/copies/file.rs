@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use super::{CopyEvent, Report, is_current};
-use crate::disk::{DiskFile, FileHandle, change_despite_bad_sector, is_bad_sector, total_bytes};
+use crate::disk::{DiskFile, FileHandle, Presence, change_despite_bad_sector, is_bad_sector, total_bytes};
 
 /// A failure of the copy fails no call: the copy is emptied, and so is not current any more.
 pub(super) struct CopiedFile {
@@ -133,6 +133,10 @@ impl DiskFile for CopiedFile {
 
     fn has_name(&self) -> io::Result<bool> {
         self.file.has_name()
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        self.file.presence(path)
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {

@@ -10,12 +10,12 @@ use chronik_state::ids::TimestampMs;
 use chronik_state::stores::{Contents, FIRST_STORE_ID, Label, Ledger, Rejection, Stamp, StartId, StoreId, Verdict};
 use parking_lot::Mutex;
 
+use super::witness::Witness;
 use super::{Directories, Directory, DirectoryError, LABEL, LEDGER, codec, read_label, set_back, twin, write_label};
 use crate::disk::{Disk, create_durably, sync_ancestors};
 use crate::identity::Identity;
 use crate::options::StorageOptions;
 use crate::storage::Storage;
-use crate::wal::recover::AcceptedLoss;
 use crate::wal_directory::is_locked;
 
 /// With this file in a directory, an operator lets the node use it although it is empty, or does not fit the ledger.
@@ -100,7 +100,7 @@ impl Directories {
                 crate::torn::mark(first.disk(), &root).map_err(failed)?;
             }
             for store in behind {
-                set_back::mark(first.disk(), &root, store).map_err(failed)?;
+                set_back::mark(first.disk(), &root, store, set_back::Cause::Accepted).map_err(failed)?;
             }
             let mut labels =
                 Vec::from_iter(judged.iter_mut().filter_map(|(_, found)| Some(&mut found.as_mut().ok()?.1)));
@@ -303,22 +303,10 @@ fn claim((found, label): (Candidate, Label)) -> io::Result<(Candidate, Label)> {
     Ok((found, label))
 }
 
-/// A repair marks the store in the `first` one before it gives up entries, because that opening hides the damage.
 fn recover((found, label): (Candidate, Label), first: &Storage, now_ms: TimestampMs) -> io::Result<Directory> {
-    let (path, accepted_loss) = (found.options.data_directory.clone(), found.options.accepted_loss);
-    let open = |accepted_loss| {
-        Storage::open(Arc::clone(&found.disk), StorageOptions { accepted_loss, ..found.options.clone() }, now_ms)
-    };
-    let is_repair = accepted_loss == AcceptedLoss::AllAfterDamage;
-    let opened = match open(if is_repair { AcceptedLoss::Nothing } else { accepted_loss }) {
-        Err(error) if is_repair && error.is_damaged_entry() => {
-            crate::torn::mark(first.disk(), first.directory())?;
-            set_back::mark(first.disk(), first.directory(), label.id)?;
-            open(accepted_loss)
-        }
-        opened => opened,
-    };
-    let opened = opened.map_err(io::Error::other)?;
+    let path = found.options.data_directory.clone();
+    let witness = Witness { disk: first.disk(), data_dir: first.directory(), store: label.id };
+    let opened = witness.open(found.disk, found.options, found.is_accepted, now_ms).map_err(io::Error::other)?;
     opened.0.load_damaged_segments();
     Ok(Directory::new(path, label.id, label.start, label.stamp, opened))
 }

@@ -1,6 +1,6 @@
-//! The empty files `metadata/set-back-STORE` in `data_dir`: an operator has accepted that a store lacks confirmed records.
+//! The empty files `metadata/set-back-STORE` and `metadata/lost-end-STORE` in `data_dir`: a store has given up records.
 //!
-//! Unlike [`crate::torn`], that is no suspicion. A file stays until the metadata has the loss.
+//! A file stays until the metadata has the loss.
 
 use std::io;
 use std::path::Path;
@@ -12,16 +12,34 @@ use super::{LEDGER, codec, twin};
 use crate::disk::{Disk, OpenMode};
 use crate::storage::Storage;
 
-const DIRECTORY: &str = "metadata";
-const PREFIX: &str = "set-back-";
+pub(super) const DIRECTORY: &str = "metadata";
+
+/// The reason for a mark.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// An operator has accepted an older disk or a repair.
+    Accepted,
+    /// A start has found the end of the write-ahead log unreadable or missing.
+    LostEnd,
+}
+
+impl Cause {
+    fn prefix(self) -> &'static str {
+        match self {
+            Cause::Accepted => "set-back-",
+            Cause::LostEnd => "lost-end-",
+        }
+    }
+}
 
 /// Creates the file of a store durably.
 ///
 /// # Errors
 /// The disk has failed.
-pub(super) fn mark(disk: &dyn Disk, data_dir: &Path, store: StoreId) -> io::Result<()> {
+pub(super) fn mark(disk: &dyn Disk, data_dir: &Path, store: StoreId, cause: Cause) -> io::Result<()> {
     let directory = data_dir.join(DIRECTORY);
-    disk.open(&directory.join(name(store)), OpenMode::Write).and_then(|_| disk.sync_directory(&directory))
+    disk.open(&directory.join(name(cause.prefix(), store)), OpenMode::Write)
+        .and_then(|_| disk.sync_directory(&directory))
 }
 
 /// Creates the file of `data_dir` itself, before its storage is open.
@@ -29,40 +47,41 @@ pub(super) fn mark(disk: &dyn Disk, data_dir: &Path, store: StoreId) -> io::Resu
 /// # Errors
 /// The disk has failed.
 pub fn mark_first(disk: &dyn Disk, data_dir: &Path) -> io::Result<()> {
-    mark(disk, data_dir, FIRST_STORE_ID)
+    mark(disk, data_dir, FIRST_STORE_ID, Cause::Accepted)
 }
 
 /// Returns the replicas in the marked stores; `None` without a mark. `first` is the storage of `data_dir`.
 ///
 /// # Errors
 /// The marks or the ledger cannot be read.
-pub fn logs(first: &Storage, data_dir: &Path) -> io::Result<Option<Vec<LogId>>> {
-    let marks = marks(first.disk(), data_dir)?;
+pub fn logs(first: &Storage, data_dir: &Path, cause: Cause) -> io::Result<Option<Vec<LogId>>> {
+    let marks = marks(first.disk(), data_dir, cause)?;
     if marks.is_empty() {
         return Ok(None);
     }
     let ledger = twin::read(first.disk(), &data_dir.join(LEDGER))?.and_then(|bytes| codec::decode_ledger(&bytes));
     let Some(ledger) = ledger else { return Ok(Some(first.log_ids())) };
-    let marked = ledger.replicas.iter().filter(|(_, store)| marks.contains(&name(**store)));
+    let marked = ledger.replicas.iter().filter(|(_, store)| marks.contains(&name(cause.prefix(), **store)));
     Ok(Some(marked.map(|(log, _)| *log).collect()))
 }
 
-/// Removes all marks.
+/// Removes all marks of this cause.
 ///
 /// # Errors
 /// The disk has failed.
-pub fn forget(disk: &dyn Disk, data_dir: &Path) -> io::Result<()> {
+pub fn forget(disk: &dyn Disk, data_dir: &Path, cause: Cause) -> io::Result<()> {
     let directory = data_dir.join(DIRECTORY);
-    for name in marks(disk, data_dir)? {
+    for name in marks(disk, data_dir, cause)? {
         disk.remove(&directory.join(name))?;
+        disk.sync_directory(&directory)?;
     }
-    disk.sync_directory(&directory)
+    Ok(())
 }
 
-fn marks(disk: &dyn Disk, data_dir: &Path) -> io::Result<Vec<String>> {
-    Ok(disk.list(&data_dir.join(DIRECTORY))?.into_iter().filter(|name| name.starts_with(PREFIX)).collect())
+fn marks(disk: &dyn Disk, data_dir: &Path, cause: Cause) -> io::Result<Vec<String>> {
+    Ok(disk.list(&data_dir.join(DIRECTORY))?.into_iter().filter(|name| name.starts_with(cause.prefix())).collect())
 }
 
-fn name(store: StoreId) -> String {
-    format!("{PREFIX}{:032x}", u128::from_be_bytes(store))
+pub(super) fn name(prefix: &str, store: StoreId) -> String {
+    format!("{prefix}{:032x}", u128::from_be_bytes(store))
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::disk::{Disk, DiskFile, FileHandle, OpenMode, cannot_be_opened, is_cache_only};
+use crate::disk::{Disk, DiskFile, FileHandle, OpenMode, Presence, cannot_be_opened, is_cache_only};
 use crate::errors::ReadError;
 
 /// Descriptors of one segment at most: its records, its index, and the records once more for large writes past the page cache.
@@ -165,6 +165,13 @@ impl SegmentFiles {
     pub(super) fn open_data(&self) -> Option<FileHandle> {
         let slot = self.slot.lock();
         slot.open.as_ref().map(|open| Arc::clone(&open.data)).or_else(|| slot.closed.as_ref()?.upgrade())
+    }
+
+    /// Returns the open file of the records if another program has taken it from its path.
+    pub(super) fn displaced(&self) -> Option<FileHandle> {
+        let file = self.open_data().filter(|file| file.presence(&self.path) != Presence::Present)?;
+        let slot = self.slot.lock();
+        (!slot.is_removed && !slot.is_retired && !slot.is_pinned).then_some(file)
     }
 
     /// Lets the next use open the files by their names. The file of that name has all records, durably.

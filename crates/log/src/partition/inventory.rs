@@ -1,20 +1,16 @@
 //! Compares the names and sizes of a log's files with its state, to find a lost file before a reader does.
 
-use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use chronik_state::ids::{LogId, Offset, TimestampMs};
 
 use super::index::Index;
 use super::recover::base_of;
-use super::segment::Segment;
 use super::{Opened, PartitionLog};
 use crate::checkpoint::ActiveRow;
-use crate::disk::{OpenMode, cannot_be_opened, create_log_directory, unscheduled};
+use crate::disk::{OpenMode, cannot_be_opened};
 use crate::errors::ReadError;
 use crate::mutation::Mutation;
-
-const COPY_BYTES: usize = 1 << 20;
 
 /// The result of [`PartitionLog::inspect_files`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,7 +37,10 @@ impl PartitionLog {
         if matches!(&restored, Err(ReadError::Io { source, .. }) if cannot_be_opened(source)) {
             self.shared.damages.note(self.id, active.base);
         }
-        Ok(Inspected { files: names.len(), restored: restored? })
+        Ok(Inspected {
+            files: names.len(),
+            restored: restored? + std::mem::take(&mut self.state.lock().restored) as usize,
+        })
     }
 
     fn looks_whole(&self, names: &[String], active: ActiveRow) -> bool {
@@ -80,7 +79,7 @@ impl PartitionLog {
         drop(state);
         let mut restored = 0;
         for segment in &segments {
-            let was_deleted = unscheduled(|| self.restore_deleted(segment));
+            let was_deleted = self.restore_deleted(segment);
             restored += usize::from(was_deleted.map_err(|source| ReadError::Io { path: self.directory(), source })?);
             if segment.known_bounds().is_some_and(|known| self.lacks_bytes(segment, known.length).is_some()) {
                 segment.forget();
@@ -95,29 +94,5 @@ impl PartitionLog {
             view.err().inspect(|error| self.note_damage(error));
         }
         Ok(restored)
-    }
-
-    /// Copies a file that has lost its name from the open descriptor. Later records would be lost with that.
-    fn restore_deleted(&self, segment: &Segment) -> io::Result<bool> {
-        let (disk, directory) = (self.shared.disk.as_ref(), self.directory());
-        let Some(deleted) = segment.files().open_data().filter(|file| !file.has_name().unwrap_or(true)) else {
-            return Ok(false);
-        };
-        create_log_directory(disk, &directory)?;
-        let temporary = directory.join("restored.tmp");
-        let copy = || {
-            let (file, mut buffer, mut position) = (disk.open(&temporary, OpenMode::Write)?, vec![0; COPY_BYTES], 0);
-            file.set_length(0)?;
-            while let count @ 1.. = deleted.read_at(&mut buffer, position)? {
-                file.write_at(&[IoSlice::new(&buffer[..count])], position)?;
-                position += count as u64;
-            }
-            file.sync()?;
-            disk.rename(&temporary, segment.path())
-        };
-        copy().inspect_err(|_| _ = disk.remove(&temporary))?;
-        segment.set_space_end(0);
-        segment.files().reopen();
-        disk.sync_directory(&directory).map(|()| true)
     }
 }

@@ -87,6 +87,7 @@ impl PartitionLog {
         now_ms: TimestampMs,
         is_taken: bool,
     ) -> Result<Progress, UpkeepError> {
+        self.restore_active()?;
         self.move_batches(until, bytes_max, now_ms, is_taken, Shared::limit_open_beside_rounds)
     }
 
@@ -322,9 +323,18 @@ impl State {
         self.config.segment_bytes.min(POSITION_MAX)
     }
 
+    /// Returns whether `roll_next` would keep the whole tail out of the active segment.
+    pub(super) fn may_roll(&self) -> bool {
+        self.is_tail_unplaced() && self.active.is_some_and(|active| active.length > 0)
+    }
+
+    fn is_tail_unplaced(&self) -> bool {
+        self.tail.front().is_none_or(|first| first.end_lsn > self.referring.last_lsn)
+    }
+
     /// Sends the tail to a new segment. Returns false if a reference has fixed its place in the active one.
     fn try_roll_next(&mut self) -> bool {
-        let is_free = self.tail.front().is_none_or(|first| first.end_lsn > self.referring.last_lsn);
+        let is_free = self.is_tail_unplaced();
         self.roll_next |= is_free;
         is_free
     }

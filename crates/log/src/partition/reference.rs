@@ -164,7 +164,7 @@ impl PartitionLog {
     }
 
     /// Moves about `bytes_max` of the tail before `until` to the segment. Without `may_wait` it returns none if another
-    /// thread is writing the log's segments.
+    /// thread is writing the log's segments, or the active one has to be written back.
     pub(crate) fn write_referred(
         &self,
         until: Offset,
@@ -177,6 +177,11 @@ impl PartitionLog {
             return Ok(Some(Progress { bytes: 0, is_done: true }));
         }
         let writer = if may_wait { Some(self.segments_writer.lock()) } else { self.segments_writer.try_lock() };
+        if may_wait {
+            self.restore_active()?;
+        } else if writer.is_some() && self.displaced_active().is_some() {
+            return Ok(None);
+        }
         writer.map(|_writer| self.move_batches(until, bytes_max, now_ms, false, Shared::limit_open)).transpose()
     }
 

@@ -25,7 +25,7 @@ use crate::partition::shared::checkpointer::Checkpointer;
 use crate::partition::{OpenFiles, PartitionLog};
 use crate::storage::frugal::FrugalDisk;
 use crate::wal::files::is_log_file;
-use crate::wal::recover::Opening;
+use crate::wal::recover::{Opening, WalEnd};
 use crate::wal::{SyncClass, WalOptions};
 use crate::wal_directory::WalDirectory;
 
@@ -33,7 +33,18 @@ impl Storage {
     /// Opens the data directory, creating what is missing, and replays what the last checkpoint does not hold.
     pub fn open(
         disk: Arc<dyn Disk>,
+        options: StorageOptions,
+        now_ms: TimestampMs,
+    ) -> Result<(Arc<Self>, Recovered), StorageError> {
+        Self::open_witnessed(disk, options, None, &|_| Ok(()), now_ms)
+    }
+
+    /// The same with [`Opening::noted`] and [`Opening::before_cut`].
+    pub(crate) fn open_witnessed(
+        disk: Arc<dyn Disk>,
         mut options: StorageOptions,
+        noted: Option<WalEnd>,
+        before_cut: &dyn Fn(bool) -> io::Result<()>,
         now_ms: TimestampMs,
     ) -> Result<(Arc<Self>, Recovered), StorageError> {
         let root = options.data_directory.clone();
@@ -66,6 +77,8 @@ impl Storage {
             accepted_loss: options.accepted_loss,
             trust_entries: options.lacks(Mutation::EntriesUnchecked),
             on_torn_tail: &on_torn,
+            noted,
+            before_cut,
         };
         let mut moved_wal = None;
         if wal_directory.needs_relocation(&options) {

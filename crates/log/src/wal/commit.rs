@@ -19,7 +19,7 @@ use super::entry::{EntryKind, FILE_HEADER_BYTES, Lsn};
 use super::files::WalFile;
 use super::outgoing::{Outgoing, Page};
 use super::{Placing, Wal};
-use crate::disk::{IoClass, as_class};
+use crate::disk::{IoClass, Presence, as_class};
 use crate::errors::{Fatal, ReserveError};
 use crate::mutation::Mutation;
 
@@ -320,6 +320,7 @@ impl Wal {
                 .disk_calls
                 .during(|| writer.file.handle.write_cached(&write.buffers(&writer.page), write.position));
             written.map_err(|error| self.stop(Fatal::io("writing", &writer.file.path, &error)))?;
+            self.check_presence(&writer.file)?;
             writer.cached_lsn = writer.taken_lsn;
             self.note_written(writer);
         }
@@ -330,6 +331,14 @@ impl Wal {
             (false, _) if write.is_some() => Begun::Written,
             (false, _) => Begun::Busy,
         })
+    }
+
+    /// Stops the log if the next start would not find `file`. Each write is checked before its entries count.
+    fn check_presence(&self, file: &WalFile) -> Result<(), Fatal> {
+        match file.handle.presence(&file.path) {
+            Presence::Present => Ok(()),
+            _ => Err(self.stop(Fatal::displaced(&file.path))),
+        }
     }
 
     /// Entries count as written only behind all open writes: after a kill, the log ends at the first gap.
@@ -418,7 +427,8 @@ impl OpenCommit<'_> {
             self.result = Some(match &self.write {
                 Some(write) => {
                     let buffers: Vec<_> = write.blocks.iter().map(|bytes| IoSlice::new(bytes)).collect();
-                    self.file.handle.write_durable(&buffers, write.position)
+                    let written = self.file.handle.write_durable(&buffers, write.position);
+                    written.and_then(|()| self.wal.check_presence(&self.file).map_err(io::Error::other))
                 }
                 None => self.file.handle.sync(),
             });

@@ -27,8 +27,10 @@ use crate::errors::StorageError;
 mod reread;
 mod room;
 mod unreadable;
+mod witnessed;
 
 pub use unreadable::{AcceptedLoss, WalLoss};
+pub use witnessed::WalEnd;
 
 /// How much is read at a time.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -74,6 +76,10 @@ pub(crate) struct Opening<'a> {
     pub(crate) trust_entries: bool,
     /// Is called at a torn tail, before a new file hides it.
     pub(crate) on_torn_tail: &'a dyn Fn() -> Result<(), StorageError>,
+    /// An end that the log has reached.
+    pub(crate) noted: Option<WalEnd>,
+    /// Is called before the log gives up entries (true), or only an empty newest file.
+    pub(crate) before_cut: &'a dyn Fn(bool) -> io::Result<()>,
 }
 
 impl Opening<'_> {
@@ -91,6 +97,10 @@ impl Opening<'_> {
         let (end_lsn, count) = self.scan_all(&mut files[first..], replay, &mut replayed)?;
         if replayed.torn_tail {
             (self.on_torn_tail)()?;
+        }
+        let ends_empty = !found.empty.is_empty() || files.len() > first + 1 && files.last().is_some_and(|last| last.header.start_lsn == end_lsn);
+        if replayed.loss.is_some() || ends_empty {
+            (self.before_cut)(replayed.loss.is_some()).map_err(StorageError::io("noting in data_dir the end of", &directory))?;
         }
         // The newest first, so that a crash leaves no gap.
         for later in found.empty.into_iter().chain(files.drain(first + count..).rev()) {
@@ -119,12 +129,13 @@ impl Opening<'_> {
 
     /// Replays the files and returns the LSN at which their entries end, and the number of files up to there.
     fn scan_all(&self, files: &mut [FoundFile], replay: &mut Replay<'_>, replayed: &mut Replayed) -> Result<(Lsn, usize), StorageError> {
-        let mut end_lsn = self.replay_lsn.unwrap_or(0);
+        let mut end_lsn = self.durable_lsn;
         for index in 0..files.len() {
             let next_start = files.get(index + 1).map(|next| next.header.start_lsn);
             let walk = self.scan(&files[index], next_start, replay, replayed)?;
             (end_lsn, files[index].used_bytes) = (walk.lsn, walk.used_bytes);
             if !walk.is_at_end() {
+                self.check_end(&files[index], end_lsn, replayed)?;
                 // After a loss, new entries must not get positions that rows of the checkpoint cover.
                 return Ok((end_lsn.max(self.durable_lsn), index + 1));
             }
@@ -137,7 +148,7 @@ impl Opening<'_> {
         let replay_lsn = self.replay_lsn.unwrap_or(0);
         let first = files.iter().rposition(|file| file.header.start_lsn <= replay_lsn);
         let Some(first) = first else {
-            if files.is_empty() && self.replay_lsn.is_none() {
+            if files.is_empty() {
                 return Ok(0);
             }
             return Err(damaged(&self.options.directory, 0, format!("no file of the write-ahead log contains position {replay_lsn}")));
@@ -196,7 +207,7 @@ impl Opening<'_> {
         // A start after the clean stop would have begun another file.
         let is_end_known = self.is_clean && file.header.start_lsn < walk.replay_lsn;
         if walk.is_unreadable(scanner) && !is_end_known {
-            let what = "the disk cannot read the sector at which the log ends, or has its last commit".to_owned();
+            let what = "the disk cannot read the sector at the end of the write-ahead log, which may have its last commit".to_owned();
             return self.give_up(AcceptedLoss::LastCommit, place, what, replayed);
         }
         replayed.torn_tail |= step == Step::Broken || scanner.has_headless_block(walk).map_err(StorageError::io("reading", &file.path))?;

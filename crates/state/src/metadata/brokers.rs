@@ -220,6 +220,16 @@ impl Controller {
         }
     }
 
+    /// The same for `logs` that have lost their end without an operator's consent. A replica that a move is adding may have
+    /// that end, and has to keep it.
+    pub fn declare_lost_ends(&self, id: BrokerId, logs: &[LogId], records: &mut Vec<Record>) {
+        let is_sole = |log: &LogId| {
+            let partition = self.image.partition(log.topic, log.partition);
+            partition.is_some_and(|partition| partition.replicas.len() == 1) || !upheld(Rule::LostEndsSpareMoves)
+        };
+        self.declare_set_back(id, &Vec::from_iter(logs.iter().copied().filter(is_sole)), records);
+    }
+
     /// The broker is not heard of any more: it leaves every in-sync set, and others lead, in the same batch.
     pub fn fence_broker(&self, id: BrokerId, epoch: i64) -> Decision<Result<(), MetadataError>> {
         self.change_broker(id, epoch, |broker| broker.fenced = true)

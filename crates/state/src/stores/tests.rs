@@ -162,6 +162,21 @@ fn only_a_sole_replica_that_is_set_back_declares_a_loss() {
 }
 
 #[test]
+fn a_lost_end_is_not_declared_while_a_move_adds_a_replica() {
+    let declared = |controller: &Controller| {
+        let mut records = Vec::new();
+        controller.declare_lost_ends(1, &[LOG], &mut records);
+        records.len()
+    };
+    let mut controller = cluster(&[1], 11);
+    assert_eq!(declared(&controller), 1);
+    let sole = partition(&controller).to_record(LOG.topic, 0);
+    controller.apply(&Record::Partition(PartitionRecord { replicas: [1, 2].into(), adding: [2].into(), ..sole }));
+    assert_eq!(declared(&controller), 0);
+    assert_eq!(without(Rule::LostEndsSpareMoves, || declared(&controller)), 1);
+}
+
+#[test]
 fn the_store_of_a_clone_is_rejected_although_its_stamp_fits() {
     let mut ledger = Ledger::default();
     let shared = opened(&mut ledger, 1, FORMATTED);

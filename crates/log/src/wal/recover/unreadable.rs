@@ -19,7 +19,7 @@ use crate::wal::entry::{BlockHeader, FILE_HEADER_BYTES};
 pub enum AcceptedLoss {
     /// None. A readable torn tail is no loss.
     Nothing,
-    /// Those on an unreadable sector at the end, which nothing proves to have been acknowledged.
+    /// Those at the end of the newest file: on an unreadable sector, or known only from a note of that end.
     LastCommit,
     /// All from the first damaged one on. The log needs a checkpoint before its next start.
     AllAfterDamage,
@@ -32,12 +32,15 @@ pub struct WalLoss {
     pub path: PathBuf,
     /// The first byte of the damaged block.
     pub position: u64,
+    /// The finding, as a clause.
+    pub what: String,
 }
 
 impl Opening<'_> {
     /// Lists the files, each with a header.
     pub(super) fn find(&self, replayed: &mut Replayed) -> Result<Found, StorageError> {
         let mut found = Found::list(self.disk.as_ref(), self.pool, &self.options.directory)?;
+        self.check_newest(found.files.last(), replayed)?;
         let files = &mut found.files;
         for index in (0..files.len()).rev() {
             if files[index].has_header {
@@ -70,7 +73,7 @@ impl Opening<'_> {
             return Err(damaged(path, position, what));
         }
         replayed.torn_tail = true;
-        replayed.loss = Some(WalLoss { path: path.to_owned(), position });
+        replayed.loss = Some(WalLoss { path: path.to_owned(), position, what });
         Ok(())
     }
 

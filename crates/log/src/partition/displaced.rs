@@ -1,0 +1,75 @@
+//! Open segments that another program has deleted, renamed or replaced. Their records would be lost with the descriptor.
+
+use std::io;
+use std::sync::Arc;
+
+use super::segment::Segment;
+use super::{Opened, PartitionLog};
+use crate::disk::{FileHandle, Presence, unscheduled};
+use crate::errors::{Fatal, UpkeepError};
+use crate::write_back::write_back;
+
+impl PartitionLog {
+    /// Writes the deleted segments back that are still open, before the process ends.
+    ///
+    /// # Errors
+    /// That of the first copy that fails.
+    pub fn save_open_segments(&self) -> io::Result<()> {
+        let displaced = || {
+            let state = self.state.lock();
+            let mut all = Vec::from_iter(state.opened.iter().filter(|_| !state.deleted).flat_map(Opened::all).cloned());
+            drop(state);
+            all.retain(|segment| segment.files().displaced().is_some());
+            all
+        };
+        if displaced().is_empty() {
+            return Ok(());
+        }
+        let _locks = (self.swapper.lock(), self.lock_segments());
+        displaced().iter().try_for_each(|segment| self.restore_deleted(segment).map(drop))
+    }
+
+    /// Returns the active segment and its file, if that has left its path and would get the next records.
+    pub(super) fn displaced_active(&self) -> Option<(Arc<Segment>, FileHandle)> {
+        let state = self.state.lock();
+        let is_left = state.deleted || state.roll_next && state.may_roll();
+        let segment = state.active_segment().filter(|_| !is_left).cloned()?;
+        drop(state);
+        let file = segment.files().displaced()?;
+        Some((segment, file))
+    }
+
+    /// Writes such a segment back, or else sends the next records to a new one. The caller holds the segments' lock.
+    pub(super) fn restore_active(&self) -> Result<(), UpkeepError> {
+        let Some((segment, file)) = self.displaced_active() else { return Ok(()) };
+        self.shared.wal.check()?;
+        if file.presence(segment.path()) == Presence::Unmounted {
+            return Err(self.shared.wal.stop(Fatal::displaced(segment.path())).into());
+        }
+        let restored = self.restore(&segment, &file);
+        let mut state = self.state.lock();
+        match restored {
+            Ok(()) => state.restored = state.restored.saturating_add(1),
+            // The inventory tries again, and reports the loss.
+            Err(_) if state.may_roll() => state.roll_next = true,
+            Err(error) => return Err(self.shared.upkeep_error("writing back the deleted", segment.path(), error)),
+        }
+        Ok(())
+    }
+
+    /// Writes a segment back if its open file has no name at all, and returns whether it had none.
+    pub(super) fn restore_deleted(&self, segment: &Segment) -> io::Result<bool> {
+        let deleted = segment.files().open_data().filter(|file| !file.has_name().unwrap_or(true));
+        deleted.map_or(Ok(false), |file| self.restore(segment, &file).map(|()| true))
+    }
+
+    fn restore(&self, segment: &Segment, file: &FileHandle) -> io::Result<()> {
+        let (disk, directory) = (self.shared.disk.as_ref(), self.directory());
+        unscheduled(|| {
+            write_back(disk, file.as_ref(), segment.path())?;
+            segment.set_space_end(0);
+            segment.files().reopen();
+            disk.sync_directory(&directory).inspect_err(|error| _ = self.shared.sync_error(&directory, error))
+        })
+    }
+}

@@ -1,0 +1,53 @@
+//! Compares the end of the write-ahead log with a position that it is known to have reached.
+
+use super::{AcceptedLoss, FoundFile, Opening, Replayed};
+use crate::errors::StorageError;
+use crate::wal::entry::FILE_HEADER_BYTES;
+use crate::wal::files::file_name;
+use crate::wal::{Lsn, Wal};
+
+/// The durable end of a write-ahead log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WalEnd {
+    /// The number of the newest file, and its first position.
+    pub(crate) sequence: u64,
+    pub(crate) file_lsn: Lsn,
+    pub(crate) durable_lsn: Lsn,
+}
+
+impl Wal {
+    pub(crate) fn end(&self) -> WalEnd {
+        let (sequence, file_lsn) = self.files.lock().live.back().map_or((0, 0), |file| (file.sequence, file.start_lsn));
+        WalEnd { sequence, file_lsn, durable_lsn: self.durable_lsn() }
+    }
+}
+
+impl Opening<'_> {
+    /// Refuses a log without its newest file, which an operator may be able to put back.
+    pub(super) fn check_newest(&self, last: Option<&FoundFile>, replayed: &mut Replayed) -> Result<(), StorageError> {
+        let is_missing = match last {
+            Some(last) => last.has_header && self.noted.is_some_and(|noted| last.header.start_lsn < noted.file_lsn),
+            None => self.replay_lsn.is_some(),
+        };
+        if !is_missing {
+            return Ok(());
+        }
+        let name = self.noted.map_or_else(|| "*.wal".to_owned(), |noted| file_name(noted.sequence));
+        let (path, what) = (self.options.directory.join(name), "the newest file of the write-ahead log is missing");
+        self.give_up(AcceptedLoss::AllAfterDamage, (&path, FILE_HEADER_BYTES as u64), what.to_owned(), replayed)
+    }
+
+    /// Takes entries that were durable behind `end_lsn` for lost.
+    pub(super) fn check_end(
+        &self,
+        last: &FoundFile,
+        end_lsn: Lsn,
+        replayed: &mut Replayed,
+    ) -> Result<(), StorageError> {
+        let Some(noted) = self.noted.filter(|noted| end_lsn < noted.durable_lsn && replayed.loss.is_none()) else {
+            return Ok(());
+        };
+        let what = format!("the log ends at position {end_lsn}, but was durable up to {}", noted.durable_lsn);
+        self.give_up(AcceptedLoss::LastCommit, (&last.path, last.used_bytes), what, replayed)
+    }
+}

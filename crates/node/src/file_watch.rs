@@ -1,0 +1,136 @@
+//! Stops a store whose files another program has deleted, renamed or replaced, and writes these files back. It also notes
+//! the end of each write-ahead log for the next start. Each store has its own thread, because a disk may hang.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use chronik_log::{Fatal, GuardedDisk, WalEnd};
+use chronik_runtime::stores::{FIRST_STORE, Store, Stores};
+use chronik_runtime::thread;
+use tracing::{debug, error, warn};
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The other program gets this time to finish, or it would delete the saved files too.
+const SETTLE: Duration = Duration::from_millis(250);
+const SAVES_MAX: usize = 3;
+/// A stop waits so long for the last look at a disk that has failed.
+const FAILED_DISK_WAIT: Duration = Duration::from_secs(2);
+const JOIN_EVERY: Duration = Duration::from_millis(1);
+
+/// See the module.
+pub(crate) struct FileWatch {
+    threads: Vec<(Arc<Watcher>, JoinHandle<()>)>,
+    /// Dropping them begins the last looks.
+    running: Vec<Sender<()>>,
+}
+
+struct Watcher {
+    disk: Arc<GuardedDisk>,
+    stores: Arc<Stores>,
+    store: Arc<Store>,
+    is_saving: AtomicBool,
+}
+
+impl FileWatch {
+    /// Starts the threads. The newest file of each log is noted before this returns, and so before it takes a record.
+    pub(crate) fn spawn(disk: &Arc<GuardedDisk>, stores: &Arc<Stores>) -> io::Result<Self> {
+        let mut watch = FileWatch { threads: Vec::new(), running: Vec::new() };
+        for store in stores.iter() {
+            let (disk, stores) = (Arc::clone(disk), Arc::clone(stores));
+            let watcher =
+                Arc::new(Watcher { disk, stores, store: Arc::clone(store), is_saving: AtomicBool::new(false) });
+            let ((running, ended), own, noted) = (mpsc::channel(), Arc::clone(&watcher), watcher.note_end(None));
+            let run = Box::new(move || own.run(&ended, noted));
+            let thread =
+                thread::spawn("file-watch".to_owned(), "the thread that watches the files", &store.shutdown, run)?;
+            watch.threads.push((watcher, thread));
+            watch.running.push(running);
+        }
+        Ok(watch)
+    }
+
+    /// Takes a last look at each store, once no other thread writes. The end of the process would free its deleted files.
+    pub(crate) fn close(self) {
+        drop(self.running);
+        let began = Instant::now();
+        for (watcher, thread) in self.threads {
+            while !thread.is_finished() && (began.elapsed() < FAILED_DISK_WAIT || watcher.is_worth_waiting_for()) {
+                std::thread::sleep(JOIN_EVERY);
+            }
+        }
+    }
+}
+
+impl Watcher {
+    fn run(&self, ended: &Receiver<()>, mut noted: Option<WalEnd>) {
+        while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
+            if self.look().is_none() {
+                noted = self.note_end(noted);
+            }
+            // The first store has the metadata, whose files change until the node has stopped.
+            if self.store.index != FIRST_STORE && self.store.shutdown.has_failed() {
+                break;
+            }
+        }
+        self.save();
+    }
+
+    /// Fails the store if a file is displaced, and returns the reason.
+    fn look(&self) -> Option<Fatal> {
+        let reason = Fatal::displaced(&self.disk.first_displaced(self.store.storage.directory())?);
+        if !self.store.shutdown.has_failed() {
+            self.store.shutdown.fail(&reason);
+        }
+        Some(reason)
+    }
+
+    /// Returns the end that is noted afterwards.
+    fn note_end(&self, noted: Option<WalEnd>) -> Option<WalEnd> {
+        let end = self.store.storage.wal_end();
+        if noted != Some(end)
+            && let Err(error) = self.stores.directories.note_wal_end(self.store.index, end)
+        {
+            debug!("the end of the write-ahead log of {} was not noted: {error}", self.store.path.display());
+            return noted;
+        }
+        Some(end)
+    }
+
+    fn save(&self) {
+        let (storage, root) = (&self.store.storage, self.store.storage.directory());
+        for reason in std::iter::from_fn(|| self.look()).take(SAVES_MAX) {
+            std::thread::sleep(SETTLE);
+            if self.disk.has_left(root) {
+                warn!(
+                    "{} was emptied, moved, replaced or unmounted as a whole, so the node writes nothing back",
+                    root.display()
+                );
+                return;
+            }
+            self.is_saving.store(true, Ordering::Relaxed);
+            storage.halt(reason);
+            for (path, written) in self.disk.write_back(root) {
+                match written {
+                    Ok(()) => {
+                        warn!(file = %path.display(), "the node has written the file back, with all its contents")
+                    }
+                    Err(error) => error!(file = %path.display(), "the file cannot be written back: {error}"),
+                }
+            }
+        }
+        for log in storage.log_ids().into_iter().filter_map(|id| storage.log(id)) {
+            if let Err(error) = log.save_open_segments() {
+                error!("a deleted segment of {} cannot be written back: {error}", log.directory().display());
+            }
+        }
+    }
+
+    fn is_worth_waiting_for(&self) -> bool {
+        let may_hang = self.store.is_offline() || self.stores.first().shutdown.has_failed();
+        !may_hang || self.is_saving.load(Ordering::Relaxed)
+    }
+}
