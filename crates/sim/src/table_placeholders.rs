@@ -167,7 +167,8 @@ impl Table {
                 self.recent.note(key, stamp);
                 let mut row = Row { place, timestamp_ms, search: None, is_incomplete: false, source: None };
                 if change == Change::Keep {
-                    let mut search = replaced.and_then(|it| it.search).unwrap_or(Borrowed { from: last, doubt: None });
+                    let mut search =
+                        replaced.and_then(|it| it.search).unwrap_or(Borrowed { from: last, ..Borrowed::default() });
                     let (source, is_possible) = (replaced.and_then(Row::best_source), search.pass(doubt));
                     (row.search, row.is_incomplete, row.source) = (Some(search), true, source.filter(|_| is_possible));
                 }

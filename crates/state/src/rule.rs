@@ -884,6 +884,18 @@ rules! {
         ReplacedTablesOutlastACheck,
         /// A replaced table that was written after the rebuild stays. It has the rows of another cluster.
         WrittenTablesStay,
+        /// No placeholder takes its value across the last loss of its partition, also if the table is younger than that loss.
+        LossesEndRuns,
+        /// Nor across an earlier change of the leader epoch at which a loss may lie.
+        EarlierEpochsEndRuns,
+        /// Nor from another partition: the lost records may have been the first of its key in this one.
+        LossesDoubtMovedKeys,
+        /// The rows of lost records and of an earlier topic fill no placeholder.
+        OtherHistoriesProveNoValue,
+        /// A record that a copy of the node has appended is not in the table, even if it equals the table's last one.
+        CopiesAppendOtherRecords,
+        /// A disk that appears on another machine may be a clone, and deletes no earlier file of a table for a day.
+        MovedDisksKeepEarlierFiles,
     }
 }
 

@@ -9,7 +9,7 @@ use chronik_state::table::{Progress, Report};
 use chronik_table_rows::{ERROR_FIELD_ID, MAPPING_PROPERTY, Mapping};
 
 use crate::error::Trouble;
-use crate::inherited::{self, Hold};
+use crate::inherited;
 use crate::keys::Keys;
 use crate::names::{self, FileKind};
 use crate::open::{OpenTable, live_files, unsigned};
@@ -131,7 +131,7 @@ impl OpenTable<'_> {
     pub(crate) async fn publish(&self) -> Result<(), Trouble> {
         self.context.tables.report(&self.name, self.record.id, Report::Commit(self.head())).await?;
         self.catalog.publish(&self.loaded).await?;
-        let kept_until_ms = inherited::hold(self.context).map(Hold::kept_until_ms);
+        let kept_until_ms = inherited::hold(self.context).map(|hold| hold.kept_until_ms());
         if self.loaded.address.version.is_multiple_of(PREVIOUS_VERSIONS_MAX as u64)
             && let Err(error) = self.catalog.delete_old_versions(&self.loaded, kept_until_ms).await
         {

@@ -7,7 +7,7 @@ use chronik_client::records::{Batch, Batches, RecordStream};
 use chronik_client::{OffsetQuery, code_text};
 use chronik_state::ids::Offset;
 use chronik_state::metadata::Topic;
-use chronik_state::table::{Phase, Position, Report, Stop, Table};
+use chronik_state::table::{Phase, Position, Report, Stop, Table, is_appended_by_copy};
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::{ErrorCode, message};
 
@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::convert::record_hash;
 use crate::error::Trouble;
 use crate::open::OpenTable;
+use crate::owner;
 use crate::progress;
 use crate::tables::address;
 
@@ -27,9 +28,12 @@ impl OpenTable<'_> {
         if self.record.phase != Phase::Running && !is_continued {
             return Ok(());
         }
+        let is_ahead = self.progress.unrecorded(&self.record.head).next().is_some();
+        let is_copy = is_ahead && owner::is_copy(self.context, &self.record).await?;
         let mut differing = Vec::new();
         for (partition, offset) in self.progress.unrecorded(&self.record.head) {
-            let has_batch = has_last_batch(self.context, topic, partition, self.progress.positions[partition]).await?;
+            let has_batch =
+                has_last_batch(self.context, topic, partition, self.progress.positions[partition], is_copy).await?;
             // A copy stops before the fetch that would settle a doubt.
             if !has_batch.unwrap_or_else(|| !self.context.is_copy_for(self.record.id)) {
                 differing.push((partition, offset));
@@ -56,7 +60,7 @@ pub(crate) async fn has_other_history(context: &Context, name: &str, record: &Ta
     let Some(partitions) = stored.unproven(&record.head) else { return Ok(true) };
     for index in partitions {
         let Some(topic) = topic.as_ref().filter(|topic| topic.id == stored.topic_id) else { return Ok(true) };
-        if has_last_batch(context, topic, index, stored.positions[index]).await? != Some(true) {
+        if has_last_batch(context, topic, index, stored.positions[index], false).await? != Some(true) {
             return Ok(true);
         }
     }
@@ -69,6 +73,7 @@ async fn has_last_batch(
     topic: &Topic,
     index: usize,
     position: Position,
+    is_copy: bool,
 ) -> Result<Option<bool>, Trouble> {
     let source = &context.tables.source;
     let Some(partition) = topic.partitions.get(&(index as i32)) else { return Ok(Some(false)) };
@@ -89,8 +94,15 @@ async fn has_last_batch(
         let start = source.offsets(topic, OffsetQuery::EARLIEST).await.swap_remove(index);
         return Ok((position.offset > start.map_err(|reason| unreadable(&reason))?).then_some(false));
     }
+    // Another node may have led the partition all along, and a link copies the same records again.
+    let is_led_here = partition.leader == context.tables.handles.config.node_id && topic.mirror_link().is_none();
     match Batches::new(answer.records.as_deref().unwrap_or_default()).next() {
         _ if answer.error_code != 0 => Err(unreadable(&code_text(answer.error_code, None))),
+        Some(Ok(batch))
+            if is_copy && is_led_here && is_appended_by_copy(batch.leader_epoch(), partition.leader_epoch) =>
+        {
+            Ok(Some(false))
+        }
         Some(Ok(batch)) if batch.record_count() == 0 => Ok(None),
         Some(Ok(batch)) => {
             let batch_ms = batch.max_timestamp_ms();

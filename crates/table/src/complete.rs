@@ -38,6 +38,7 @@ impl OpenTable<'_> {
         // Only with unread offsets does it matter which record a source has.
         let has_doubts = !progress.unread.is_empty()
             || !progress.doubted_ends.is_empty()
+            || !progress.runs.is_empty()
             || stubs.iter().flat_map(|(_, all)| all).any(|value| value.doubt.is_some());
         let sources = stubs.iter().filter(|_| has_doubts).flat_map(|(stub, _)| &stub.values);
         let sources = Arc::new(BTreeSet::from_iter(sources.filter_map(|(_, source)| *source)));

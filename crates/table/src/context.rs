@@ -2,13 +2,14 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use chronik_runtime::config::tables::{TablesConfig, TablesPlace};
 use chronik_state::ids::TimestampMs;
-use chronik_state::table::{Heartbeat, Standing, are_keys_current};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use chronik_state::table::{Heartbeat, SetBack, Standing, are_keys_current};
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use crate::budget::Budget;
@@ -29,8 +30,8 @@ pub(crate) struct Context {
     pub(crate) is_silent: Cell<bool>,
     /// The ids of the tables that this process has created as a copy. The original does not know them.
     pub(crate) own_tables: RefCell<BTreeSet<u64>>,
-    /// The ids of the tables that this process has taken over from another copy, until their next commit.
-    pub(crate) taken_tables: RefCell<BTreeSet<u64>>,
+    /// `None` until they were read from the disk.
+    pub(crate) set_backs: Mutex<Option<Rc<SetBacks>>>,
     /// The disk has appeared on another machine at this time, and the earlier files of the tables still stay.
     pub(crate) hold_since_ms: Cell<Option<TimestampMs>>,
     pub(crate) has_noted_machine: Cell<bool>,
@@ -38,6 +39,15 @@ pub(crate) struct Context {
     turns: Semaphore,
     waiting_writers: Cell<usize>,
     keys: RefCell<BTreeMap<Arc<str>, KeyMemory>>,
+}
+
+/// The notes of a node that has run on a copy of its data.
+pub(crate) struct SetBacks {
+    /// The time of creation that the data directory had at the last note.
+    pub(crate) birth: u64,
+    pub(crate) all: Vec<SetBack>,
+    /// This process has made the last note.
+    pub(crate) is_of_this_process: bool,
 }
 
 struct KeyMemory {
@@ -50,7 +60,7 @@ impl Context {
     pub(crate) fn new(tables: Arc<Tables>) -> Context {
         let config = &tables.handles.config;
         let (budget, turns) = (Budget::of(config), Semaphore::new(config.tables.threads));
-        let (heartbeat, is_silent, own_tables, taken_tables, catalog, waiting_writers, keys) = Default::default();
+        let (heartbeat, is_silent, own_tables, set_backs, catalog, waiting_writers, keys) = Default::default();
         let (sweeps, started) = (Semaphore::new(1), Instant::now());
         Context {
             tables,
@@ -60,7 +70,7 @@ impl Context {
             heartbeat,
             is_silent,
             own_tables,
-            taken_tables,
+            set_backs,
             hold_since_ms: Cell::new(None),
             has_noted_machine: Cell::new(false),
             catalog,

@@ -9,8 +9,8 @@ use chronik_schema::{Format, Framed, SchemaId};
 use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, NO_KEY_SCHEMA, NUMBER_KEYS, Position, Progress, Reading,
-    Reason, Unread, is_plain_key,
+    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, NO_KEY_SCHEMA, NUMBER_KEYS, Position,
+    Progress, Reading, Reason, Unread, is_plain_key,
 };
 use chronik_table_rows::{
     FileError, HEADERS_MAX, ParquetFile, Pushed, Record, Registered, RowPlace, RowWriter, Schemas, Stub, Unavailable,
@@ -38,10 +38,10 @@ pub(crate) struct Converter {
     pub(crate) budget: Budget,
     pub(crate) directory_url: String,
     pub(crate) reading: Reading,
-    /// `delete.retention.ms`; `None` if offsets without records mean no loss.
-    pub(crate) delete_retention_ms: Option<i64>,
-    /// A link or a restore has filled the topic.
-    pub(crate) is_copy: bool,
+    pub(crate) delete_retention_ms: i64,
+    pub(crate) is_compacted: bool,
+    /// By partition.
+    pub(crate) histories: Vec<LogHistory>,
     /// `Partition` only if the topic and the rows of the table have one partition.
     pub(crate) key_scope: KeyScope,
     /// The ends of the partitions when the turn began, with open transactions if they are known.
@@ -109,9 +109,13 @@ impl Converter {
                 break;
             }
             let has_rows = !aborted.contains(&batch).map_err(damaged)? && !batch.is_control();
-            let offsets = batch.base_offset().max(position.offset)..batch.next_offset();
+            let mut offsets = batch.base_offset().max(position.offset)..batch.next_offset();
             if offsets.is_empty() {
                 continue;
+            }
+            self.progress.pass_epoch(partition, &self.histories[partition], batch.leader_epoch());
+            if batch.record_count() == 0 {
+                offsets.start = self.histories[partition].skip_missed(offsets.start, offsets.end);
             }
             if offsets.start > position.offset {
                 self.progress.pass_gap(
@@ -165,9 +169,11 @@ impl Converter {
         high_watermark: Offset,
     ) -> Result<Offset, Trouble> {
         let (mut next_offset, mut converted) = (offsets.start, 0);
+        let is_copy = self.histories[partition].is_copied(batch.leader_epoch());
+        let gaps_are_removals = self.is_compacted || !is_copy;
         let pass_compacted = |converter: &mut Converter, compacted: Range<Offset>| {
-            if !compacted.is_empty() && converter.delete_retention_ms.is_some() {
-                converter.pass_unread(partition, compacted.end, high_watermark);
+            if !compacted.is_empty() && gaps_are_removals {
+                converter.pass_removed(partition, compacted.end, high_watermark);
             }
         };
         while next_offset < offsets.end && !self.is_full() {
@@ -189,11 +195,20 @@ impl Converter {
             }
         }
         let count = next_offset.abs_diff(offsets.start).saturating_sub(converted);
-        if let Some(delete_retention_ms) = self.delete_retention_ms.filter(|_| count > 0) {
-            let gap = Gap::Compacted { count, delete_retention_ms, is_copy: self.is_copy };
+        if count > 0 && gaps_are_removals {
+            let gap = Gap::Compacted { count, delete_retention_ms: self.delete_retention_ms, is_copy };
             self.progress.pass_gap(partition, gap, self.reading)?;
         }
         Ok(next_offset)
+    }
+
+    /// Notes offsets without records. Unlike compaction, a repair leaves no later record of their keys.
+    fn pass_removed(&mut self, partition: usize, end: Offset, high_watermark: Offset) {
+        self.pass_unread(partition, end, high_watermark);
+        if !self.is_compacted {
+            let moving_ends: &[Offset] = if self.key_scope == KeyScope::Topic { &self.ends } else { &[] };
+            self.progress.begin_run(partition, end, moving_ends);
+        }
     }
 
     /// Notes offsets whose records the table never gets. See [`Unread`].
@@ -354,17 +369,18 @@ impl Converter {
         let earlier = output.bury(keys, replaced);
         let Some((position, is_bad)) = row.filter(|_| !unchanged.is_empty()) else { return };
         let doubt = self.progress.doubt(stamp, record.offset);
+        let run = (stamp.partition, self.progress.run_start(stamp.partition, record.offset));
         let with_source = |value: Unchanged| {
             let (source, mut search) = match earlier.iter().find(|other| other.value == value) {
                 Some(inherited) => (inherited.source, inherited.search),
                 None => {
                     let committed = borrowed.iter().find(|(other, _)| *other == value);
-                    let search = committed.map_or(Borrowed { from: last, doubt: None }, |(_, search)| *search);
+                    let search = committed.map_or(Borrowed { from: last, doubt: None, run }, |(_, search)| *search);
                     (replaced.map(Row::place), search)
                 }
             };
             let is_possible = search.pass(doubt) && !is_ambiguous;
-            Lacked { value, source: source.filter(|_| is_possible), search }
+            Lacked { value, source: source.filter(|_| is_possible), search: Borrowed { run, ..search } }
         };
         let values = Vec::from_iter(unchanged.into_iter().map(with_source));
         let row = keys.current_row(position, is_bad);

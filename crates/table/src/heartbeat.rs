@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::error::Trouble;
 use crate::inherited;
 use crate::names;
+use crate::set_back::{self, Evidence};
 
 /// Below `tables.url`. The directory of a table ends with its id.
 const FOLDER: &str = "writers";
@@ -114,10 +115,6 @@ pub(crate) async fn take_over(context: &Context) -> Result<(), Trouble> {
     }
     if let Some((heartbeat, last)) = context.heartbeat.borrow_mut().as_mut().zip(last).filter(|_| is_copy) {
         heartbeat.take_over(last);
-        let image = context.tables.handles.metadata.image();
-        let ids =
-            image.tables().names().into_iter().filter_map(|name| image.tables().table(name)).map(|table| table.id);
-        context.taken_tables.borrow_mut().extend(ids.filter(|id| !context.own_tables.borrow().contains(id)));
     }
     until_known(context).await
 }
@@ -173,10 +170,19 @@ async fn look(context: &Context) -> Result<(String, Option<Beat>), Trouble> {
         local.await.map_err(|error| Trouble::Wait(format!("the data directory cannot be read: {error}")))?;
     let key = key_of(u128::from_be_bytes(directory_id), birth);
     let found = read(context, &key).await?;
+    observe(context, found, &lines);
+    if context.standing() == Standing::Copy {
+        set_back::note(context, Evidence::Beat, birth).await?;
+    }
+    Ok((key, found))
+}
+
+/// `lines` are the beats that the disk has.
+fn observe(context: &Context, found: Option<Beat>, lines: &[u8]) {
     let (now_ms, watch_ms) = (context.started.elapsed().as_millis() as u64, watch(context).as_millis() as u64);
     let mut slot = context.heartbeat.borrow_mut();
     let heartbeat = slot.get_or_insert_with(|| {
-        let known = String::from_utf8_lossy(&lines).lines().filter_map(parse).collect();
+        let known = String::from_utf8_lossy(lines).lines().filter_map(parse).collect();
         Heartbeat::new(names::new_id().unsigned_abs(), known)
     });
     let was_copy = heartbeat.standing() == Standing::Copy;
@@ -184,7 +190,6 @@ async fn look(context: &Context) -> Result<(String, Option<Beat>), Trouble> {
     if !was_copy && heartbeat.standing() == Standing::Copy {
         warn!("this node neither writes nor deletes its tables: {}", cloned().as_str());
     }
-    Ok((key, found))
 }
 
 /// A damaged beat counts as none, so that its node replaces it.

@@ -9,10 +9,9 @@ use chronik_iceberg::Content;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_u32;
 use chronik_state::ids::{BrokerId, Offset, TimestampMs};
-use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG};
 use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::metadata::{Image, Partition, Topic};
-use chronik_state::table::{Gap, KeyScope, Mode, Phase, Position, Reading, Report};
+use chronik_state::table::{Gap, KeyScope, Mode, Phase, Position, Reading, Report, SetBack};
 use chronik_table_rows::{Options, RowWriter};
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::messages::fetch_response::PartitionData;
@@ -25,6 +24,7 @@ use crate::error::Trouble;
 use crate::lost::Logs;
 use crate::names::FileKind;
 use crate::open::OpenTable;
+use crate::set_back;
 use crate::source::{Offsets, nearest_replica};
 
 /// A turn reads for at most so long while another table waits.
@@ -91,7 +91,8 @@ impl OpenTable<'_> {
         let topic = image
             .topic_by_id(self.progress.topic_id)
             .ok_or_else(|| Trouble::Wait("the topic was deleted".to_owned()))?;
-        let mut converter = self.converter(&image, topic, ends);
+        let set_backs = set_back::load(context).await?;
+        let mut converter = self.converter(&image, topic, ends, &set_backs.all);
         converter.progress.add_partitions(ends.offsets.len(), &self.record.head);
         if self.progress.sequence == 0 && self.record.head.offsets.iter().any(|start| *start > 0) {
             converter.guess_order(u64::MAX);
@@ -99,6 +100,7 @@ impl OpenTable<'_> {
         let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, lost: Vec::new(), failure: None };
         let is_resuming = self.record.phase == Phase::Resuming;
         reader.begin(&image, &mut converter.progress.positions, ends, is_resuming).await;
+        ends.logs(topic).locate_losses(&context.tables.source, &converter.histories, &mut converter.progress).await?;
         if is_resuming {
             reader.find_missed(&mut converter).await;
         }
@@ -162,9 +164,7 @@ impl OpenTable<'_> {
         let ends_first_copy = is_complete && self.progress.is_first_copy;
         let is_inherited = self.record.head.topic_id != self.progress.topic_id;
         let is_due = has_new_epochs || is_inherited || ends_first_copy || counts_keys || self.progress.sequence == 0;
-        // The doubts of a takeover have to outlast a restart.
-        let is_taken = self.progress.mode.is_upsert() && context.taken_tables.borrow().contains(&self.record.id);
-        if has_moved || is_due || is_resuming || is_taken {
+        if has_moved || is_due || is_resuming {
             self.commit_rows(compute(converter, Converter::finish).await?, is_complete).await?;
             self.publish().await?;
         } else {
@@ -185,16 +185,12 @@ impl OpenTable<'_> {
         Ok(())
     }
 
-    fn converter(&self, image: &Image, topic: &Topic, ends: &Ends) -> Converter {
+    fn converter(&self, image: &Image, topic: &Topic, ends: &Ends, set_backs: &[SetBack]) -> Converter {
         let (handles, budget, mode) = (&self.context.tables.handles, self.context.budget, self.progress.mode);
         let settings = TopicSettings::resolve(
             &topic.configs,
             handles.live.load().layers(image, &handles.config.node_id.to_string()),
         );
-        // A link and a restore copy aborted records as empty batches.
-        let is_copy = [MIRROR_CONFIG, ORIGIN_CONFIG, chronik_state::backup::LINEAGE_CONFIG]
-            .iter()
-            .any(|name| topic.configs.contains_key(*name));
         let schemas = handles.schemas.value_schemas(Arc::clone(&topic.name), !(handles.enforces_acls)());
         let has_partitions = topic.partitions.len() > 1;
         let stable_ends = || {
@@ -213,8 +209,9 @@ impl OpenTable<'_> {
             budget,
             directory_url: self.directory_url(),
             reading: Reading { accepted: self.record.accepted(), now_ms: now_ms() },
-            delete_retention_ms: (settings.compact || !is_copy).then_some(settings.compaction.delete_retention_ms),
-            is_copy,
+            delete_retention_ms: settings.compaction.delete_retention_ms,
+            is_compacted: settings.compact,
+            histories: image.log_histories(topic, set_backs),
             key_scope: if has_partitions { scope_of_partitions(topic) } else { KeyScope::Partition },
             ends: ends.written.clone().unwrap_or_else(stable_ends),
             registry: Registry::new(schemas, !ends.has_schemas),

@@ -10,7 +10,7 @@
 //! - `requests`
 //! - `tables`
 //! - `context`, `drain`, `mirror`, `replaceable`, `status`
-//! - `inherited`
+//! - `inherited`, `set_back`
 //! - `convert`, `heartbeat`, `open`, `replaced`
 //! - `owner`
 //! - `commit`, `compare`, `lost`, `scan`
@@ -44,6 +44,7 @@ mod requests;
 mod rewrite;
 mod scan;
 mod scrub;
+mod set_back;
 mod source;
 mod status;
 mod sweep;

@@ -18,6 +18,7 @@ use twox_hash::XxHash32;
 use crate::context::Context;
 use crate::error::Trouble;
 use crate::heartbeat;
+use crate::set_back::{self, Evidence};
 
 const PREFIX: &str = "/metadata/owner-";
 /// In the data directory: the hashes of the hosts that the node has had, oldest first.
@@ -45,6 +46,8 @@ struct Marks {
     all: Vec<Owner>,
     /// The data directory has the present host, so the node will know its mark after a restart.
     is_host_stored: bool,
+    /// Only other copies of this node's data directory have marked the table.
+    is_copied: bool,
 }
 
 /// Notes that this node writes the table, or stops a copy. The mark replaces those of the node's earlier hosts, and in a
@@ -52,14 +55,13 @@ struct Marks {
 ///
 /// Returns false if the mark cannot be written. A full disk must not end the sweeps, which free it.
 pub(crate) async fn claim(context: &Context, record: &Table) -> Result<bool, Trouble> {
-    let Some(Marks { own, earlier, all, is_host_stored }) = owners(context, record).await? else { return Ok(true) };
+    let Some(Marks { own, earlier, all, is_host_stored, is_copied }) = owners(context, record).await? else {
+        return Ok(true);
+    };
     let (store, directory) = (context.catalog()?.warehouse().store(), &record.head.directory);
     let is_resuming = record.phase == Phase::Resuming;
-    if earlier.is_empty() && own.is_copied(&all) {
-        if !is_resuming {
-            return Err(Trouble::stop(COPIED));
-        }
-        context.taken_tables.borrow_mut().insert(record.id);
+    if is_copied && !is_resuming {
+        return Err(Trouble::stop(COPIED));
     }
     if !is_resuming && !is_host_stored {
         return Ok(false);
@@ -78,6 +80,11 @@ pub(crate) async fn claim(context: &Context, record: &Table) -> Result<bool, Tro
         warn!("the mark of another copy of this node stays in {directory}, so that copy will not stop: {error}");
     }
     Ok(store.put_new(&own.key(directory), Bytes::new()).await.is_ok())
+}
+
+/// Returns whether a beat or a mark shows that the table belongs to another copy of this node.
+pub(crate) async fn is_copy(context: &Context, record: &Table) -> Result<bool, Trouble> {
+    Ok(context.is_copy_for(record.id) || owners(context, record).await?.is_some_and(|marks| marks.is_copied))
 }
 
 /// Returns the trouble of a claimed table that still has the mark of another copy of the files. No beat stops that copy.
@@ -141,7 +148,11 @@ async fn owners(context: &Context, record: &Table) -> Result<Option<Marks>, Trou
     let all = Vec::from_iter(listed.iter().filter_map(|object| Owner::parse(&object.key)));
     let own = Owner { directory_id, birth, host };
     let (earlier, all) = own.split_earlier(all, &hosts);
-    Ok(Some(Marks { own, earlier, all, is_host_stored }))
+    let is_copied = earlier.is_empty() && own.is_copied(&all);
+    if is_copied {
+        set_back::note(context, Evidence::Mark, birth).await?;
+    }
+    Ok(Some(Marks { own, earlier, all, is_host_stored, is_copied }))
 }
 
 /// Adds a host to the list in the data directory. Returns the list, and whether it is stored. It blocks.

@@ -3,7 +3,7 @@
 use chronik_iceberg::{Properties, TableMetadata};
 use chronik_runtime::ids::{format_id, parse_id};
 use chronik_state::ids::TopicId;
-use chronik_state::table::{Found, Mode, Position, Progress, RecentTimes, Unread};
+use chronik_state::table::{Found, Mode, Position, Progress, RecentTimes, Runs, Unread};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const PROPERTY: &str = "chronik.progress";
@@ -59,6 +59,8 @@ struct Stored {
     json_subject: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unclean_epochs: Option<Vec<(i32, i32)>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    runs: Vec<(i32, i32, i64, i64, i64)>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -103,6 +105,11 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         old_rows: progress.has_old_rows,
         json_subject: progress.has_json_subject,
         unclean_epochs: progress.unclean_epochs.clone().map(Vec::from_iter),
+        runs: progress
+            .runs
+            .iter()
+            .map(|(partition, it)| (*partition, it.last_epoch, it.last_start, it.read_start, it.moved_start))
+            .collect(),
     };
     Properties::from([(PROPERTY.to_owned(), serde_json::to_string(&stored).expect("it has only numbers and text"))])
 }
@@ -194,6 +201,13 @@ fn parse(json: &str) -> Option<Progress> {
             .map(|&(partition, record_ms, deletion_ms)| (partition, RecentTimes { record_ms, deletion_ms }))
             .collect(),
         doubted_ends: stored.doubted_ends.into_iter().collect(),
+        runs: stored
+            .runs
+            .iter()
+            .map(|&(partition, last_epoch, last_start, read_start, moved_start)| {
+                (partition, Runs { last_epoch, last_start, read_start, moved_start })
+            })
+            .collect(),
         unread: stored
             .unread
             .iter()
@@ -236,7 +250,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]]}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

@@ -43,8 +43,7 @@ const BUSY_TICK: Duration = Duration::from_millis(10);
 const FAILED_READS_MAX: u32 = 3;
 /// The store or the catalog is reported once so many checks in a row have not reached it.
 const FAILED_CHECKS_MAX: u32 = 12;
-/// Version 0.17 has stored these words as a damage.
-const ELSEWHERE: &str = "does not lie below `tables.url`. Set that key to its former place, or run `table delete`";
+const ELSEWHERE: &str = "does not lie below `tables.url`. Set that key to its former place, or use `table delete`";
 
 #[derive(Clone, Copy)]
 struct Pace {
@@ -198,11 +197,6 @@ impl Round {
                 return;
             }
             Fault::Elsewhere(url) => {
-                let record = table.record;
-                if record.has_damaged_file() && record.reason().is_some_and(|reason| reason.contains(ELSEWHERE)) {
-                    let _ =
-                        table.context.tables.report(table.name, record.id, Report::Run { is_complete: false }).await;
-                }
                 if !table.has_writer() {
                     self.report_unchecked(table.context, table.name, &format!(": {url} {ELSEWHERE}")).await;
                 }

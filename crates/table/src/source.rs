@@ -8,15 +8,17 @@ use bytes::BytesMut;
 use chronik_client::local::{Exchange, node_address};
 use chronik_client::{OffsetQuery, code_text};
 use chronik_state::backup::RESTORE_CONFIG;
-use chronik_state::ids::{BrokerId, Offset, TopicId};
+use chronik_state::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::{Image, Partition, Topic};
 use chronik_wire::links::{self, LinkQuery, LinkReport};
 use chronik_wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_wire::messages::fetch_response::PartitionData;
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use chronik_wire::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use chronik_wire::messages::{
-    DescribeClusterRequest, FetchRequest, KafkaDecode, KafkaEncode, ListOffsetsRequest, RequestResponsePair,
+    DescribeClusterRequest, FetchRequest, KafkaDecode, KafkaEncode, ListOffsetsRequest, OffsetForLeaderEpochRequest,
+    RequestResponsePair,
 };
 use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 use futures_util::future::join_all;
@@ -33,6 +35,7 @@ const DEBUGGING_CONSUMER_ID: i32 = -2;
 /// The first version that names a topic by its id.
 const FETCH_VERSION: i16 = 13;
 const LIST_OFFSETS_VERSION: i16 = 5;
+const EPOCH_END_VERSION: i16 = 3;
 const DESCRIBE_CLUSTER_VERSION: i16 = 2;
 /// Tiered records have to be loaded, and a follower learns the high watermark after its leader.
 const WAIT_MS_MAX: i32 = 500;
@@ -54,6 +57,26 @@ impl Source {
     /// Asks the leaders for the ends that include open transactions and the records behind them.
     pub(crate) async fn high_watermarks(&self, topic: &Topic) -> Offsets {
         self.list_offsets(topic, OffsetQuery::LATEST, READ_UNCOMMITTED).await
+    }
+
+    /// Asks the leader for the offset after all epochs before `epoch`. It is the log start offset if these were deleted.
+    pub(crate) async fn epoch_start(&self, topic: &Topic, index: usize, epoch: LeaderEpoch) -> Result<Offset, String> {
+        let silent = || unreadable(index, "it has no leader that answers");
+        let partition = topic.partitions.get(&(index as i32)).filter(|it| it.leader >= 0).ok_or_else(silent)?;
+        let partitions = vec![message!(OffsetForLeaderPartition {
+            partition: index as i32,
+            current_leader_epoch: partition.leader_epoch,
+            leader_epoch: epoch - 1,
+        })];
+        let topics = vec![message!(OffsetForLeaderTopic { topic: (*topic.name).into(), partitions })];
+        let request = message!(OffsetForLeaderEpochRequest { replica_id: -1, topics });
+        let response = self.ask(partition.leader, request, EPOCH_END_VERSION).await.ok_or_else(silent)?;
+        let answer = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or_else(silent)?;
+        match answer.error_code {
+            0 if answer.end_offset >= 0 => Ok(answer.end_offset),
+            0 => Err(silent()),
+            code => Err(unreadable(index, &code_text(code, None))),
+        }
     }
 
     /// Fails with the reason unless a new table could begin to read each partition of a topic, also in tiered storage.
@@ -210,7 +233,7 @@ impl Source {
     }
 }
 
-fn unreadable(index: usize, reason: &str) -> String {
+pub(crate) fn unreadable(index: usize, reason: &str) -> String {
     format!("partition {index} cannot be read: {reason}")
 }
 

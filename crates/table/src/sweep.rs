@@ -33,7 +33,7 @@ impl OpenTable<'_> {
             return Some(0);
         }
         // An idle table sweeps only once, so that sweep must not spare the inherited files.
-        let earliest_ms = inherited::hold(self.context).map_or(0, inherited::Hold::end_ms);
+        let earliest_ms = inherited::hold(self.context).map_or(0, |hold| hold.end_ms());
         self.progress.sweep_due_ms(self.context.config().snapshot_retention_ms).map(|due_ms| due_ms.max(earliest_ms))
     }
 

@@ -194,6 +194,7 @@ impl Writer {
                     context.own_tables.borrow_mut().insert(id);
                 }
                 info!(topic = %name, mode = mode.name(), "table created");
+                warn_of_namesake(&context.tables, name);
             }
             (Assignment::Delete, Some(record)) if record.phase == Phase::Deleting => {
                 // A partition may have failed since the command, or an older node has accepted that.
@@ -409,7 +410,6 @@ impl Writer {
             self.has_claimed = owner::claim(&context, record).await?;
         }
         table.doubt_other_history(&ends.logs(topic))?;
-        let loaded_sequence = table.progress.sequence;
         if self.has_failed_commit {
             // A catalog that refuses all commits must not cost a data file for each attempt.
             table.begin_term(Vec::new()).await?;
@@ -420,9 +420,6 @@ impl Writer {
         }
         let missed_before = table.progress.missed_offsets;
         let mut ingested = table.ingest(ends).await?;
-        if table.progress.sequence > loaded_sequence {
-            context.taken_tables.borrow_mut().remove(&record.id);
-        }
         if let offsets @ 1.. = table.progress.missed_offsets.saturating_sub(missed_before) {
             warn!(topic = %self.name, offsets, "records were deleted before the table got them");
         }
@@ -514,6 +511,17 @@ impl Ingested {
             }
             other => other.map(|()| true),
         }
+    }
+}
+
+fn warn_of_namesake(tables: &Tables, name: &str) {
+    let image = tables.handles.metadata.image();
+    let names = image.tables().names();
+    if let Some(other) = names.iter().find(|other| other[..] != *name && other.eq_ignore_ascii_case(name)) {
+        warn!(
+            topic = %name,
+            "the name differs only in case from that of the table {other}, so DuckDB takes both for one table within a query. Read one of them by its location"
+        );
     }
 }
 

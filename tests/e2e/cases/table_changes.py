@@ -24,7 +24,7 @@ from harness.schema_registry import Registry, framed
 from harness.status import wait_for_problem
 from harness.store import S3, Directory
 from harness.table_readers import Readers
-from harness.tables import WAIT_S
+from harness.tables import PLACEHOLDER, WAIT_S, body, configure, rebuild, resume, send, switch_off
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 400}
 INTERVAL = "chronik.table.interval.ms"
@@ -32,7 +32,6 @@ APPEND = {"chronik.table": "append", INTERVAL: "50"}
 UPSERT = {**APPEND, "chronik.table": "upsert"}
 MOVING = {**UPSERT, "chronik.table.key.scope": "topic"}
 HOURLY = {INTERVAL: "3600000"}
-PLACEHOLDER = "__debezium_unavailable_value"
 COUNTS = json.dumps({"type": "object", "properties": {"count": {"type": "integer"}}})
 TOPIC_DENIED = 29
 
@@ -1019,34 +1018,6 @@ def a_table_stops_for_the_subject_that_has_typed_its_values(cx):
     equal([row["count"] for row in Readers.of(node).duckdb(topic)], [2])
 
 
-def body(value):
-    schema = {"type": "struct", "fields": [{"field": "body", "type": "string", "optional": True}]}
-    return json.dumps({"schema": schema, "payload": {"body": value}})
-
-
-def send(cx, topic, records, **options):
-    """Uses a new producer, which knows all partitions."""
-    producer = cx.producer()
-    for key, value in records:
-        producer.produce(topic, value, key, **options)
-    equal(producer.flush(WAIT_S), 0)
-
-
-def configure(node, topic, configs):
-    Api(node).patch(f"/topics/{topic}", {"configs": configs})
-
-
-def switch_off(node, topic):
-    configure(node, topic, {"chronik.table": "none"})
-    # No turn is under way after it.
-    node.stop()
-    node.start()
-
-
-def resume(node, topic):
-    equal(Api(node).send("POST", f"/tables/{topic}:resume").status, 204)
-
-
 def table_problems(cx):
     """Returns the lines of `cluster status` about tables."""
     problems = commands.document(cx, "cluster", "status", code=None)["problems"]
@@ -1055,7 +1026,3 @@ def table_problems(cx):
 
 def grow(cx, topic, count):
     cx.admin().create_partitions([NewPartitions(topic, count)])[topic].result(WAIT_S)
-
-
-def rebuild(cx, topic):
-    commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"127.0.0.1:{cx.broker.http_port}")

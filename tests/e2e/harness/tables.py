@@ -16,6 +16,7 @@ from harness.schema_registry import Registry, framed
 from harness.table_readers import Readers
 
 WAIT_S = 120
+PLACEHOLDER = "__debezium_unavailable_value"
 # The second version adds a field, and the third widens one.
 NOTE = {"name": "note", "type": ["null", "string"], "default": None}
 VERSIONS = [[{"name": "n", "type": "int"}], [{"name": "n", "type": "int"}, NOTE], [{"name": "n", "type": "long"}, NOTE]]
@@ -32,6 +33,38 @@ def until(node, topic, timeout_s=WAIT_S, **wanted):
 
 def until_complete(node, topic):
     return until(node, topic, state="running", behind_offsets=0)
+
+
+def body(value):
+    schema = {"type": "struct", "fields": [{"field": "body", "type": "string", "optional": True}]}
+    return json.dumps({"schema": schema, "payload": {"body": value}})
+
+
+def send(cx, topic, records, **options):
+    """Uses a new producer, which knows all partitions."""
+    producer = cx.producer()
+    for key, value in records:
+        producer.produce(topic, value, key, **options)
+    equal(producer.flush(WAIT_S), 0)
+
+
+def configure(node, topic, configs):
+    Api(node).patch(f"/topics/{topic}", {"configs": configs})
+
+
+def switch_off(node, topic):
+    configure(node, topic, {"chronik.table": "none"})
+    # No turn is under way after it.
+    node.stop()
+    node.start()
+
+
+def resume(node, topic):
+    equal(Api(node).send("POST", f"/tables/{topic}:resume").status, 204)
+
+
+def rebuild(cx, topic):
+    commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"127.0.0.1:{cx.broker.http_port}")
 
 
 def delete(node, topic):

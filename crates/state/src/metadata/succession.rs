@@ -19,7 +19,7 @@ use crate::metadata::record::{BrokerRecord, LeaderStart, NO_LEADER, ProducerIdsR
 use crate::metadata::{Controller, Decision, min_in_sync_replicas};
 
 /// Leader epochs that one leader of the succession has for itself: as many restarts of it, and there is room for two thousand leaders.
-pub(super) const EPOCHS_EACH: LeaderEpoch = 1 << 20;
+pub(crate) const EPOCHS_EACH: LeaderEpoch = 1 << 20;
 /// Producer ids that it has for itself. What it handed out last may never have come to its successor.
 const PRODUCER_IDS_EACH: ProducerId = 1 << 40;
 /// Starts of a leader that are remembered. A follower that last heard of an earlier one is believed to have been away for long.

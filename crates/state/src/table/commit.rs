@@ -7,7 +7,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{Cause, Mode, Phase, Position, Reading, RecentTimes, Table, Unread};
+use super::{Cause, Mode, Phase, Position, Reading, RecentTimes, Runs, Table, Unread};
 use crate::ids::{LeaderEpoch, Offset, TimestampMs, TopicId};
 use crate::rule::{Rule, upheld};
 
@@ -51,6 +51,8 @@ pub struct Progress {
     pub unread: BTreeMap<i32, Unread>,
     /// By partition, with the key scope `topic`: a missed record of another partition may have replaced the rows before it.
     pub doubted_ends: BTreeMap<i32, Offset>,
+    /// By partition, in an upsert table whose topic may have lost records.
+    pub runs: BTreeMap<i32, Runs>,
     /// The fingerprints of the schemas that the keys of an upsert table have had.
     pub key_schemas: Vec<u32>,
     /// The JSON Schema of the topic's subject has typed the last value without a schema ID.
@@ -162,8 +164,17 @@ impl Found {
             true => Ok(progress),
             false if record.accepted().has(Cause::OtherTopic) => {
                 let (positions, unread, doubted_ends) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-                let (has_json_subject, unclean_epochs) = (false, None);
-                Ok(Progress { topic_id, positions, unread, doubted_ends, has_json_subject, unclean_epochs, ..progress })
+                let (has_json_subject, unclean_epochs, runs) = (false, None, BTreeMap::new());
+                Ok(Progress {
+                    topic_id,
+                    positions,
+                    unread,
+                    doubted_ends,
+                    has_json_subject,
+                    unclean_epochs,
+                    runs,
+                    ..progress
+                })
             }
             false => Err(Stop::OtherTopic),
         }

@@ -5,6 +5,7 @@
 
 use alloc::vec::Vec;
 
+use crate::ids::LeaderEpoch;
 use crate::rule::{Rule, upheld};
 
 /// Ends the status line of a table whose node has the standing of a copy.
@@ -42,6 +43,11 @@ pub struct Heartbeat {
     standing: Standing,
     /// The contents of the store when the watch began, and that time.
     watched: Option<(Option<Beat>, u64)>,
+}
+
+/// Returns whether a node with the standing of a copy has appended a batch itself. It has given its tables no row of that.
+pub fn is_appended_by_copy(batch_epoch: LeaderEpoch, leader_epoch: LeaderEpoch) -> bool {
+    batch_epoch == leader_epoch && upheld(Rule::CopiesAppendOtherRecords)
 }
 
 impl Heartbeat {

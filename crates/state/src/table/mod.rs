@@ -9,6 +9,7 @@
 //! the records that go with the growth or the deletion of a topic, and `placeholders` finds the values that a change event lacks.
 //! `flaws` decides which wrong rows are a problem of the cluster, and `heartbeat` whether a node is the clone of another.
 //! `reason` has the kinds of a trouble and the causes that `table resume` lets pass, and `rebuild` keeps replaced rows.
+//! `losses` finds the places at which a log may lack records, and `inherited` keeps the files of a clone's original.
 
 mod commit;
 mod configs;
@@ -16,6 +17,8 @@ mod deletes;
 mod flaws;
 mod heartbeat;
 mod hold;
+mod inherited;
+mod losses;
 mod moved_keys;
 mod placeholders;
 mod position;
@@ -37,8 +40,10 @@ pub(crate) use configs::{LEVEL_12_CONFIGS, check_table_configs};
 pub use deletes::{DeadRows, are_keys_current, remaining_deletes, take_merged_deletes};
 pub use flaws::{Flaws, OpenFlaws};
 pub(crate) use heartbeat::CLONE_HAS_RUN;
-pub use heartbeat::{Beat, Heartbeat, Standing};
+pub use heartbeat::{Beat, Heartbeat, Standing, is_appended_by_copy};
 pub use hold::{HOLD_MS, Hold};
+pub use inherited::{FileHold, LastMachine};
+pub use losses::{LogHistory, Runs, SetBack};
 pub use moved_keys::{
     KeyOrder, KeyStamp, NO_KEY_SCHEMA, NUMBER_KEYS, RecentKeys, RecentTimes, have_reached, is_plain_key,
 };

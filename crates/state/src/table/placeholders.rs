@@ -30,6 +30,8 @@ pub struct Borrowed {
     /// The record that has the value, or the deletion before which none counts. `None` if all unread records are later.
     pub from: Option<KeyStamp>,
     pub doubt: Option<Doubt>,
+    /// The partition of the record with the placeholder, and its [`Progress::run_start`].
+    pub run: (i32, Offset),
 }
 
 impl Borrowed {
@@ -59,7 +61,10 @@ impl Borrowed {
     /// Returns whether the row of this partition and offset proves the value.
     pub fn is_proven_by(&self, partition: i32, offset: Offset, progress: &Progress) -> bool {
         let (unread, doubted_end) = (progress.unread.get(&partition), progress.doubted_ends.get(&partition));
-        self.doubt.is_none_or(|doubt| doubt.stamp.partition == partition && offset >= doubt.unread_end)
+        let (own_partition, run_start) = self.run;
+        let start = if partition == own_partition { run_start } else { progress.lending_start(partition) };
+        offset >= start
+            && self.doubt.is_none_or(|doubt| doubt.stamp.partition == partition && offset >= doubt.unread_end)
             && unread.is_none_or(|gap| gap.replaced_before < Offset::MAX || offset >= gap.end)
             && (doubted_end.is_none_or(|end| offset >= *end) || !upheld(Rule::MissedOffsetsDoubtAllPartitions))
     }

@@ -13,8 +13,8 @@ use super::{Phase, Stop, Table};
 use crate::rule::{Rule, upheld};
 
 const NOTE: &str = " [`table resume` has accepted: ";
-/// Version 0.17 has stored an outage as a damaged file with these words.
-const OLD_OUTAGE: &str = ", or its store or catalog is away: ";
+/// Version 0.17 has stored an outage, and a table at a former `tables.url`, as a damaged file with these words.
+const OLD_UNCHECKED: [&str; 2] = [", or its store or catalog is away: ", "its former place, or run `table delete`"];
 /// A reason may contain the text of a catalog, and goes into the metadata.
 const CHARACTERS_MAX: usize = 1000;
 
@@ -81,10 +81,11 @@ impl Kind {
     }
 
     fn is_in(self, stored: &str) -> bool {
+        let is_old_unchecked = || OLD_UNCHECKED.iter().any(|words| stored.contains(*words));
         match self {
             Kind::OtherCopy | Kind::DeletedTopic => stored.starts_with(self.words()),
-            Kind::DamagedFile => stored.contains(self.words()) && !stored.contains(OLD_OUTAGE),
-            Kind::Unchecked => stored.starts_with(self.words()) || stored.contains(OLD_OUTAGE),
+            Kind::DamagedFile => stored.contains(self.words()) && !is_old_unchecked(),
+            Kind::Unchecked => stored.starts_with(self.words()) || is_old_unchecked(),
             Kind::Stop(_) | Kind::Unguarded => stored.contains(self.words()),
         }
     }
@@ -153,7 +154,7 @@ impl From<Stop> for Reason {
 fn escape(text: &str) -> String {
     let others = [Kind::DamagedFile, Kind::Unchecked, Kind::Unguarded, Kind::OtherCopy, Kind::DeletedTopic];
     let kinds = CAUSES.into_iter().map(|(cause, _)| Kind::Stop(cause)).chain(others);
-    let stored = kinds.map(Kind::words).chain([NOTE, OLD_OUTAGE]).map(str::trim);
+    let stored = kinds.map(Kind::words).chain([NOTE]).chain(OLD_UNCHECKED).map(str::trim);
     stored
         .filter(|_| upheld(Rule::TextsImitateNoTrouble))
         .fold(text.replace(char::is_control, " "), |text, words| text.replace(words, &words.replace(' ', "_")))

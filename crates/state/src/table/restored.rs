@@ -23,6 +23,7 @@ impl Found {
             });
             (progress.positions, progress.topic_id) = (positions.collect(), topic.id);
             progress.unclean_epochs = None;
+            progress.runs.clear();
         }
         self
     }

@@ -351,7 +351,7 @@ fn resume_accepts_only_the_causes_that_the_status_has_shown() {
 }
 
 /// Asserts a claim that only this rule makes true.
-fn needs(rule: Rule, claim: impl Fn() -> bool) {
+pub(super) fn needs(rule: Rule, claim: impl Fn() -> bool) {
     assert!(claim() && !without(rule, claim), "{rule:?}");
 }
 
@@ -396,7 +396,8 @@ fn the_troubles_of_0_17_keep_their_causes() {
 #[test]
 fn an_outage_is_no_damage() {
     let of_0_17 = "the table has the damaged file s3://a/b, or its store or catalog is away: 12 checks in a row";
-    for stored in [Reason::of(Kind::Unchecked, ": 503").as_str(), of_0_17] {
+    let moved = "the table has the damaged file s3://a/b: Set that key to its former place, or run `table delete`";
+    for stored in [Reason::of(Kind::Unchecked, ": 503").as_str(), of_0_17, moved] {
         let removal = Record::RemoveTopic(RemoveTopicRecord { topic_id: LOG.topic });
         let image = applied(image_of(with_trouble(Phase::Running, stored)), &[removal]);
         assert_eq!(image.table_troubles(), ["t has files that cannot be checked"]);
@@ -413,6 +414,17 @@ fn a_loss_without_a_gap_stops_a_table() {
     assert!(position.follows(5, 9) && position.follows(5, 0) && Position { record_hash: 0, ..position }.follows(5, 8));
     needs(Rule::OtherRecordsShowASetBack, || !position.follows(6, 9));
     needs(Rule::OtherRecordsShowASetBack, || !position.follows(5, 8));
+}
+
+#[test]
+fn a_copy_trusts_neither_its_records_nor_its_right_to_delete() {
+    needs(Rule::CopiesAppendOtherRecords, || is_appended_by_copy(3, 3) && !is_appended_by_copy(2, 3));
+    let (ended, now_ms) = (FileHold { since_ms: 0 }, 10 * HOLD_MS);
+    let holds = |last| FileHold::next(last, 1, None, now_ms).is_some_and(|hold| hold.lasts(now_ms));
+    assert!(!holds(LastMachine::Absent) && !holds(LastMachine::Noted(1, ended)));
+    for last in [LastMachine::Unreadable, LastMachine::Noted(2, ended)] {
+        needs(Rule::MovedDisksKeepEarlierFiles, || holds(last));
+    }
 }
 
 #[test]
