@@ -94,13 +94,13 @@ async fn has_last_batch(
         let start = source.offsets(topic, OffsetQuery::EARLIEST).await.swap_remove(index);
         return Ok((position.offset > start.map_err(|reason| unreadable(&reason))?).then_some(false));
     }
-    // Another node may have led the partition all along, and a link copies the same records again.
-    let is_led_here = partition.leader == context.tables.handles.config.node_id && topic.mirror_link().is_none();
+    // Another node may have appended the batch or written its rows, and a link copies the same records again.
+    let is_alone = partition.leader == context.tables.handles.config.node_id
+        && topic.partitions.get(&0).is_some_and(|first| first.replicas.len() == 1)
+        && topic.mirror_link().is_none();
     match Batches::new(answer.records.as_deref().unwrap_or_default()).next() {
         _ if answer.error_code != 0 => Err(unreadable(&code_text(answer.error_code, None))),
-        Some(Ok(batch))
-            if is_copy && is_led_here && is_appended_by_copy(batch.leader_epoch(), partition.leader_epoch) =>
-        {
+        Some(Ok(batch)) if is_copy && is_alone && is_appended_by_copy(batch.leader_epoch(), partition.leader_epoch) => {
             Ok(Some(false))
         }
         Some(Ok(batch)) if batch.record_count() == 0 => Ok(None),

@@ -42,6 +42,7 @@ pub(crate) struct Context {
 }
 
 /// The notes of a node that has run on a copy of its data.
+#[derive(Default)]
 pub(crate) struct SetBacks {
     /// The time of creation that the data directory had at the last note.
     pub(crate) birth: u64,

@@ -375,7 +375,8 @@ impl Converter {
                 Some(inherited) => (inherited.source, inherited.search),
                 None => {
                     let committed = borrowed.iter().find(|(other, _)| *other == value);
-                    let search = committed.map_or(Borrowed { from: last, doubt: None, run }, |(_, search)| *search);
+                    let search =
+                        committed.map_or(Borrowed { from: last, ..Borrowed::default() }, |(_, search)| *search);
                     (replaced.map(Row::place), search)
                 }
             };

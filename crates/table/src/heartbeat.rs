@@ -158,7 +158,7 @@ async fn beat(context: &Context) -> Result<(), Trouble> {
     Ok(context.catalog()?.warehouse().store().put(&key, line(next).into()).await?)
 }
 
-/// Reads the beat of this node from the store, and updates the standing. Returns the key and the beat.
+/// Reads the beat of this node from the store, and updates the standing, which a copy notes on its disk. Returns the key and the beat.
 async fn look(context: &Context) -> Result<(String, Option<Beat>), Trouble> {
     let config = &context.tables.handles.config;
     let directory_id = context.tables.handles.metadata.image().broker(config.node_id).map(|broker| broker.directory_id);

@@ -1,6 +1,7 @@
 //! Reads the records that a table lacks, and commits their rows together with the new offsets.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -91,7 +92,7 @@ impl OpenTable<'_> {
         let topic = image
             .topic_by_id(self.progress.topic_id)
             .ok_or_else(|| Trouble::Wait("the topic was deleted".to_owned()))?;
-        let set_backs = set_back::load(context).await?;
+        let set_backs = if self.progress.mode.is_upsert() { set_back::load(context).await? } else { Rc::default() };
         let mut converter = self.converter(&image, topic, ends, &set_backs.all);
         converter.progress.add_partitions(ends.offsets.len(), &self.record.head);
         if self.progress.sequence == 0 && self.record.head.offsets.iter().any(|start| *start > 0) {

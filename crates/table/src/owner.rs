@@ -132,7 +132,7 @@ fn beats_of_strangers(context: &Context, marks: &[Owner]) -> Vec<String> {
     strangers.map(|mark| heartbeat::key_of(mark.directory_id, mark.birth)).collect()
 }
 
-/// Returns `None` for a table in the data directory, which is copied with it.
+/// Returns `None` for a table in the data directory, which is copied with it. A copy first notes on its disk that it is one.
 async fn owners(context: &Context, record: &Table) -> Result<Option<Marks>, Trouble> {
     if context.config().place == TablesPlace::DataDirectory {
         return Ok(None);

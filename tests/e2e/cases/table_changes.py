@@ -963,8 +963,8 @@ def naming_a_subject_needs_the_right_to_read_its_topic(cx):
     secured.admin.create_topic("old")
     for readable, wanted in [(["old", "new"], {TOPIC_DENIED}), (["old", "secret"], set())]:
         secured.admin.give(user, Right(CREATE, TOPIC, "*"), Right(ALTER_CONFIGS, TOPIC, "*"), *(Right(READ, TOPIC, name) for name in readable))
-        for api, body in [("AlterConfigs", change), ("IncrementalAlterConfigs", change), ("CreateTopics", creation)]:
-            equal(errors(user.ask(api, body)), wanted, (api, readable))
+        for api, request in [("AlterConfigs", change), ("IncrementalAlterConfigs", change), ("CreateTopics", creation)]:
+            equal(errors(user.ask(api, request)), wanted, (api, readable))
 
 
 @contextmanager

@@ -153,13 +153,12 @@ impl Progress {
         let Some(loss) = history.last_loss().filter(|_| upheld(Rule::LossesEndRuns)) else { return };
         let offset = self.positions[partition].offset;
         let read_start = self.run_start(partition as i32, offset);
-        // The other copy may have written any row.
-        let last_start = if matches!(loss.kind, LossKind::SetBack(_)) { start.max(offset) } else { start };
         let runs = self.runs.entry(partition as i32).or_default();
-        *runs = Runs { last_epoch: *loss.epochs.end(), last_start, read_start, ..*runs };
-        self.doubt_moves(partition, moving_ends);
-        // A key may have come to this partition and gone back. Each other kind ends the runs of all partitions.
+        *runs = Runs { last_epoch: *loss.epochs.end(), last_start: start, read_start, ..*runs };
+        // Each other kind ends the runs of all partitions.
         if moving_ends.len() > 1 && history.losses.iter().any(|loss| loss.kind == LossKind::Unclean) {
+            self.doubt_moves(partition, moving_ends);
+            // A key may also have come to this partition and gone back.
             self.guess_order(u64::MAX);
         }
     }
