@@ -1,6 +1,6 @@
 //! Reads and writes users, ACLs and quotas. A restore adds to those of the cluster, and replaces none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use chronik_client::messages::create_acls_request::AclCreation;
@@ -56,6 +56,18 @@ pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Re
         import_users(cluster, users.concat().into_iter().map(stored).collect()).await?;
     }
     Ok(())
+}
+
+/// Returns the saved users that the cluster lacks.
+pub(super) async fn missing_users<'a>(cluster: &Cluster, saved: &'a [Credential]) -> Result<Vec<&'a str>, Error> {
+    let request = message!(DescribeUserScramCredentialsRequest { users: None });
+    let response = cluster.ask(To::Any, &request, USERS, |_| 0).await?;
+    check("list the users", response.error_code, response.error_message.as_deref())?;
+    let mut missing = BTreeSet::from_iter(saved.iter().map(|credential| credential.user.as_str()));
+    for found in &response.results {
+        missing.remove(found.user.as_str());
+    }
+    Ok(Vec::from_iter(missing))
 }
 
 /// An import of no user needs the same rights, and changes nothing.

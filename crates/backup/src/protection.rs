@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use crate::error::Error;
 use crate::requests::{check, not_yet};
 
-/// A node that is silent for so long has no say in the mode of its cluster.
+/// A node that is silent for so long holds up neither a point nor a restore.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The operations that the user may perform on a resource, as the bits of KIP-430.
@@ -26,8 +26,7 @@ pub(crate) struct Rights(pub(crate) i32);
 pub(crate) struct Live {
     /// With the mode of its weakest node.
     pub(crate) protection: Protection,
-    /// A node has ACLs enabled.
-    pub(crate) checks_acls: bool,
+    pub(crate) strictest_mode: AclMode,
     pub(crate) rights: Rights,
 }
 
@@ -50,27 +49,34 @@ impl Live {
     pub(crate) async fn read(cluster: &Cluster) -> Result<Live, Error> {
         let rights = Rights::on_cluster(cluster).await?;
         if !rights.allow(Operation::Describe) {
-            return Ok(Live { protection: Protection::default(), checks_acls: true, rights });
+            return Ok(Live { protection: Protection::default(), strictest_mode: AclMode::Unknown, rights });
         }
         let (stored, _) = acls::read_stored(cluster).await?;
-        let modes = modes(cluster, rights).await?;
+        let (modes, _) = modes(cluster, rights).await?;
         let mode = modes.iter().copied().min().ok_or_else(|| not_yet("no node tells whether it checks ACLs"))?;
         let protection = Protection { acls: Acls::default().with(stored.iter().filter_map(known_acl)), mode };
-        Ok(Live { protection, checks_acls: modes.iter().any(|mode| *mode != AclMode::Disabled), rights })
+        Ok(Live { protection, strictest_mode: modes.into_iter().fold(mode, Ord::max), rights })
+    }
+
+    /// Returns whether a node has ACLs enabled.
+    pub(crate) fn checks_acls(&self) -> bool {
+        self.strictest_mode != AclMode::Disabled
     }
 }
 
-/// Enters all ACLs into `contents`, also disabled ones, with the mode of the strictest node.
-pub(crate) async fn save(cluster: &Cluster, contents: &mut Contents) -> Result<(), Error> {
+/// Enters all ACLs into `contents`, also disabled ones, with the mode of the strictest node. `previous` is that of the last point.
+pub(crate) async fn save(cluster: &Cluster, contents: &mut Contents, previous: AclMode) -> Result<(), Error> {
     let (stored, is_enforced) = acls::read_stored(cluster).await?;
-    let strictest = match is_enforced || !stored.is_empty() {
-        true => modes(cluster, Rights::on_cluster(cluster).await?).await?.into_iter().max(),
-        false => None,
+    let (modes, has_silent) = match is_enforced || !stored.is_empty() {
+        true => modes(cluster, Rights::on_cluster(cluster).await?).await?,
+        false => (Vec::new(), false),
     };
-    contents.acl_mode = match is_enforced {
+    let strictest = modes.into_iter().max();
+    let mode = match is_enforced {
         true => strictest.filter(|mode| !mode.is_unenforced()).unwrap_or(AclMode::Enforced),
         false => strictest.unwrap_or(AclMode::Disabled),
     };
+    contents.acl_mode = if has_silent { mode.with_silent_node(previous) } else { mode };
     contents.acls = stored;
     Ok(())
 }
@@ -79,12 +85,13 @@ pub(crate) fn saved_in(contents: &Contents) -> Protection {
     Protection { acls: Acls::default().with(contents.acls.iter().filter_map(known_acl)), mode: contents.acl_mode }
 }
 
-/// Returns the modes of the nodes that answer. They differ while a change of `[acl]` is rolled out.
-async fn modes(cluster: &Cluster, rights: Rights) -> Result<Vec<AclMode>, Error> {
+/// Returns the modes of the nodes that answer, and whether one is silent. They differ while a change of `[acl]` is rolled out.
+async fn modes(cluster: &Cluster, rights: Rights) -> Result<(Vec<AclMode>, bool), Error> {
     let brokers = cluster.metadata(Topics::None).await?.brokers;
     let brief = cluster.with_total_timeout(cluster.time_left().min(NODE_TIMEOUT));
     let modes = join_all(brokers.keys().map(|id| mode_of(&brief, *id, rights))).await;
-    Ok(modes.into_iter().flatten().collect())
+    let has_silent = modes.iter().any(Result::is_err);
+    Ok((modes.into_iter().flatten().collect(), has_silent))
 }
 
 async fn mode_of(cluster: &Cluster, id: i32, rights: Rights) -> Result<AclMode, Error> {
@@ -92,7 +99,8 @@ async fn mode_of(cluster: &Cluster, id: i32, rights: Rights) -> Result<AclMode, 
     if mode != AclMode::Enforced || !rights.allow(Operation::DescribeConfigs) {
         return Ok(mode);
     }
-    let described = describe(cluster, BROKER, &[id.to_string().as_str()]).await?.pop().and_then(Result::ok);
+    let described =
+        describe(cluster, BROKER, &[id.to_string().as_str()]).await.ok().and_then(|mut all| all.pop()?.ok());
     let value = described.and_then(|mut found| found.effective.remove("allow.everyone.if.no.acl.found"));
     Ok(match value.as_deref() {
         Some("true") => AclMode::Open,

@@ -379,5 +379,5 @@ def staging_without_acls_refuses_a_journal_with_some(cx):
     staging = cx.new_broker("staging")
     staging.tables["backup"] = {"restore_from": journal.store.url}
     refuses_to_start(staging, "--skip users,acls")
-    Security(cx).attach(staging, acl={"enabled": True, "log_only": True})
+    staging.tables["acl"] = {"enabled": True, "log_only": True}
     refuses_to_start(staging, "`acl.log_only`")

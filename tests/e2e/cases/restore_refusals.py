@@ -61,6 +61,7 @@ def a_weaker_cluster_gets_no_protected_topic_unasked(cx):
     assert "User:hr" in commands.run(cx, "acl", "list").out
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
 def a_missing_right_stops_a_restore_before_it_begins(cx):
     security = start_secured(cx, acl=CLOSED)
@@ -89,6 +90,7 @@ def a_missing_right_stops_a_restore_before_it_begins(cx):
     equal((run(line).code, topic_values(cx, "old.pay")), (0, ["kept"]))
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
 def members_and_limits_stop_a_restore_before_it_begins(cx):
     backups = Backups(cx, Directory(cx))
@@ -124,3 +126,16 @@ def a_lower_level_stops_a_restore_before_it_begins(cx):
     equal(set_level(cx.broker, 12), None)
     refuses(cx, run, "restore --skip acls", "chronik.version 13")
     refuses(cx, run, "restore --skip settings", "chronik.version 13")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_deleted_user_returns_only_on_request(cx):
+    security = start_secured(cx)
+    security.add_user("leaver")
+    run, line = runner(cx, security, ADMIN), "restore --prefix old. --include users"
+    cx.topic(name="pay")
+    equal(run("create").code, 0)
+    run_as(cx, security, ADMIN, "user delete leaver --yes")
+    equal((refuses(cx, run, line, "user `leaver`"), security.accepts("leaver")), (REFUSED, False))
+    equal((run(f"{line} --allow-wider-access").code, security.accepts("leaver")), (0, True))

@@ -97,7 +97,7 @@ impl Definitions {
                     .await
                     .map(|settings| contents.settings = settings),
                 Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-                Part::Acls => Box::pin(protection::save(cluster, contents)).await,
+                Part::Acls => Box::pin(protection::save(cluster, contents, stored.acl_mode)).await,
                 Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
             };
             match result {

@@ -15,7 +15,7 @@ use chronik_units::text::{counted, harmless, listed};
 
 use super::readers;
 use super::skipped::has_skipped;
-use crate::access::warn_of_unenforced;
+use crate::access::{missing_users, warn_of_unenforced};
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::{id_of, parse_id};
@@ -36,7 +36,7 @@ pub(super) fn fit_acls(
         return Ok(());
     }
     if !contents.acl_mode.is_unenforced() || options.include.contains(&Part::Acls) {
-        let place = if live.checks_acls { "a node of this cluster" } else { "this cluster" };
+        let place = if live.checks_acls() { "a node of this cluster" } else { "this cluster" };
         return Err(Error::WiderAccess {
             what: format!("the backup has ACLs, and {place} checks none"),
             fix: "set `acl.enabled` on all nodes, and repeat the command\n\
@@ -65,13 +65,17 @@ pub(super) async fn check(
     let merged = acls.clone().with(contents.acls.iter().filter_map(known_acl));
     let copies = readers::plan(options, &topics, live, &merged, observer)?;
     let restored = Protection { acls: merged.with(copies.all().cloned()), mode: *mode };
-    let comparison = Comparison { saved, restored: &restored, copies: &copies, is_own };
+    let originals = Protection { mode: live.strictest_mode, ..restored.clone() };
+    let comparison = Comparison { saved, originals: &originals, restored: &restored, copies: &copies, is_own };
     report(&comparison.exposures(&topics), options, summary, observer)?;
     let resources = resources(contents, &metadata, is_own);
-    let is_new = options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
+    let is_new = !is_own && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
     // An automatic restore finds no ACLs but those of its own earlier run.
     if !is_new && options.automatic_number.is_none() && !mode.is_unknown() {
         check_grants(options, contents, acls, &resources, observer)?;
+        if !contents.users.is_empty() {
+            check_users(options, &missing_users(cluster, &contents.users).await?, is_own, observer)?;
+        }
     }
     Ok(copies)
 }
@@ -202,4 +206,20 @@ fn check_grants(
               or add --allow-wider-access to restore all saved ACLs, also revoked ones"
             .to_owned(),
     })
+}
+
+/// Names the users that a cluster in use gets. Fails if it has made the backup, because it has then deleted them.
+fn check_users(options: &RestoreOptions, added: &[&str], is_own: bool, observer: &dyn Observer) -> Result<(), Error> {
+    if added.is_empty() {
+        return Ok(());
+    }
+    let state = if is_own { "has deleted" } else { "lacks" };
+    let what =
+        format!("the restore adds {}, which this cluster {state}, with the saved credentials", listed("user", added));
+    if is_own && !options.allow_wider_access {
+        let fix = "add --skip users\nor add --allow-wider-access to let these users log in again".to_owned();
+        return Err(Error::WiderAccess { what, fix });
+    }
+    observer.remark(&format!("warning: {what}"));
+    Ok(())
 }

@@ -8,21 +8,30 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
+use crate::progress::Observer;
 use crate::requests::patiently;
 
 const PARALLEL_GROUPS: usize = 8;
 const OFFSETS_SHOWN_MAX: usize = 100;
 
 /// Returns what [`restore`] would return now, and changes nothing.
-pub(super) async fn check(cluster: &Cluster, saved: &[Group], options: &RestoreOptions) -> Result<Vec<String>, Error> {
+pub(super) async fn check(
+    cluster: &Cluster,
+    saved: &[Group],
+    options: &RestoreOptions,
+    observer: &dyn Observer,
+) -> Result<Vec<String>, Error> {
     // No client joins a group before an automatic restore has ended.
     if saved.is_empty() || options.automatic_number.is_some() {
         return Ok(Vec::new());
     }
-    let live = patiently(cluster, async || Ok(Catalogue::load(cluster).await?)).await?.groups;
+    let live = patiently(cluster, async || Ok(Catalogue::load(cluster).await?)).await?;
+    if !live.is_complete() {
+        observer.remark("warning: a coordinator of groups is offline, so the restore may stop at their offsets");
+    }
     let (in_part, mut lines) = (|error: Error| Error::InPart(Part::Groups, Box::new(error)), Vec::new());
     for group in saved {
-        let Some(found) = live.get(&group.name) else { continue };
+        let Some(found) = live.groups.get(&group.name) else { continue };
         if (found.kind == "share") != group.is_share_group {
             return Err(in_part(Error::NeedsChoice {
                 what: format!(

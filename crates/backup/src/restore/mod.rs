@@ -58,7 +58,7 @@ pub async fn run(
 ) -> Result<Restored, Error> {
     let live = patiently(cluster, async || Live::read(cluster).await).await?;
     let (Manifest { mut summary, mut contents }, tail, saved) =
-        Box::pin(plan::make(options, cluster, live.checks_acls, repository, observer)).await?;
+        Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
     exposure::fit_acls(options, &mut contents, &live, observer)?;
     if tail.adoption_number.is_some() {
         crate::dispute::warn(repository, observer).await?;
@@ -76,7 +76,7 @@ pub async fn run(
     retention::warn(warned.into_iter(), "add --set retention.ms=-1", observer);
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
     let copies = Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved, &live), observer)).await?;
-    let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options)).await?;
+    let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     if options.transfer.dry_run {
         summary.lacks.extend(busy_groups);
         return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes });

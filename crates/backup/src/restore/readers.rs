@@ -28,7 +28,7 @@ pub(super) fn plan(
 ) -> Result<CopyAcls, Error> {
     let renamed = Vec::from_iter(topics.iter().filter(|topic| topic.name != topic.saved_name));
     let mut copies = CopyAcls::default();
-    if renamed.is_empty() || !live.checks_acls {
+    if renamed.is_empty() || !live.checks_acls() {
         return Ok(copies);
     }
     if live.protection.mode.is_unknown() {

@@ -7,7 +7,7 @@ use chronik_client::messages::{ApiVersionsRequest, HeartbeatRequest, MetadataReq
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 use chronik_operations::acls::known_acl;
 use chronik_operations::refusal;
-use chronik_state::access::acl::{Acl, Operation};
+use chronik_state::access::acl::{Acl, Acls, Operation, Permission, Resource};
 use chronik_state::metadata::CHRONIK_VERSION;
 use chronik_tier::backup::{Contents, Group, Topic};
 
@@ -23,9 +23,14 @@ const GROUP_DENIALS_LEVEL: i16 = 13;
 
 /// Checks the parts besides topics, links and tables, and the rights of the user.
 pub(super) async fn check(cluster: &Cluster, contents: &Contents, live: &Live) -> Result<(), Error> {
-    // The restored ACLs come before the topics, and may give the user the rights.
-    let adds_acls = contents.acls.iter().filter_map(known_acl).any(|acl| !live.protection.acls.contains(&acl));
-    let checks_rights = live.checks_acls && !adds_acls;
+    // The restored ACLs come before topics, groups and quotas, and may give the user the rights to them.
+    let added = contents.acls.iter().filter_map(known_acl).filter(|acl| !live.protection.acls.contains(acl));
+    let grants = Acls::default().with(added.filter(|acl| acl.permission == Permission::Allow));
+    let may_gain = |resource: Resource<'_>| grants.of_resource(resource).next().is_some();
+    let is_checked = |resource: Resource<'_>| live.checks_acls() && !may_gain(resource);
+    let groups = Vec::from_iter(contents.groups.iter().filter(|group| is_checked(Resource::Group(&group.name))));
+    let topics = Vec::from_iter(contents.topics.iter().filter(|topic| is_checked(Resource::Topic(&topic.name))));
+    let awaits_quota_rights = !live.rights.allow(Operation::AlterConfigs) && may_gain(Resource::Cluster);
     for part in [Part::Settings, Part::Acls, Part::Users, Part::Quotas, Part::Groups] {
         let attempt = async || match part {
             Part::Settings if !contents.settings.is_empty() => {
@@ -33,18 +38,17 @@ pub(super) async fn check(cluster: &Cluster, contents: &Contents, live: &Live) -
             }
             Part::Acls if !contents.acls.is_empty() => check_acls(cluster, contents, live.rights).await,
             Part::Users if !contents.users.is_empty() => access::check_users(cluster).await,
+            Part::Quotas if awaits_quota_rights => Ok(()),
             Part::Quotas if !contents.quotas.is_empty() => access::check_quotas(cluster, &contents.quotas).await,
-            Part::Groups if checks_rights => check_group_rights(cluster, &contents.groups).await,
+            Part::Groups => check_group_rights(cluster, &groups).await,
             _ => Ok(()),
         };
         patiently(cluster, attempt).await.map_err(|error| Error::InPart(part, Box::new(error)))?;
     }
-    if checks_rights {
-        let offsets = contents.groups.iter().flat_map(|group| &group.offsets);
-        let consumed = BTreeSet::from_iter(offsets.map(|offset| offset.topic.as_str()));
-        for topics in contents.topics.chunks(TOPICS_PER_REQUEST) {
-            check_topic_rights(cluster, topics, &consumed).await?;
-        }
+    let offsets = contents.groups.iter().flat_map(|group| &group.offsets);
+    let consumed = BTreeSet::from_iter(offsets.map(|offset| offset.topic.as_str()));
+    for topics in topics.chunks(TOPICS_PER_REQUEST) {
+        check_topic_rights(cluster, topics, &consumed).await?;
     }
     Ok(())
 }
@@ -80,7 +84,7 @@ async fn level(cluster: &Cluster) -> Result<Option<i16>, Error> {
 }
 
 /// A heartbeat without a member needs the same right as a commit, and changes nothing. Every node checks that right first.
-async fn check_group_rights(cluster: &Cluster, groups: &[Group]) -> Result<(), Error> {
+async fn check_group_rights(cluster: &Cluster, groups: &[&Group]) -> Result<(), Error> {
     for Group { name, .. } in groups {
         let request = message!(HeartbeatRequest { group_id: name.as_str().into() });
         let denied = ErrorCode::GroupAuthorizationFailed;
@@ -92,7 +96,7 @@ async fn check_group_rights(cluster: &Cluster, groups: &[Group]) -> Result<(), E
 }
 
 /// `consumed` are the topics in which the restore commits offsets.
-async fn check_topic_rights(cluster: &Cluster, topics: &[Topic], consumed: &BTreeSet<&str>) -> Result<(), Error> {
+async fn check_topic_rights(cluster: &Cluster, topics: &[&Topic], consumed: &BTreeSet<&str>) -> Result<(), Error> {
     let names = topics.iter().map(|topic| message!(MetadataRequestTopic { name: Some(topic.name.as_str().into()) }));
     let request = message!(MetadataRequest {
         topics: Some(names.collect()),

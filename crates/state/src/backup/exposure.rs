@@ -53,7 +53,9 @@ pub enum Namesake {
 /// The protection of the restored topics before and after.
 pub struct Comparison<'a> {
     pub saved: &'a Protection,
-    /// With all ACLs that the restore adds.
+    /// That of the originals beside which copies are restored: the same ACLs as below, on the strictest node.
+    pub originals: &'a Protection,
+    /// With all ACLs that the restore adds, on the weakest node.
     pub restored: &'a Protection,
     pub copies: &'a CopyAcls,
     /// The cluster has made the backup.
@@ -110,6 +112,11 @@ impl AclMode {
         *self == AclMode::Unknown
     }
 
+    /// Returns the mode to save if this is the strictest among the nodes that answer. A silent one may still have the `previous` mode.
+    pub fn with_silent_node(self, previous: AclMode) -> AclMode {
+        if self.is_unenforced() { previous } else { self.max(previous) }
+    }
+
     /// Returns whether the ACLs are known to keep no client out.
     pub fn is_unenforced(self) -> bool {
         matches!(self, AclMode::Disabled | AclMode::LogOnly)
@@ -121,7 +128,7 @@ impl<'a> Comparison<'a> {
     pub fn exposures(&self, topics: &[RestoredTopic<'a>]) -> BTreeMap<Exposure, Exposed<'a>> {
         let mut found = BTreeMap::<Exposure, Exposed<'a>>::new();
         for topic in topics {
-            let before = if topic.namesake == Namesake::Original { self.restored } else { self.saved };
+            let before = if topic.namesake == Namesake::Original { self.originals } else { self.saved };
             let old = Readers::of(&before.acls, topic.saved_name);
             let Some(barrier) = barrier(topic, before, &old) else { continue };
             let has_held = barrier != Barrier::PerhapsClosed && !before.mode.is_unenforced();
@@ -175,12 +182,13 @@ impl Resources<'_> {
             ResourceType::Topic if names_one(grant) && self.restored_topics.contains(name) => false,
             ResourceType::Group if names_one(grant) && self.restored_groups.contains(name) => false,
             _ if self.is_own => true,
+            // It may apply to an internal topic.
+            ResourceType::Topic if name.starts_with('_') => !self.other_topics.is_empty(),
             ResourceType::Topic if names_one(grant) => self.other_topics.contains(name),
             ResourceType::Topic if grant.pattern_type == PatternType::Prefixed => {
                 self.other_topics.range::<&str, _>(name..).next().is_some_and(|topic| topic.starts_with(name))
             }
-            ResourceType::Topic | ResourceType::Cluster => !self.other_topics.is_empty(),
-            _ => false,
+            _ => !self.other_topics.is_empty(),
         }
     }
 }

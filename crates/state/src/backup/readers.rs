@@ -5,7 +5,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::access::GROUP_PREFIX;
-use crate::access::acl::{ALL_PRINCIPALS, Acl, Acls, Operation, PatternType, Permission, ResourceType, WILDCARD};
+use crate::access::acl::{
+    ALL_PRINCIPALS, Acl, Acls, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
+};
 
 /// A denial of Read to this principal is the first ACL of a copy whose original has no readers to pass on.
 const ANONYMOUS: &str = "User:ANONYMOUS";
@@ -37,7 +39,7 @@ impl CopyAcls {
         let read = |acl: &Acl| topic_acl(copy, acl.permission, Operation::Read, &acl.principal, &acl.host);
         let (old, new) = (Readers::of(merged, original), Readers::of(merged, copy));
         let denials = Vec::from_iter(old.with(Permission::Deny).filter(|acl| !new.denies(acl)).map(read));
-        if old.has_acls && live.of_topic(copy).next().is_none() {
+        if old.has_acls && live.of_resource(Resource::Topic(copy)).next().is_none() {
             let mut first = Vec::from_iter(Readers::of(live, original).with(Permission::Allow).map(read));
             if first.is_empty() && denials.is_empty() {
                 first.push(topic_acl(copy, Permission::Deny, Operation::Read, ANONYMOUS, WILDCARD));
@@ -70,7 +72,7 @@ pub fn topic_acl(topic: &str, permission: Permission, operation: Operation, prin
 impl<'a> Readers<'a> {
     pub(super) fn of(acls: &'a Acls, topic: &'a str) -> Readers<'a> {
         let mut readers = Readers::default();
-        for acl in acls.of_topic(topic) {
+        for acl in acls.of_resource(Resource::Topic(topic)) {
             readers.has_acls = true;
             if matches!(acl.operation, Operation::Read | Operation::All) {
                 readers.acls.push(acl);

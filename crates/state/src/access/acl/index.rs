@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 use core::net::IpAddr;
 
-use super::{ALL_PRINCIPALS, Acl, Client, Operation, PatternType, Permission, ResourceType, WILDCARD};
+use super::{ALL_PRINCIPALS, Acl, Client, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 use crate::access::{GROUP_PREFIX, Groups};
 use crate::metadata::SharedMap;
 use crate::metadata::record::Record;
@@ -63,9 +63,9 @@ impl Acls {
         self
     }
 
-    /// Returns the ACLs that apply to a topic.
-    pub(crate) fn of_topic<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Acl> {
-        self.applying((ResourceType::Topic, PatternType::Literal, name)).flat_map(Entries::iter)
+    /// Returns the ACLs that apply to a resource.
+    pub fn of_resource<'a>(&'a self, resource: Resource<'a>) -> impl Iterator<Item = &'a Acl> {
+        self.applying((resource.resource_type(), PatternType::Literal, resource.name())).flat_map(Entries::iter)
     }
 
     pub(crate) fn insert(&mut self, acl: &Acl) {

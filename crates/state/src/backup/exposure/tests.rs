@@ -20,7 +20,7 @@ fn protection(mode: AclMode, acls: &[&Acl]) -> Protection {
 
 fn causes(saved: &Protection, restored: &Protection, topic: RestoredTopic<'_>) -> Vec<(Cause, bool)> {
     let copies = CopyAcls::default();
-    let found = Comparison { saved, restored, copies: &copies, is_own: false }.exposures(&[topic]);
+    let found = Comparison { saved, originals: restored, restored, copies: &copies, is_own: false }.exposures(&[topic]);
     found.keys().map(|exposure| (exposure.cause, exposure.needs_consent)).collect()
 }
 
@@ -92,8 +92,20 @@ fn a_grant_beyond_the_restored_topics_needs_consent() {
     let verdicts = |is_own| {
         let (restored_topics, other_topics) = (BTreeSet::from(["pay"]), BTreeSet::from(["orders"]));
         let resources = Resources { restored_topics, restored_groups: BTreeSet::new(), other_topics, is_own };
-        ["pay", "gone", "p+", "orders", "o+", "*"].map(|name| resources.needs_consent(&read(Allow, "User:bob", name)))
+        ["pay", "gone", "p+", "orders", "o+", "*", "__schemas"]
+            .map(|name| resources.needs_consent(&read(Allow, "User:bob", name)))
     };
-    assert_eq!(verdicts(true), [false, true, true, true, true, true]);
-    assert_eq!(verdicts(false), [false, false, false, true, true, true]);
+    assert_eq!(verdicts(true), [false, true, true, true, true, true, true]);
+    assert_eq!(verdicts(false), [false, false, false, true, true, true, true]);
+}
+
+#[test]
+fn a_weak_or_silent_node_takes_no_protection_away() {
+    let (acl, copies) = (read(Allow, "User:ann", "pay"), CopyAcls::default());
+    let (strict, weak) = (protection(AclMode::Open, &[&acl]), protection(AclMode::Disabled, &[&acl]));
+    let comparison = Comparison { saved: &weak, originals: &strict, restored: &weak, copies: &copies, is_own: true };
+    let found = comparison.exposures(&[RestoredTopic { name: "old.pay", namesake: Namesake::Original, ..PAY }]);
+    assert!(found.keys().any(|exposure| exposure.needs_consent));
+    assert_eq!(AclMode::Disabled.with_silent_node(AclMode::Unknown), AclMode::Unknown);
+    assert_eq!(AclMode::Open.with_silent_node(AclMode::Closed), AclMode::Closed);
 }
