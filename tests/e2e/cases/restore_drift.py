@@ -10,7 +10,7 @@ from harness.commands import INCOMPLETE
 from harness.compaction import COMPACT, compact
 from harness.configs import config_values
 from harness.context import equal, eventually
-from harness.journal import produce_lines
+from harness.journal import Journal, produce_lines, restored_values
 from harness.records import deliver, produce_all
 from harness.registry import breadth, case
 from harness.store import Directory
@@ -131,3 +131,18 @@ def a_restore_names_a_predecessor_and_later_offsets(cx):
     [lacks] = backups(*restore, code=INCOMPLETE)["lacks"]
     assert "later offsets of group `billing`" in lacks and later in lacks, lacks
     backups(*restore, "--skip", "groups")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_compacted_value_stays_gone_when_compaction_ends(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    topic, producer = cx.topic(configs=COMPACT), cx.producer(linger_ms=0)
+    for value in "old", "new":
+        deliver(producer, topic, key="ann", value=value)
+        journal.wait()
+    eventually(lambda: (compact(cx, cx.broker), len(records(cx, topic)))[1] == 1, "the old value is gone")
+    base = journal.head()["base_id"]
+    commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
+    eventually(lambda: journal.head()["base_id"] != base, "a base follows", timeout_s=60)
+    equal(restored_values(cx, journal, topic), ["new"])

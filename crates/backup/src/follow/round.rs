@@ -497,7 +497,8 @@ impl<'a> Rounds<'a> {
         }
         (entry.interval_ms, entry.point_interval_ms) = (entry.head.heartbeat_ms, Some(options.interval_ms));
         let has_gap = entry.gaps.iter().any(|gap| gaps::needs_base(gap));
-        let has_doubt = copies.iter().any(|copy| copy.is_doubted);
+        let has_doubt =
+            copies.iter().any(|copy| copy.is_doubted) || changes::ends_compaction(&self.snapshot, definitions);
         entry.due_base = entry.due_base.next(number, entry.head.base_number, has_gap, has_doubt);
         changes::enter(&mut entry, &self.snapshot, definitions, groups, copies);
         if let Some(notebook) = self.context.monitor.notebook() {
@@ -533,9 +534,12 @@ impl<'a> Rounds<'a> {
         let heals = head.base_id.is_none() || damage.is_some();
         // Only a base that begins after the entry with the damage ends it.
         let is_early = damage.is_some_and(|damage| damage.number > head.number);
+        // The doubt of a log without a leader is renewed with each entry, so no base would end it.
+        let is_complete = self.last.entry.incomplete.as_ref().is_none_or(BTreeSet::is_empty);
+        let is_due = !due.is_none() && (is_complete || !due.compares_chunks);
         if let Some(ids) = expired_ids {
             self.bases.enter(Stage::Expiring(head.clone(), ids));
-        } else if is_idle && !is_early && (self.wants_base || heals || !due.is_none()) {
+        } else if is_idle && !is_early && (self.wants_base || heals || is_due) {
             (self.checked_ends, self.is_base_unwatched) = (BTreeMap::new(), false);
             self.bases.enter(Stage::Creating(head.clone(), heals || due.compares_chunks));
         }

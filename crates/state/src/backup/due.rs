@@ -4,7 +4,7 @@
 pub struct DueBase {
     /// A base has to begin after this entry; 0 if none is due.
     pub number: u64,
-    /// Only its last batch has shown that a log continues the journal, so that base compares all reused chunks with the logs.
+    /// A log may differ from its copy before its last batch, so that base compares all reused chunks with the logs.
     pub compares_chunks: bool,
 }
 

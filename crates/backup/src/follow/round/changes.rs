@@ -26,6 +26,13 @@ pub(super) fn exist(
     copies.iter().any(has_changed) || stored.groups != *groups || stored.definitions != *definitions
 }
 
+/// Returns whether a topic is no longer compacted. A restore would then keep the copied records that compaction has removed.
+pub(super) fn ends_compaction(stored: &Snapshot, definitions: &Contents) -> bool {
+    let compacted = stored.definitions.topics.iter().filter(|topic| topic.is_compacted());
+    let ids = BTreeSet::from_iter(compacted.map(|topic| &topic.id));
+    definitions.topics.iter().any(|topic| ids.contains(&topic.id) && !topic.is_compacted())
+}
+
 pub(super) fn enter(
     entry: &mut Entry,
     stored: &Snapshot,
