@@ -1,7 +1,7 @@
 //! Finds backups in a store.
 
 use chronik_state::link::MIRROR_CONFIG;
-use chronik_tier::backup::journal::Entry;
+use chronik_tier::backup::journal::{Entry, Journal};
 use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
 use chronik_units::text::listed;
 use futures_util::{StreamExt, stream};
@@ -45,6 +45,17 @@ impl Catalogue {
 pub async fn manifest(repository: &Repository, id: Option<&str>) -> Result<Manifest, Error> {
     let found = repository.ids().await?.into_iter().rfind(|found| id.is_none_or(|id| id == found));
     Ok(repository.manifest(&found.ok_or_else(|| no_backup(repository, id.unwrap_or_default()))?).await?)
+}
+
+/// Marks a base as incomplete if the store has no journal. The base shows that there was one, with later points.
+pub async fn note_lost_journal(repository: &Repository, summary: &mut Summary) -> Result<(), Error> {
+    if summary.journal_number.is_some() && Journal::new(&repository.store).last_number().await? == 0 {
+        summary.lacks.push(format!(
+            "any changes after backup {}, which is the base of a journal whose entries the store lacks",
+            summary.id
+        ));
+    }
+    Ok(())
 }
 
 /// Returns the summary of the point that `entry` has with this base.

@@ -1,7 +1,10 @@
 //! Deletes backups: their manifests, and then the chunks that no other manifest names.
 
+use std::collections::BTreeSet;
+
 use chronik_state::backup::expired_backups;
-use chronik_tier::backup::{Inventory, Purpose, Repository, Summary};
+use chronik_tier::backup::{Inventory, Purpose, Repository, Summary, Topic};
+use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 
 use crate::catalogue::{Catalogue, no_backup};
@@ -35,7 +38,12 @@ pub async fn named(repository: &Repository, wanted: &[String]) -> Result<Vec<Str
 }
 
 /// Returns the IDs of the backups from before `before_ms`, without the `keep` newest of each cluster and choice of topics.
-pub async fn expired(repository: &Repository, keep: usize, before_ms: i64) -> Result<Vec<String>, Error> {
+pub async fn expired(
+    repository: &Repository,
+    keep: usize,
+    before_ms: i64,
+    observer: &dyn Observer,
+) -> Result<Vec<String>, Error> {
     let mut summaries = Catalogue::load(repository).await?.complete()?;
     // A journal expires its own bases.
     let is_base = |summary: &Summary| summary.journal_number.is_some();
@@ -46,5 +54,38 @@ pub async fn expired(repository: &Repository, keep: usize, before_ms: i64) -> Re
     let latest_ms = now_ms() + CLOCK_SKEW_MS_MAX;
     summaries.retain(|summary| summary.point_ms <= latest_ms);
     let backups: Vec<_> = summaries.iter().map(|summary| (summary.series(), summary.point_ms)).collect();
-    Ok(expired_backups(&backups, keep, before_ms).into_iter().map(|index| summaries[index].id.clone()).collect())
+    let mut expired = BTreeSet::from_iter(expired_backups(&backups, keep, before_ms));
+    if !expired.is_empty() {
+        spare_last_whole(repository, &summaries, &mut expired, observer).await?;
+    }
+    Ok(expired.into_iter().map(|index| summaries[index].id.clone()).collect())
+}
+
+/// Takes the newest backup of each series that has all its chunks out of the `expired` indexes.
+async fn spare_last_whole(
+    repository: &Repository,
+    summaries: &[Summary],
+    expired: &mut BTreeSet<usize>,
+    observer: &dyn Observer,
+) -> Result<(), Error> {
+    let inventory = repository.inventory().await?;
+    let is_whole = |topic: &Topic| {
+        topic.chunks().all(|(index, chunk)| inventory.get(&chunk.key(&topic.id, index)) == Some(&chunk.size_bytes))
+    };
+    let mut unproven = BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series()));
+    for (index, summary) in summaries.iter().enumerate().rev() {
+        if !unproven.contains(&summary.series()) {
+            continue;
+        }
+        if repository.manifest(&summary.id).await?.contents.topics.iter().all(is_whole) {
+            unproven.remove(&summary.series());
+            expired.remove(&index);
+        } else {
+            observer.remark(&harmless(&format!(
+                "warning: backup {} lacks chunks, so it replaces no whole one. Check it with `backup verify`",
+                summary.id
+            )));
+        }
+    }
+    Ok(())
 }

@@ -10,10 +10,10 @@ from harness.commands import INCOMPLETE
 from harness.compaction import COMPACT, compact
 from harness.configs import config_values
 from harness.context import equal, eventually
-from harness.journal import Journal, produce_lines, restored_values
+from harness.journal import Journal, produce_lines, restored_values, start_with_base
 from harness.records import deliver, produce_all
 from harness.registry import breadth, case
-from harness.store import Directory
+from harness.store import S3, Directory
 from harness.topics import delete_before
 
 BROKER = 4
@@ -146,3 +146,43 @@ def a_compacted_value_stays_gone_when_compaction_ends(cx):
     commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
     eventually(lambda: journal.head()["base_id"] != base, "a base follows", timeout_s=60)
     equal(restored_values(cx, journal, topic), ["new"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_base_without_its_journal_is_incomplete(cx):
+    journal = start_with_base(cx)
+    with journal.switched_off():
+        shutil.rmtree(journal.store.path / "backups/journal")
+        for command in ("verify",), ("restore", "--prefix", "old."):
+            assert "base of a journal" in journal.backups(*command, code=INCOMPLETE)["lacks"][0]
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_backup_without_its_chunks_replaces_no_whole_one(cx):
+    backups, topic, ids = Backups(cx, Directory(cx)), cx.topic(), []
+    for value in "abc":
+        older = set(backups.chunks())
+        produce_lines(cx, topic, value)
+        ids.append(backups("create")["backup"])
+    for key in set(backups.chunks()) - older:
+        backups.store.delete(key)
+    equal(backups("delete", "--keep", "1", "--yes")["backups"], ids[:1])
+    backups("verify", ids[1])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_continued_restore_names_the_records_that_have_expired(cx):
+    backups = Backups(cx, S3(cx))
+    for name in "first", "second":
+        produce_lines(cx, cx.topic(name=name), "record")
+    backups("create")
+    process = backups.start_held("GET", "restore", "--prefix", "old.")
+    process.kill()
+    backups.store.heal()
+    # This moves the start as retention does.
+    delete_before(cx, "old.first", 1)
+    [lacks] = backups("restore", "--prefix", "old.", "--set", "retention.ms=-1", code=INCOMPLETE)["lacks"]
+    assert "first records of topic `old.first`" in lacks, lacks

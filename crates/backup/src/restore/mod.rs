@@ -95,7 +95,9 @@ pub async fn run(
             records::restore(cluster, repository, &contents.topics, &tail, &created, &budget, observer).await?;
         let found = others.into_iter().filter(|topic| expiring.contains(&topic.id));
         retention::warn(found, "set retention.ms=-1 on the topic now, or restore it again with --set", observer);
-        let lacks = groups::restore(cluster, &contents.groups, options.is_whole()).await?;
+        let mut lacks = groups::restore(cluster, &contents.groups, options.is_whole()).await?;
+        let filled = (contents.topics.as_slice(), created.as_slice());
+        lacks.extend(Box::pin(retention::check_starts(options, cluster, filled, observer)).await?);
         state::write(cluster, &contents.state.records, false).await?;
         // Quotas come late, because they would throttle the restore.
         restore_parts(cluster, &contents, &[Part::Quotas], observer).await?;

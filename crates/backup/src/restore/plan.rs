@@ -59,6 +59,9 @@ pub(super) async fn make(
     if options.transfer.topics.is_empty() && !omitted::has_topics(&manifest) {
         observer.remark(&format!("warning: the state of {} has no topics", rfc3339(manifest.summary.point_ms)));
     }
+    if wants_last && label.is_none() {
+        catalogue::note_lost_journal(repository, &mut manifest.summary).await?;
+    }
     if wants_last {
         let lacks = Box::pin(newer::left_out((&manifest, &tail), options, repository, observer)).await?;
         manifest.summary.lacks.extend(lacks);

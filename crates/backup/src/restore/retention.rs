@@ -1,11 +1,17 @@
 //! Warns of restored records that retention deletes soon. They keep their timestamps.
 
+use chronik_client::{Cluster, OffsetQuery};
 use chronik_log::batch::batches;
+use chronik_operations::offsets;
 use chronik_tier::backup::{Partition, Topic};
 use chronik_units::text::listed;
 use chronik_units::time::now_ms;
 
+use crate::configs::RETENTION;
+use crate::error::Error;
+use crate::options::RestoreOptions;
 use crate::progress::Observer;
+use crate::requests::patiently;
 
 /// The time that an operator needs to use the records.
 const SOON_MS: i64 = 3_600_000;
@@ -37,4 +43,32 @@ pub(super) fn warn<'a>(topics: impl Iterator<Item = &'a Topic>, remedy: &str, ob
             listed("topic", &names)
         ));
     }
+}
+
+/// Names the topics that have lost records to retention before they open. Returns that as a line for `Summary::lacks` if `--set`
+/// has chosen another retention, which may have come too late for the records of an earlier run.
+pub(super) async fn check_starts(
+    options: &RestoreOptions,
+    cluster: &Cluster,
+    (topics, created): (&[Topic], &[chronik_client::Topic]),
+    observer: &dyn Observer,
+) -> Result<Option<String>, Error> {
+    let starts = patiently(cluster, async || Ok(offsets(cluster, created, OffsetQuery::EARLIEST).await?)).await?;
+    let is_shortened = |topic: &&Topic| {
+        (0..).zip(&topic.partitions).any(|(index, saved)| starts[&(topic.name.clone(), index)] > saved.start_offset)
+    };
+    let names = Vec::from_iter(topics.iter().filter(is_shortened).map(|topic| topic.name.as_str()));
+    if names.is_empty() {
+        return Ok(None);
+    }
+    let line = format!(
+        "the first records of {}, which retention has deleted during the restore: to keep them, restore into a new topic with \
+         --set retention.ms=-1 --set retention.bytes=-1",
+        listed("topic", &names)
+    );
+    if options.set.iter().any(|(name, _)| RETENTION.contains(&name.as_str())) {
+        return Ok(Some(line));
+    }
+    observer.remark(&format!("warning: the cluster lacks {line}"));
+    Ok(None)
 }

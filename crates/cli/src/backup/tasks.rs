@@ -85,7 +85,10 @@ pub(super) async fn verify(arguments: &VerifyArguments, repository: &Repository)
         chronik_backup::dispute::warn(repository, &Terminal).await?;
         return Ok(super::journal::report_verdict(arguments, verdict));
     }
-    let manifest = catalogue::manifest(repository, arguments.backup.as_deref()).await?;
+    let mut manifest = catalogue::manifest(repository, arguments.backup.as_deref()).await?;
+    if arguments.backup.is_none() {
+        catalogue::note_lost_journal(repository, &mut manifest.summary).await?;
+    }
     let (Manifest { summary, contents }, output) = (&manifest, arguments.offline.common.output.output);
     let report = |result| Report::new(result).with("backup", &*summary.id).with_scope(summary).with_contents(contents);
     if arguments.dry_run {
@@ -108,8 +111,13 @@ pub(super) async fn verify(arguments: &VerifyArguments, repository: &Repository)
 pub(super) async fn delete(arguments: &DeleteArguments, repository: &Repository) -> Result<Exit, Failure> {
     let ids = match &arguments.backups[..] {
         [] => {
-            delete::expired(repository, arguments.keep.unwrap_or(1).into(), arguments.before.unwrap_or(i64::MAX))
-                .await?
+            delete::expired(
+                repository,
+                arguments.keep.unwrap_or(1).into(),
+                arguments.before.unwrap_or(i64::MAX),
+                &Terminal,
+            )
+            .await?
         }
         wanted => delete::named(repository, wanted).await?,
     };
