@@ -48,11 +48,9 @@ pub(super) async fn plan(
     let (mirrors, mut kept, mut closed) =
         (BTreeSet::from_iter(mirrors.map(|record| &record.topic)), BTreeSet::new(), Vec::new());
     for topic in contents.topics.iter_mut().filter(|topic| target.can_restore && renamed.contains(&topic.id)) {
-        // A journal takes the log start of a topic without a lineage for a gap. No mirror or table follows the inverted ID.
-        if topic.partitions.iter().any(|partition| partition.start_offset > 0) {
-            let lineage = Lineage::new(&summary.cluster_id, TopicId((!parse_id(&topic.id)).to_be_bytes()));
-            topic.configs.insert(LINEAGE_CONFIG.to_owned(), lineage.to_string());
-        }
+        // It tells a journal that the log start is no gap, and a table the restored end. No mirror or table follows the inverted ID.
+        let lineage = Lineage::new(&summary.cluster_id, TopicId((!parse_id(&topic.id)).to_be_bytes()));
+        topic.configs.insert(LINEAGE_CONFIG.to_owned(), lineage.to_string());
     }
     for topic in contents.topics.iter_mut().filter(|topic| !renamed.contains(&topic.id)) {
         kept.insert(topic.name.clone());
