@@ -230,6 +230,9 @@ def a_namesake_does_not_open_the_records_of_a_deleted_topic(cx):
     run_as(cx, security, ADMIN, "backup restore pay --prefix same.")
     commands.run(cx, "acl", "add", "--user", "eve", "--operation", "Read", "--topic", "pay")
     assert "`User:eve`" in run_as(cx, security, ADMIN, "backup restore pay --prefix old.", code=REFUSED).error
+    commands.run(cx, "acl", "remove", "--user", "hr", "--topic", "pay", "--yes")
+    commands.run(cx, "acl", "add", "--user", "hr", "--operation", "Read", "--topic", "old.", "--prefixed")
+    assert "`User:hr`" in run_as(cx, security, ADMIN, "backup restore pay --prefix old.", code=REFUSED).error
 
 
 @case(fresh=True, only_chronik=True)

@@ -140,7 +140,7 @@ fn describe(exposure: Exposure, exposed: &Exposed<'_>) -> String {
     let topics = listed("topic", &exposed.topics);
     let before = match exposure.barrier {
         Barrier::SavedAcls => format!("the saved ACLs limit the readers of {topics}"),
-        Barrier::Original => format!("the original of {topics} is closed to some users"),
+        Barrier::Original => format!("the old name of {topics} is closed to some users"),
         Barrier::Closed => format!("no saved ACL applies to {topics}, so only super users had access"),
         Barrier::PerhapsClosed => format!("no saved ACL applies to {topics}, so only super users may have had access"),
     };

@@ -73,7 +73,7 @@ pub struct Exposure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Barrier {
     SavedAcls,
-    /// Today's ACLs of the original, for a copy beside it.
+    /// Today's ACLs of the old name, for a copy.
     Original,
     /// It had no ACL in a closed cluster.
     Closed,
@@ -127,7 +127,8 @@ impl<'a> Comparison<'a> {
     /// Returns the topics that get more readers, or may get them.
     pub fn exposures(&self, topics: &[RestoredTopic<'a>]) -> BTreeMap<Exposure, Exposed<'a>> {
         let mut found = BTreeMap::<Exposure, Exposed<'a>>::new();
-        for topic in topics {
+        let again = Vec::from_iter(topics.iter().filter_map(|topic| self.beside_old_name(topic)));
+        for topic in topics.iter().chain(&again) {
             let before = if topic.namesake == Namesake::Original { self.originals } else { self.saved };
             let old = Readers::of(&before.acls, topic.saved_name);
             let Some(barrier) = barrier(topic, before, &old) else { continue };
@@ -154,6 +155,13 @@ impl<'a> Comparison<'a> {
             }
         }
         found
+    }
+
+    /// The ACLs of a name outlive its topic, and may have revoked a saved reader. So a copy is compared with them too.
+    fn beside_old_name(&self, topic: &RestoredTopic<'a>) -> Option<RestoredTopic<'a>> {
+        let is_orphan = self.is_own && topic.name != topic.saved_name && topic.namesake != Namesake::Original;
+        (is_orphan && Readers::of(&self.originals.acls, topic.saved_name).has_acls)
+            .then_some(RestoredTopic { namesake: Namesake::Original, ..*topic })
     }
 
     /// Returns a cause that concerns all topics, and whether it needs consent. A cluster of an unknown mode may have had the present one.
