@@ -194,7 +194,7 @@ pub trait DiskFile: Send + Sync {
     }
     /// Whether it can still be opened by a name, for example that of a copy made of links.
     fn has_name(&self) -> io::Result<bool>;
-    /// Returns whether `path` still leads to this file. It does not wait for the disk while that is so.
+    /// Returns whether `path` still leads to this file. While it does, only a network file system can make this wait.
     fn presence(&self, _path: &Path) -> Presence {
         Presence::Present
     }

@@ -23,6 +23,9 @@ const SUFFIX: &str = ".copy";
 const NAMES: [&str; 7] =
     ["node.properties", "node.tmp", "checkpoint", "checkpoint.new", "location.wal", "wal.properties", "marker.tmp"];
 
+/// These files of the metadata change every second, and a start can do without them.
+pub(crate) const WAL_END_PREFIX: &str = "wal-end-";
+
 /// An event that the operator should know of.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CopyEvent {
@@ -61,7 +64,7 @@ impl CopyingDisk {
     fn copy_of(&self, path: &Path) -> Option<PathBuf> {
         let (directory, name) = (path.parent()?, path.file_name()?.to_str()?);
         let has_copy = NAMES.contains(&name)
-            || directory == self.metadata
+            || directory == self.metadata && !name.starts_with(WAL_END_PREFIX)
             || directory == self.metadata_log && name.ends_with(".log");
         has_copy.then(|| directory.join(format!(".{name}{SUFFIX}")))
     }

@@ -9,7 +9,7 @@ const COPY_BYTES: usize = 1 << 20;
 
 /// Copies `file` to `path`, and keeps another file there as `NAME.replaced`. No thread may write to `file` meanwhile.
 /// The caller syncs the directory.
-pub(crate) fn write_back(disk: &dyn Disk, file: &dyn DiskFile, path: &Path) -> io::Result<()> {
+pub(crate) fn write_back(disk: &dyn Disk, file: &dyn DiskFile, path: &Path, on_progress: &dyn Fn()) -> io::Result<()> {
     let directory = path.parent().expect("a file lies in a directory");
     create_log_directory(disk, directory)?;
     let temporary = directory.join("restored.tmp");
@@ -19,6 +19,10 @@ pub(crate) fn write_back(disk: &dyn Disk, file: &dyn DiskFile, path: &Path) -> i
         while let count @ 1.. = file.read_at(&mut buffer, position)? {
             copy.write_at(&[IoSlice::new(&buffer[..count])], position)?;
             position += count as u64;
+            // Otherwise the sync would be one long call.
+            copy.start_writeback(u64::MAX);
+            copy.await_writeback();
+            on_progress();
         }
         copy.sync()?;
         if file.presence(path) == Presence::Replaced {

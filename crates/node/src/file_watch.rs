@@ -17,8 +17,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The other program gets this time to finish, or it would delete the saved files too.
 const SETTLE: Duration = Duration::from_millis(250);
 const SAVES_MAX: usize = 3;
-/// A stop waits so long for the last look at a disk that has failed.
-const FAILED_DISK_WAIT: Duration = Duration::from_secs(2);
+/// A stop waits so long for files that are being saved, and for the last look at a disk that may hang.
+const SAVE_WAIT: Duration = Duration::from_secs(300);
+const FAILED_DISK_WAIT: Duration = Duration::from_secs(1);
 const JOIN_EVERY: Duration = Duration::from_millis(1);
 
 /// See the module.
@@ -53,12 +54,12 @@ impl FileWatch {
         Ok(watch)
     }
 
-    /// Takes a last look at each store, once no other thread writes. The end of the process would free its deleted files.
-    pub(crate) fn close(self) {
+    /// Takes a last look at each store. The end of the process would free its deleted files.
+    pub(crate) fn close(self, is_interrupted: bool) {
         drop(self.running);
         let began = Instant::now();
         for (watcher, thread) in self.threads {
-            while !thread.is_finished() && (began.elapsed() < FAILED_DISK_WAIT || watcher.is_worth_waiting_for()) {
+            while !thread.is_finished() && began.elapsed() < watcher.patience(is_interrupted) {
                 std::thread::sleep(JOIN_EVERY);
             }
         }
@@ -102,7 +103,9 @@ impl Watcher {
 
     fn save(&self) {
         let (storage, root) = (&self.store.storage, self.store.storage.directory());
+        let on_found = || self.is_saving.store(true, Ordering::Relaxed);
         for reason in std::iter::from_fn(|| self.look()).take(SAVES_MAX) {
+            on_found();
             std::thread::sleep(SETTLE);
             if self.disk.has_left(root) {
                 warn!(
@@ -111,7 +114,6 @@ impl Watcher {
                 );
                 return;
             }
-            self.is_saving.store(true, Ordering::Relaxed);
             storage.halt(reason);
             for (path, written) in self.disk.write_back(root) {
                 match written {
@@ -123,14 +125,14 @@ impl Watcher {
             }
         }
         for log in storage.log_ids().into_iter().filter_map(|id| storage.log(id)) {
-            if let Err(error) = log.save_open_segments() {
+            if let Err(error) = log.save_open_segments(&on_found) {
                 error!("a deleted segment of {} cannot be written back: {error}", log.directory().display());
             }
         }
     }
 
-    fn is_worth_waiting_for(&self) -> bool {
-        let may_hang = self.store.is_offline() || self.stores.first().shutdown.has_failed();
-        !may_hang || self.is_saving.load(Ordering::Relaxed)
+    fn patience(&self, is_interrupted: bool) -> Duration {
+        let may_hang = is_interrupted || self.store.is_offline() || self.stores.first().shutdown.has_failed();
+        if may_hang && !self.is_saving.load(Ordering::Relaxed) { FAILED_DISK_WAIT } else { SAVE_WAIT }
     }
 }

@@ -147,14 +147,16 @@ fn run_node(
             let _ = task.await;
         }
     });
-    let threads_failed = runtime.block_on(async {
+    let closed = runtime.block_on(async {
         tokio::select! {
-            failed = close(&node, threads, writers, stores, files) => failed,
+            failed = close(&node, threads, writers, stores) => failed,
             why = give_up_on_threads(&node) => Err(RunError::Failed(why)),
             _ = terminate.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
             _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
         }
-    })?;
+    });
+    files.close(closed.is_err());
+    let threads_failed = closed?;
     node.kafka.audit.report_left_out();
     match node.runtime.shutdown.failure() {
         Some(why) => Err(RunError::Failed(why.to_owned())),
@@ -192,7 +194,6 @@ async fn close(
     threads: Vec<JoinHandle<()>>,
     committers: Vec<JoinHandle<()>>,
     stores: StoreWatch,
-    files: FileWatch,
 ) -> Result<bool, RunError> {
     let node = Arc::clone(node);
     let (tell, told) = oneshot::channel();
@@ -218,7 +219,6 @@ async fn close(
                 warn!("the next start will treat this shutdown as a crash: {error}");
             }
         }
-        files.close();
         let _ = tell.send(failed);
     });
     closer.map_err(StartError::System)?;

@@ -26,7 +26,7 @@ use tracing::{error, info, warn};
 use crate::wiring::publisher::Publisher;
 
 const STAMP_EVERY: Duration = Duration::from_secs(1);
-/// After a crash, a copy of a disk from the last so many stamps is opened, and the start reports the records that it lacks.
+/// After a crash, a copy of a disk from the last so many stamps is known only by the end of its write-ahead log.
 const STAMPS_PER_SAVE: u64 = 30;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const JOIN_EVERY: Duration = Duration::from_millis(5);

@@ -1,6 +1,7 @@
 """Another program deletes, renames or replaces the files of a running node, or a start finds less than the node had."""
 
 import shutil
+import signal
 import struct
 
 from harness import commands, disk
@@ -81,14 +82,16 @@ def an_idle_node_saves_each_file_that_its_start_needs(cx):
     node.start()
     for name in ("checkpoint", "metadata", "node.properties", "lock", "wal", min((node.data_dir / "topics").iterdir())):
         lose_and_restart(cx, node, topic, lambda name=name: delete(node.data_dir / name), produces=False)
+    lose_and_restart(cx, node, topic, lambda: [path.unlink() for path in node.data_dir.iterdir() if path.is_file()], produces=False)
     away = rename(node.data_dir)
     assert node.wait_until_stopped() != 0 and not node.data_dir.exists()
     away.rename(node.data_dir)
     node.start()
     delete(node.data_dir / "checkpoint")
+    node.process.send_signal(signal.SIGINT)
     node.stop()
     node.start()
-    equal(partition_values(cx, topic), ["kept"] * 6)
+    equal(partition_values(cx, topic), ["kept"] * 7)
 
 
 @breadth
@@ -101,6 +104,35 @@ def a_further_disk_goes_offline_and_keeps_its_records(cx):
     node.stop()
     node.start()
     equal(joined_values(cx, topic, 4), [b"a"] * 4)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def an_empty_file_does_not_pass_for_its_successor(cx):
+    node = cx.new_broker("node")
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    for _ in range(2):
+        node.stop()
+        node.start()
+    node.kill()
+    away = rename(file := newest(second / "wal"))
+    node.start()
+    wait_for_offline(node, topic, placed["second"])
+    node.stop()
+    away.rename(file)
+    node.start()
+    equal(joined_values(cx, topic, 4), [b"a"] * 4)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_node_with_relative_paths_knows_its_own_renames(cx):
+    node = cx.new_broker("node")
+    give(node, "data", "second")
+    node._command = lambda: ["./data" if word == node.data_dir else word for word in type(node)._command(node)]
+    cx.use(node.start())
+    produce_all(cx.producer(), cx.topic(partitions=2), [(None, "a")])
+    equal(node.stop(), 0)
 
 
 @case(fresh=True, only_chronik=True, timeout_s=240)
@@ -141,7 +173,7 @@ def a_start_misses_the_newest_file_of_the_log(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=400)
-def a_snapshot_from_just_before_a_crash_is_reported(cx):
+def a_snapshot_from_just_before_a_crash_stays_offline(cx):
     node = cx.new_broker("node")
     _, second = give(node, "data", "second")
     topic = TableTopic(cx, cx.use(node.start()), "append", partitions=2)
@@ -159,6 +191,10 @@ def a_snapshot_from_just_before_a_crash_is_reported(cx):
     for name in ("wal", "topics", "checkpoint"):
         delete(second / name)
         (snapshot / name).rename(second / name)
+    node.start()
+    equal(layout(node, topic.name)["second"], None)
+    node.stop()
+    (second / "accept-disk").touch()
     node.start()
     topic.configure({"chronik.table": "append"})
     assert "but was durable up to" in node.log_path.read_text()

@@ -12,6 +12,7 @@ use chronik_state::ids::TimestampMs;
 use chronik_state::stores::{FIRST_STORE_ID, StoreId};
 
 use super::set_back::{self, Cause};
+use crate::copies::WAL_END_PREFIX;
 use crate::disk::{Disk, OpenMode, unscheduled};
 use crate::errors::StorageError;
 use crate::options::StorageOptions;
@@ -46,7 +47,7 @@ pub(super) struct Witness<'a> {
 }
 
 impl Witness<'_> {
-    /// Opens the store, which lies on `disk`. With `may_be_older`, an operator has accepted that it lacks the newest file.
+    /// Opens the store, which lies on `disk`. With `may_be_older`, an operator has accepted an older copy.
     pub(super) fn open(
         &self,
         disk: Arc<dyn Disk>,
@@ -55,7 +56,7 @@ impl Witness<'_> {
         now_ms: TimestampMs,
     ) -> Result<(Arc<Storage>, Recovered), StorageError> {
         let noted = self.read().filter(|_| options.must_exist);
-        let noted = noted.map(|end| if may_be_older { WalEnd { file_lsn: 0, ..end } } else { end });
+        let noted = noted.map(|end| if may_be_older { WalEnd { sequence: 0, file_lsn: 0, ..end } } else { end });
         let cause =
             if options.accepted_loss == AcceptedLoss::AllAfterDamage { Cause::Accepted } else { Cause::LostEnd };
         let before_cut = |is_loss: bool| {
@@ -65,7 +66,14 @@ impl Witness<'_> {
             }
             if noted.is_some() { self.forget() } else { Ok(()) }
         };
-        Storage::open_witnessed(disk, options, noted, &before_cut, now_ms)
+        Storage::open_witnessed(
+            disk,
+            options,
+            noted,
+            self.store != FIRST_STORE_ID && !may_be_older,
+            &before_cut,
+            now_ms,
+        )
     }
 
     pub(super) fn note(&self, end: WalEnd) -> io::Result<()> {
@@ -93,6 +101,6 @@ impl Witness<'_> {
     }
 
     fn path(&self) -> PathBuf {
-        self.data_dir.join(set_back::DIRECTORY).join(set_back::name("wal-end-", self.store))
+        self.data_dir.join(set_back::DIRECTORY).join(set_back::name(WAL_END_PREFIX, self.store))
     }
 }

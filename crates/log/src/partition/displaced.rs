@@ -10,11 +10,11 @@ use crate::errors::{Fatal, UpkeepError};
 use crate::write_back::write_back;
 
 impl PartitionLog {
-    /// Writes the deleted segments back that are still open, before the process ends.
+    /// Writes the displaced segments back before the process ends. It calls `on_found` first, if there are any.
     ///
     /// # Errors
     /// That of the first copy that fails.
-    pub fn save_open_segments(&self) -> io::Result<()> {
+    pub fn save_open_segments(&self, on_found: &dyn Fn()) -> io::Result<()> {
         let displaced = || {
             let state = self.state.lock();
             let mut all = Vec::from_iter(state.opened.iter().filter(|_| !state.deleted).flat_map(Opened::all).cloned());
@@ -25,8 +25,9 @@ impl PartitionLog {
         if displaced().is_empty() {
             return Ok(());
         }
+        on_found();
         let _locks = (self.swapper.lock(), self.lock_segments());
-        displaced().iter().try_for_each(|segment| self.restore_deleted(segment).map(drop))
+        displaced().iter().try_for_each(|segment| self.restore_displaced(segment, true).map(drop))
     }
 
     /// Returns the active segment and its file, if that has left its path and would get the next records.
@@ -57,16 +58,17 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Writes a segment back if its open file has no name at all, and returns whether it had none.
-    pub(super) fn restore_deleted(&self, segment: &Segment) -> io::Result<bool> {
-        let deleted = segment.files().open_data().filter(|file| !file.has_name().unwrap_or(true));
+    /// Writes a deleted segment back, and with `even_if_named` a renamed one. Returns whether it was such a one.
+    pub(super) fn restore_displaced(&self, segment: &Segment, even_if_named: bool) -> io::Result<bool> {
+        let displaced = segment.files().displaced().filter(|file| file.presence(segment.path()) != Presence::Unmounted);
+        let deleted = displaced.filter(|file| even_if_named || !file.has_name().unwrap_or(true));
         deleted.map_or(Ok(false), |file| self.restore(segment, &file).map(|()| true))
     }
 
     fn restore(&self, segment: &Segment, file: &FileHandle) -> io::Result<()> {
         let (disk, directory) = (self.shared.disk.as_ref(), self.directory());
         unscheduled(|| {
-            write_back(disk, file.as_ref(), segment.path())?;
+            write_back(disk, file.as_ref(), segment.path(), &|| self.shared.references.write_calls.note_progress())?;
             segment.set_space_end(0);
             segment.files().reopen();
             disk.sync_directory(&directory).inspect_err(|error| _ = self.shared.sync_error(&directory, error))

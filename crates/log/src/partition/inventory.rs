@@ -76,10 +76,11 @@ impl PartitionLog {
         opened?;
         let context = self.context(&state, now_ms);
         let segments: Vec<_> = state.opened.iter().flat_map(Opened::all).cloned().collect();
+        let active_base = state.active.map(|active| active.base);
         drop(state);
         let mut restored = 0;
         for segment in &segments {
-            let was_deleted = self.restore_deleted(segment);
+            let was_deleted = self.restore_displaced(segment, Some(segment.base) == active_base);
             restored += usize::from(was_deleted.map_err(|source| ReadError::Io { path: self.directory(), source })?);
             if segment.known_bounds().is_some_and(|known| self.lacks_bytes(segment, known.length).is_some()) {
                 segment.forget();

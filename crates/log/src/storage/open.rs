@@ -36,14 +36,15 @@ impl Storage {
         options: StorageOptions,
         now_ms: TimestampMs,
     ) -> Result<(Arc<Self>, Recovered), StorageError> {
-        Self::open_witnessed(disk, options, None, &|_| Ok(()), now_ms)
+        Self::open_witnessed(disk, options, None, false, &|_| Ok(()), now_ms)
     }
 
-    /// The same with [`Opening::noted`] and [`Opening::before_cut`].
+    /// The same with these fields of [`Opening`].
     pub(crate) fn open_witnessed(
         disk: Arc<dyn Disk>,
         mut options: StorageOptions,
         noted: Option<WalEnd>,
+        refuses_older: bool,
         before_cut: &dyn Fn(bool) -> io::Result<()>,
         now_ms: TimestampMs,
     ) -> Result<(Arc<Self>, Recovered), StorageError> {
@@ -78,6 +79,7 @@ impl Storage {
             trust_entries: options.lacks(Mutation::EntriesUnchecked),
             on_torn_tail: &on_torn,
             noted,
+            refuses_older,
             before_cut,
         };
         let mut moved_wal = None;

@@ -320,7 +320,7 @@ impl Wal {
                 .disk_calls
                 .during(|| writer.file.handle.write_cached(&write.buffers(&writer.page), write.position));
             written.map_err(|error| self.stop(Fatal::io("writing", &writer.file.path, &error)))?;
-            self.check_presence(&writer.file)?;
+            self.disk_calls.during(|| self.check_presence(&writer.file))?;
             writer.cached_lsn = writer.taken_lsn;
             self.note_written(writer);
         }

@@ -78,6 +78,8 @@ pub(crate) struct Opening<'a> {
     pub(crate) on_torn_tail: &'a dyn Fn() -> Result<(), StorageError>,
     /// An end that the log has reached.
     pub(crate) noted: Option<WalEnd>,
+    /// The note lies on another disk, so a log that is whole but shorter is an older copy, and is refused.
+    pub(crate) refuses_older: bool,
     /// Is called before the log gives up entries (true), or only an empty newest file.
     pub(crate) before_cut: &'a dyn Fn(bool) -> io::Result<()>,
 }
@@ -93,7 +95,7 @@ impl Opening<'_> {
             self.disk.sync_directory(&directory).map_err(StorageError::io("syncing", &directory))?;
         }
         let mut files = found.files;
-        let first = self.first_needed(&files)?;
+        let first = self.first_needed(&files, &mut replayed)?;
         let (end_lsn, count) = self.scan_all(&mut files[first..], replay, &mut replayed)?;
         if replayed.torn_tail {
             (self.on_torn_tail)()?;
@@ -123,7 +125,7 @@ impl Opening<'_> {
     pub(crate) fn verify(&self) -> Result<(), StorageError> {
         let mut replayed = Replayed::default();
         let mut files = self.find(&mut replayed)?.files;
-        let first = self.first_needed(&files)?;
+        let first = self.first_needed(&files, &mut replayed)?;
         self.scan_all(&mut files[first..], &mut |_| Ok(()), &mut replayed).map(drop)
     }
 
@@ -144,12 +146,14 @@ impl Opening<'_> {
     }
 
     /// Returns the index of the file that holds `replay_lsn`; older ones were only waiting to be taken back.
-    fn first_needed(&self, files: &[FoundFile]) -> Result<usize, StorageError> {
+    fn first_needed(&self, files: &[FoundFile], replayed: &mut Replayed) -> Result<usize, StorageError> {
         let replay_lsn = self.replay_lsn.unwrap_or(0);
         let first = files.iter().rposition(|file| file.header.start_lsn <= replay_lsn);
         let Some(first) = first else {
-            if files.is_empty() {
-                return Ok(0);
+            let Some(oldest) = files.first() else { return Ok(0) };
+            if oldest.header.sequence == 1 && oldest.header.start_lsn == self.durable_lsn {
+                let (place, what) = ((oldest.path.as_path(), FILE_HEADER_BYTES as u64), "a repair of the missing log was interrupted");
+                return self.give_up(AcceptedLoss::AllAfterDamage, place, what.to_owned(), replayed).map(|()| 0);
             }
             return Err(damaged(&self.options.directory, 0, format!("no file of the write-ahead log contains position {replay_lsn}")));
         };

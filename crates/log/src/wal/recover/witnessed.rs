@@ -26,7 +26,12 @@ impl Opening<'_> {
     /// Refuses a log without its newest file, which an operator may be able to put back.
     pub(super) fn check_newest(&self, last: Option<&FoundFile>, replayed: &mut Replayed) -> Result<(), StorageError> {
         let is_missing = match last {
-            Some(last) => last.has_header && self.noted.is_some_and(|noted| last.header.start_lsn < noted.file_lsn),
+            Some(last) => {
+                last.has_header
+                    && self.noted.is_some_and(|noted| {
+                        (last.header.start_lsn, last.header.sequence) < (noted.file_lsn, noted.sequence)
+                    })
+            }
             None => self.replay_lsn.is_some(),
         };
         if !is_missing {
@@ -48,6 +53,11 @@ impl Opening<'_> {
             return Ok(());
         };
         let what = format!("the log ends at position {end_lsn}, but was durable up to {}", noted.durable_lsn);
-        self.give_up(AcceptedLoss::LastCommit, (&last.path, last.used_bytes), what, replayed)
+        let place = (last.path.as_path(), last.used_bytes);
+        if self.refuses_older && !replayed.torn_tail {
+            let what = format!("{what}, so the disk is an older copy, which needs the file accept-disk");
+            return self.give_up(AcceptedLoss::AllAfterDamage, place, what, replayed);
+        }
+        self.give_up(AcceptedLoss::LastCommit, place, what, replayed)
     }
 }
