@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use chronik_client::consumer::Aborted;
 use chronik_client::records::{Batch, BatchError, Batches, RecordStream, Streamed};
-use chronik_schema::{Format, Framed, SchemaId};
+use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
 use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
 use chronik_state::table::{
@@ -17,6 +17,8 @@ use chronik_table_rows::{
     Unchanged, write_deletes,
 };
 use chronik_wire::messages::fetch_response::PartitionData;
+use serde::Deserialize;
+use serde_json::value::RawValue;
 use twox_hash::XxHash32;
 
 use crate::budget::Budget;
@@ -237,6 +239,11 @@ impl Converter {
         {
             self.progress.pass_key_schema(schema, partition as usize, offset, self.reading)?;
         }
+        if self.keys.is_some()
+            && let Some(schema) = loose_key_schema(&record)
+        {
+            self.progress.pass_loose_key_schema(schema, partition as usize, offset, self.reading)?;
+        }
         if !read.is_cut {
             return self.push(&record, |rows, registry| rows.push(&record, registry));
         }
@@ -280,10 +287,10 @@ impl Converter {
         let keyed = self.keys.as_ref().zip(record.key).filter(|_| self.key_scope != KeyScope::Partition);
         let order = keyed.map(|(keys, key)| keys.order(key, stamp));
         let has_one_row = self.key_scope == KeyScope::Topic;
-        let last =
-            keyed.filter(|_| has_one_row && self.progress.is_first_copy).and_then(|(keys, key)| keys.last_recent(key));
-        if last.is_some_and(|last| last.partition != stamp.partition) || order == Some(KeyOrder::Unknown) {
-            self.guess_order(1);
+        match keyed.filter(|_| has_one_row).and_then(|(keys, key)| keys.last_recent(key)) {
+            _ if order == Some(KeyOrder::Unknown) => self.guess_order(1),
+            Some(last) => self.progress.guess_move(last, stamp),
+            None => {}
         }
         let order = order.map(|order| if has_one_row { self.progress.settle_order(order, stamp) } else { order });
         if has_one_row && order == Some(KeyOrder::Earlier) {
@@ -452,6 +459,28 @@ impl Output {
 pub(crate) fn record_hash(read: &Streamed<'_>) -> u32 {
     let parts = [read.record.key, read.record.value].map(Option::unwrap_or_default);
     if read.is_cut { 0 } else { parts.into_iter().fold(0, XxHash32::oneshot) }
+}
+
+/// Returns the fingerprint for [`Progress::loose_key_schemas`].
+fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
+    #[derive(Deserialize)]
+    struct Envelope<'a> {
+        #[serde(borrow)]
+        schema: &'a RawValue,
+        #[serde(rename = "payload")]
+        _payload: serde::de::IgnoredAny,
+    }
+
+    let key = record.key?;
+    if let Some((_, id)) = record.headers.iter().rfind(|(name, _)| *name == KEY_HEADER.as_bytes()) {
+        return id.map(|id| XxHash32::oneshot(0, id));
+    }
+    let is_other_json = key.trim_ascii_start().starts_with(b"{") && !key.starts_with(CONNECT_JSON);
+    if !is_other_json || !key.windows(b"payload".len()).any(|part| part == b"payload") {
+        return None;
+    }
+    let schema = serde_json::from_slice::<Envelope<'_>>(key).ok()?.schema.get();
+    schema.starts_with('{').then(|| XxHash32::oneshot(0, schema.as_bytes()))
 }
 
 /// Returns whether a value is JSON without a schema of its own, which the latest version of its subject types.

@@ -61,6 +61,8 @@ struct Stored {
     unclean_epochs: Option<Vec<(i32, i32)>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     runs: Vec<(i32, i32, i64, i64, i64)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    loose_key_schemas: Vec<u32>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -93,6 +95,7 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         partial: progress.is_partial,
         counted: progress.has_counted_keys,
         key_schemas: progress.key_schemas.clone(),
+        loose_key_schemas: progress.loose_key_schemas.clone(),
         first_copy: progress.is_first_copy,
         guessed_order: progress.has_guessed_order,
         unread: progress.unread.iter().map(|(partition, gap)| (*partition, gap.end, gap.replaced_before)).collect(),
@@ -185,6 +188,7 @@ fn parse(json: &str) -> Option<Progress> {
         is_partial: stored.partial,
         has_counted_keys: stored.counted,
         key_schemas: stored.key_schemas,
+        loose_key_schemas: stored.loose_key_schemas,
         is_first_copy: stored.first_copy,
         has_guessed_order: stored.guessed_order,
         guessed_rows: stored.guessed_rows,
@@ -250,7 +254,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30]}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

@@ -180,7 +180,7 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
     let guessed = format!(
         "the table was built from keys that may be in several partitions, and the topic does not record their order. Some rows \
          (up to {guessed_rows}) may be older than their key's last record or its deletion, if the clocks of the producers \
-         differed or that record was removed. Produce such keys again"
+         differed, the timestamps were equal, or that record was removed. Produce such keys again"
     );
     let old = "version 0.13 has written rows of this table. They may have Debezium's placeholder for a value, a key that was \
                deleted in an added partition, a Protobuf value in another column, or a rounded JSON number. `table rebuild` \

@@ -338,12 +338,19 @@ def a_rebuild_revives_no_deleted_key(cx):
         grow(cx, name, 2)
         send(cx, name, [(b"deleted", None), (b"other", "new")], partition=1, timestamp=2000)
     tables.until(node, topic, state="running", behind_offsets=0, rows=2)
+    stale = cx.topic(2, UPSERT | compacted)
+    send(cx, stale, [(b"deleted", "old")], partition=0, timestamp=1000)
+    send(cx, stale, [(b"deleted", None), (b"other", "new")], partition=1, timestamp=2000)
+    tables.until(node, stale, behind_offsets=0, stale_rows=1)
 
     def has_lost_its_tombstone():
         commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False, code=None)
         return len(backups.records(cx, without_table, 2)) == 3
 
     eventually(has_lost_its_tombstone, "compaction removes the tombstone of a topic without a table")
+    rebuild(cx, stale)
+    equal(tables.until_complete(node, stale)["stale_rows"], 1)
+    resume(node, stale)
     rebuild(cx, topic)
     equal(tables.until_complete(node, topic)["guessed_rows"], 1)
     equal(sorted(row["_key"] for row in Readers.of(node).duckdb(topic)), [b"kept", b"other"])
@@ -1016,6 +1023,45 @@ def a_table_stops_for_the_subject_that_has_typed_its_values(cx):
     resume(node, topic)
     tables.until_complete(node, topic)
     equal([row["count"] for row in Readers.of(node).duckdb(topic)], [2])
+
+
+@breadth
+@case(**OWN)
+def a_schema_of_keys_counts_in_a_header_and_in_any_spelling(cx):
+    topics = in_header, spaced = [cx.topic(configs=UPSERT) for _ in range(2)]
+    for number, state in (1, "running"), (2, "stopped"):
+        send(cx, in_header, [(b"k" * number, "value")], headers={"__key_schema_id": framed(number, b"")})
+        send(cx, spaced, [(json.dumps({"payload": 1, "schema": {"type": f"int{32 * number}"}}), "value")])
+        for topic in topics:
+            tables.until(cx.broker, topic, state=state, rows=1)
+
+
+@breadth
+@case(**OWN)
+def equal_timestamps_in_two_partitions_are_a_guess(cx):
+    node, topic = cx.broker, cx.topic(2, MOVING)
+    send(cx, topic, [(b"first", "value")])
+    tables.until(node, topic, rows=1)
+    switch_off(node, topic)
+    for partition in 1, 0:
+        send(cx, topic, [(b"moved", "value")], partition=partition, timestamp=1000)
+    configure(node, topic, UPSERT)
+    equal(tables.until(node, topic, rows=2, behind_offsets=0)["guessed_rows"], 1)
+
+
+@breadth
+@case(**OWN)
+def a_table_with_rows_misses_the_deleted_offsets_of_a_new_topic(cx):
+    node, topic = cx.broker, cx.topic(configs=APPEND)
+    send(cx, topic, [(None, "old")])
+    tables.until(node, topic, rows=1)
+    Api(node).delete(f"/topics/{topic}")
+    cx.admin().create_topics([NewTopic(topic, 1, config=APPEND)])[topic].result(WAIT_S)
+    send(cx, topic, [(None, "new")] * 3)
+    acls.anonymous(node).do("DeleteRecords", {"Topics": [{"Name": topic, "Partitions": [{"Offset": 2}]}], "TimeoutMs": 30_000})
+    tables.until(node, topic, state="stopped")
+    resume(node, topic)
+    equal(tables.until(node, topic, rows=2)["missed_offsets"], 2)
 
 
 def table_problems(cx):

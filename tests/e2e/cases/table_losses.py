@@ -7,11 +7,13 @@ from harness.api import Api
 from harness.backups import Backups
 from harness.context import equal, eventually
 from harness.disks import give, layout
+from harness.followers import leader_and_followers
 from harness.links import linked, wait_until_equal
 from harness.registry import breadth, case
 from harness.store import Directory
 from harness.table_readers import Readers
 from harness.tables import PLACEHOLDER, WAIT_S, body, configure, rebuild, resume, send
+from harness.topics import delete_before
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 400}
 UPSERT = {"chronik.table": "upsert", "chronik.table.interval.ms": "50"}
@@ -154,6 +156,39 @@ def a_repair_is_no_compaction_and_no_gap_of_a_restore(cx):
     check(node, new)
     configure(node, behind, {"chronik.table": "append"})
     equal(tables.until(node, behind, rows=8)["missed_offsets"], 1)
+
+
+@breadth
+@case(**OWN)
+def a_table_counts_the_offsets_that_its_mirror_has_missed(cx):
+    east, west = linked(cx)
+    send(east, topic := east.topic(), BEFORE)
+    wait_until_equal(east, west, topic)
+    configure(west.broker, topic, {"chronik.table": "append", "chronik.table.interval.ms": "10"})
+    tables.until(west.broker, topic, rows=3)
+    west.link("pause", topic)
+    west.restart()
+    send(east, topic, LOST + AFTER)
+    delete_before(east, topic, 4)
+    west.link("resume", topic)
+    equal(tables.until(west.broker, topic, rows=6)["missed_offsets"], 1)
+
+
+@breadth
+@case(**OWN)
+def the_takeover_by_a_follower_leaves_a_placeholder_unknown(cx):
+    leader, first, second, topic = leader_and_followers(cx)
+    commands.until_it_says(cx, "", "cluster", "upgrade", code=commands.DONE)
+    send(cx, topic, BEFORE, partition=0)
+    first.read(topic, count=len(BEFORE))
+    for node in first, second, leader:
+        node.stop()
+    (place := cx.directory / "tables").mkdir()
+    first.leads(second).variables["CHRONIK_TABLES__URL"] = f"file://{place}"
+    cx.use(first.start())
+    send(cx, topic, AFTER, partition=0)
+    configure(first, topic, UPSERT)
+    check(first, topic)
 
 
 def restored(cx):

@@ -35,6 +35,7 @@ pub struct Progress {
     /// The table has never been complete.
     pub is_first_copy: bool,
     /// The first copy had only timestamps, or not all records, to order the records of a key in several partitions.
+    /// Or two such records had the same timestamp.
     pub has_guessed_order: bool,
     /// The rows that this may concern, at most. `u64::MAX` means all.
     pub guessed_rows: u64,
@@ -55,6 +56,8 @@ pub struct Progress {
     pub runs: BTreeMap<i32, Runs>,
     /// The fingerprints of the schemas that the keys of an upsert table have had.
     pub key_schemas: Vec<u32>,
+    /// The same for the schemas in a header, and in JSON that Connect would spell differently.
+    pub loose_key_schemas: Vec<u32>,
     /// The JSON Schema of the topic's subject has typed the last value without a schema ID.
     pub has_json_subject: bool,
     /// The unclean epochs of the partitions that had one at the last commit; `None` until a writer has looked at this topic.

@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{KeyScope, Kind, Phase, Progress, Table, TableRecord, TableSettings};
+use super::{KeyScope, KeyStamp, Kind, Phase, Progress, Table, TableRecord, TableSettings};
 use crate::metadata::Image;
 use crate::metadata::record::Record;
 use crate::rule::{Rule, upheld};
@@ -65,6 +65,14 @@ impl Progress {
     pub fn guess_order(&mut self, rows: u64) {
         if self.is_first_copy && self.mode.is_upsert() {
             (self.has_guessed_order, self.guessed_rows) = (true, self.guessed_rows.saturating_add(rows));
+        }
+    }
+
+    /// Takes a record and the recent one of its key. In different partitions, equal timestamps give no order.
+    pub fn guess_move(&mut self, last: KeyStamp, stamp: KeyStamp) {
+        if last.partition != stamp.partition && (self.is_first_copy || last.timestamp_ms == stamp.timestamp_ms) {
+            let open_rows = if self.has_guessed_order { self.guessed_rows } else { 0 };
+            (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(1));
         }
     }
 

@@ -143,7 +143,10 @@ impl Image {
         let Some(topic) = self.topic_by_id(topic_id).filter(|topic| topic.partitions.len() > 1) else { return false };
         let recorded = self.tables().table(&topic.name).filter(|table| table.head.topic_id == topic_id);
         let mode = TableSettings::of(&topic.configs).map(|settings| settings.mode);
-        KeyScope::of(&topic.configs) == KeyScope::Topic
+        let scope = KeyScope::of(&topic.configs);
+        // A rebuild would keep such rows, and no longer count them.
+        let has_stale_rows = mode.is_some() && recorded.is_some_and(|table| table.open_flaws(scope).stale_rows > 0);
+        (scope == KeyScope::Topic || has_stale_rows)
             && mode.or(recorded.map(|table| table.head.mode)).is_some_and(|mode| mode.is_upsert())
     }
 }
@@ -206,14 +209,26 @@ impl Progress {
         offset: Offset,
         reading: Reading,
     ) -> Result<(), Stop> {
-        if self.key_schemas.contains(&schema) || self.key_schemas.len() >= KEY_SCHEMAS_MAX {
-            return Ok(());
-        }
-        let stays_plain = is_plain_key(schema) && self.key_schemas.iter().copied().any(is_plain_key);
-        if !self.key_schemas.is_empty() && !stays_plain && !reading.accepted.has(Cause::OtherKeySchema) {
-            return Err(Stop::OtherKeySchema { partition, offset });
-        }
-        self.key_schemas.push(schema);
-        Ok(())
+        add_key_schema(&mut self.key_schemas, schema, reading).ok_or(Stop::OtherKeySchema { partition, offset })
     }
+
+    /// The same for [`Progress::loose_key_schemas`]. Such keys also count as having no schema, as before version 0.19.
+    pub fn pass_loose_key_schema(
+        &mut self,
+        schema: u32,
+        partition: usize,
+        offset: Offset,
+        reading: Reading,
+    ) -> Result<(), Stop> {
+        add_key_schema(&mut self.loose_key_schemas, schema, reading).ok_or(Stop::OtherKeySchema { partition, offset })
+    }
+}
+
+/// Returns `None` if the table has to stop.
+fn add_key_schema(known: &mut Vec<u32>, schema: u32, reading: Reading) -> Option<()> {
+    if known.contains(&schema) || known.len() >= KEY_SCHEMAS_MAX {
+        return Some(());
+    }
+    let stays_plain = is_plain_key(schema) && known.iter().copied().any(is_plain_key);
+    (known.is_empty() || stays_plain || reading.accepted.has(Cause::OtherKeySchema)).then(|| known.push(schema))
 }

@@ -72,11 +72,12 @@ impl Position {
 impl Progress {
     /// Gives each of `count` partitions a position. `head` is the recorded one: before the first commit, it has the log start
     /// offsets at the creation of the table. The table owes a row to each later offset, also in a partition that was added.
+    /// A table with the rows of an earlier topic owes one to each offset of the new topic.
     pub fn add_partitions(&mut self, count: usize, head: &Head) {
         if self.positions.is_empty() && head.sequence == 0 && head.topic_id == self.topic_id {
             self.positions.extend(head.offsets.iter().map(|start| Position::first(*start, Offset::MAX)));
         }
-        let is_added = !self.positions.is_empty() && upheld(Rule::AddedPartitionsBeginAtZero);
+        let is_added = (!self.positions.is_empty() || self.rows > 0) && upheld(Rule::AddedPartitionsBeginAtZero);
         let position = if is_added { Position::first(0, 0) } else { Position::UNKNOWN };
         self.positions.resize(self.positions.len().max(count), position);
     }
