@@ -135,7 +135,7 @@ def a_restore_names_a_predecessor_and_later_offsets(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True)
-def a_compacted_value_stays_gone_when_compaction_ends(cx):
+def a_compacted_value_stays_gone(cx):
     journal = Journal(cx, Directory(cx)).start()
     topic, producer = cx.topic(configs=COMPACT), cx.producer(linger_ms=0)
     for value in "old", "new":

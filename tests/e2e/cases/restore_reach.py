@@ -5,7 +5,7 @@ import shlex
 import time
 
 from harness import commands
-from harness.backups import Backups, commit, committed, destroy
+from harness.backups import UNFINISHED, Backups, commit, committed, destroy
 from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, restored_values, topic_values
@@ -107,13 +107,16 @@ def a_running_application_keeps_no_topic_closed_unseen(cx):
     produce_lines(cx, topic, "a", "b")
     for group in "running", "stopped":
         commit(cx, group, topic, 1)
-    backups("create", topic)
+    backup = backups("create", topic)["backup"]
     commands.run(cx, "topic", "delete", topic, "--yes")
     member = cx.consumer("running")
     member.subscribe([other])
     eventually(lambda: member.poll(0.1) or member.assignment(), "the group has a member", 90)
 
     backups.run("restore", code=REFUSED)
+    assert topic not in commands.run(cx, "topic", "list").out
+    # A member that joins during a restore leaves this behind.
+    cx.topic(name=topic, configs={UNFINISHED: f"{topic} --backup {backup}"})
     status = commands.document(cx, "cluster", "status", code=None)
     equal([problem["examples"] for problem in status["problems"] if problem["code"] == "UNFINISHED_RESTORE"], [[topic]])
     [lacks] = backups("restore", topic, code=INCOMPLETE)["lacks"]
