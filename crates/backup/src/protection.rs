@@ -76,7 +76,9 @@ pub(crate) async fn save(cluster: &Cluster, contents: &mut Contents, previous: A
         true => strictest.filter(|mode| !mode.is_unenforced()).unwrap_or(AclMode::Enforced),
         false => strictest.unwrap_or(AclMode::Disabled),
     };
-    contents.acl_mode = if has_silent { mode.with_silent_node(previous) } else { mode };
+    // A node that has not told its default may still be closed.
+    let is_partial = has_silent || mode == AclMode::Enforced;
+    contents.acl_mode = if is_partial { mode.with_silent_node(previous) } else { mode };
     contents.acls = stored;
     Ok(())
 }
