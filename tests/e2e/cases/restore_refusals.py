@@ -139,3 +139,10 @@ def a_deleted_user_returns_only_on_request(cx):
     run_as(cx, security, ADMIN, "user delete leaver --yes")
     equal((refuses(cx, run, line, "user `leaver`"), security.accepts("leaver")), (REFUSED, False))
     equal((run(f"{line} --allow-wider-access").code, security.accepts("leaver")), (0, True))
+    destroy(cx, security.nodes)
+    cx.broker.tables["acl"] = CLOSED
+    cx.broker.start()
+    cx.topic(name="hr")
+    equal(run(f"{line} --dry-run").code, 0)
+    commands.run(cx, "acl", "add", "--user", "leaver", "--operation", "Read", "--topic", "hr")
+    equal(refuses(cx, run, line, "further ACLs"), REFUSED)

@@ -74,7 +74,11 @@ pub(super) async fn check(
     if !is_new && options.automatic_number.is_none() && !mode.is_unknown() {
         check_grants(options, contents, acls, &resources, observer)?;
         if !contents.users.is_empty() {
-            check_users(options, &missing_users(cluster, &contents.users).await?, is_own, observer)?;
+            let added = missing_users(cluster, &contents.users).await?;
+            let later = acls.iter().filter(|acl| acl.permission == Permission::Allow && !saved.acls.contains(acl));
+            let wider = later.filter(|acl| resources.needs_consent(acl));
+            let admitted = BTreeSet::from_iter(wider.filter_map(|acl| acl.principal.strip_prefix("User:")));
+            check_users(options, &added, &admitted, is_own, observer)?;
         }
     }
     Ok(copies)
@@ -209,14 +213,26 @@ fn check_grants(
 }
 
 /// Names the users that a cluster in use gets. Fails if it has made the backup, because it has then deleted them.
-fn check_users(options: &RestoreOptions, added: &[&str], is_own: bool, observer: &dyn Observer) -> Result<(), Error> {
+/// Also fails for one that ACLs which the backup lacks have `admitted` to other resources.
+fn check_users(
+    options: &RestoreOptions,
+    added: &[&str],
+    admitted: &BTreeSet<&str>,
+    is_own: bool,
+    observer: &dyn Observer,
+) -> Result<(), Error> {
     if added.is_empty() {
         return Ok(());
     }
-    let state = if is_own { "has deleted" } else { "lacks" };
+    let gains = added.iter().any(|user| admitted.contains(user));
+    let state = match (is_own, gains) {
+        (true, _) => "has deleted",
+        (false, true) => "lacks but has further ACLs for",
+        (false, false) => "lacks",
+    };
     let what =
         format!("the restore adds {}, which this cluster {state}, with the saved credentials", listed("user", added));
-    if is_own && !options.allow_wider_access {
+    if (is_own || gains) && !options.allow_wider_access {
         let fix = "add --skip users\nor add --allow-wider-access to let these users log in again".to_owned();
         return Err(Error::WiderAccess { what, fix });
     }
