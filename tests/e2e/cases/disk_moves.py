@@ -1,6 +1,7 @@
 """Replicas move between the directories of a running node, and cordoned directories get no new ones."""
 
 import json
+import os
 import re
 import shutil
 import threading
@@ -24,7 +25,8 @@ def configure(cx, name, value=None):
 
 def segments(directory):
     """Returns the segments of topics in a directory, also those that are on their way there."""
-    return [path for path in directory.rglob("*.log") if "0" * 31 not in str(path.parent)]
+    # Unlike `rglob`, a walk passes over a directory that the node removes meanwhile.
+    return [directory / parent / name for parent, _, names in os.walk(directory) if "0" * 31 not in parent for name in names if name.endswith(".log")]
 
 
 def wait_for_layout(node, topic, **expected):
