@@ -301,8 +301,17 @@ impl Directories {
 
     /// Notes in `data_dir` that the store with this index has reached `end`. A start that finds less reports the loss.
     pub fn note_wal_end(&self, index: u8, end: WalEnd) -> io::Result<()> {
+        self.witness(index).note(end)
+    }
+
+    /// Removes that note.
+    pub fn forget_wal_end(&self, index: u8) -> io::Result<()> {
+        self.witness(index).forget()
+    }
+
+    fn witness(&self, index: u8) -> Witness<'_> {
         let first = &self.open[0].storage;
-        Witness { disk: first.disk(), data_dir: first.directory(), store: self.open[usize::from(index)].id }.note(end)
+        Witness { disk: first.disk(), data_dir: first.directory(), store: self.open[usize::from(index)].id }
     }
 
     /// Saves the ledger with the present stamps. From then on, a start recognises each earlier copy of a store.

@@ -78,6 +78,10 @@ impl Watcher {
             }
         }
         self.save();
+        // After a clean stop the checkpoint and the ledger know the end. Version 0.18 would let the note go stale.
+        if !self.has_failed() && self.store.storage.replay_bytes() == 0 {
+            let _ = self.stores.directories.forget_wal_end(self.store.index);
+        }
     }
 
     /// Fails the store if a file is displaced, and returns the reason.
@@ -125,14 +129,25 @@ impl Watcher {
             }
         }
         for log in storage.log_ids().into_iter().filter_map(|id| storage.log(id)) {
-            if let Err(error) = log.save_open_segments(&on_found) {
+            let announce = || {
+                on_found();
+                warn!(
+                    "the node writes back segments that another program has taken from {}",
+                    log.directory().display()
+                );
+            };
+            if let Err(error) = log.save_open_segments(&announce) {
                 error!("a deleted segment of {} cannot be written back: {error}", log.directory().display());
             }
         }
     }
 
+    fn has_failed(&self) -> bool {
+        self.store.is_offline() || self.stores.first().shutdown.has_failed()
+    }
+
     fn patience(&self, is_interrupted: bool) -> Duration {
-        let may_hang = is_interrupted || self.store.is_offline() || self.stores.first().shutdown.has_failed();
+        let may_hang = is_interrupted || self.has_failed();
         if may_hang && !self.is_saving.load(Ordering::Relaxed) { FAILED_DISK_WAIT } else { SAVE_WAIT }
     }
 }

@@ -33,12 +33,6 @@ def wait_for_layout(node, topic, **expected):
     eventually(lambda: layout(node, topic) == expected, lambda: f"{expected}, not {layout(node, topic)}", timeout_s=60)
 
 
-def forget_log_ends(node):
-    """Lets a disk that was set back pass for one that has lost only its last second."""
-    for note in node.data_dir.glob("metadata/wal-end-*"):
-        note.unlink()
-
-
 def wait_until_bare(directory):
     eventually(lambda: not segments(directory), lambda: f"no segment is left: {segments(directory)}", timeout_s=90)
 
@@ -254,7 +248,6 @@ def a_start_keeps_an_old_copy_until_the_new_one_has_its_records(cx):
         shutil.copy(label, before)
     shutil.rmtree(second)
     before.rename(second)
-    forget_log_ends(node)
     [new] = segments(first)
     new.unlink()
     equal(node.start().stop(), 0)
@@ -285,7 +278,6 @@ def an_old_copy_stays_although_the_new_one_has_reused_its_offsets(cx):
             shutil.copy(label, directory.with_suffix(".before"))
         shutil.rmtree(directory)
         directory.with_suffix(".before").rename(directory)
-    forget_log_ends(node)
     [old] = segments(second)
     node.start()
     produce_all(cx.producer(), topic, [(None, b"later")] * 2)

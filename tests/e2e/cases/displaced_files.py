@@ -135,6 +135,21 @@ def a_node_with_relative_paths_knows_its_own_renames(cx):
     equal(node.stop(), 0)
 
 
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_clean_stop_keeps_a_whole_substitute_and_no_note(cx):
+    node, topic = start(cx)
+    segment = disk.directory(node, topic, disk.topic_id(cx, topic), 0) / f"{0:020}.log"
+    produce_all(cx.producer(), topic, [(None, "a")])
+    node.stop()
+    node.start()
+    equal(partition_values(cx, topic), ["a"])
+    replace(segment)
+    substitute = segment.stat().st_ino
+    equal(node.stop(), 0)
+    equal((segment.stat().st_ino, list(node.data_dir.glob("metadata/wal-end-*"))), (substitute, []))
+
+
 @case(fresh=True, only_chronik=True, timeout_s=240)
 def large_batches_outlive_the_loss_of_their_segment(cx):
     node, topic = start(cx)

@@ -95,7 +95,7 @@ impl Witness<'_> {
         (rest.get_u32() == crc32c::crc32c(&bytes[..BYTES - 4])).then_some(end)
     }
 
-    fn forget(&self) -> io::Result<()> {
+    pub(super) fn forget(&self) -> io::Result<()> {
         self.disk.remove(&self.path())?;
         self.disk.sync_directory(&self.data_dir.join(set_back::DIRECTORY))
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::segment::Segment;
 use super::{Opened, PartitionLog};
-use crate::disk::{FileHandle, Presence, unscheduled};
+use crate::disk::{FileHandle, OpenMode, Presence, unscheduled};
 use crate::errors::{Fatal, UpkeepError};
 use crate::write_back::write_back;
 
@@ -19,7 +19,7 @@ impl PartitionLog {
             let state = self.state.lock();
             let mut all = Vec::from_iter(state.opened.iter().filter(|_| !state.deleted).flat_map(Opened::all).cloned());
             drop(state);
-            all.retain(|segment| segment.files().displaced().is_some());
+            all.retain(|segment| segment.files().displaced().is_some_and(|file| !self.has_substitute(segment, &file)));
             all
         };
         if displaced().is_empty() {
@@ -63,6 +63,12 @@ impl PartitionLog {
         let displaced = segment.files().displaced().filter(|file| file.presence(segment.path()) != Presence::Unmounted);
         let deleted = displaced.filter(|file| even_if_named || !file.has_name().unwrap_or(true));
         deleted.map_or(Ok(false), |file| self.restore(segment, &file).map(|()| true))
+    }
+
+    /// Returns whether a file that is no shorter has taken the path: an operator may have put a good copy there.
+    fn has_substitute(&self, segment: &Segment, file: &FileHandle) -> bool {
+        let found = self.shared.disk.open(segment.path(), OpenMode::Read).and_then(|other| other.length());
+        found.is_ok_and(|length| file.length().is_ok_and(|own| length >= own))
     }
 
     fn restore(&self, segment: &Segment, file: &FileHandle) -> io::Result<()> {
