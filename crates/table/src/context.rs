@@ -30,6 +30,8 @@ pub(crate) struct Context {
     pub(crate) is_silent: Cell<bool>,
     /// The ids of the tables that this process has created as a copy. The original does not know them.
     pub(crate) own_tables: RefCell<BTreeSet<u64>>,
+    /// The ids of the tables that this process has found after a move of its data directory, until their next commit.
+    pub(crate) moved_tables: RefCell<BTreeSet<u64>>,
     /// `None` until they were read from the disk.
     pub(crate) set_backs: Mutex<Option<Rc<SetBacks>>>,
     /// The disk has appeared on another machine at this time, and the earlier files of the tables still stay.
@@ -71,6 +73,7 @@ impl Context {
             heartbeat,
             is_silent,
             own_tables,
+            moved_tables: RefCell::default(),
             set_backs,
             hold_since_ms: Cell::new(None),
             has_noted_machine: Cell::new(false),

@@ -9,8 +9,8 @@ use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
 use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, NO_KEY_SCHEMA, NUMBER_KEYS, Position,
-    Progress, Reading, Reason, Unread, is_plain_key,
+    Accepted, Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, NO_KEY_SCHEMA, NUMBER_KEYS,
+    Position, Progress, Reading, Reason, Unread, is_plain_key,
 };
 use chronik_table_rows::{
     FileError, HEADERS_MAX, ParquetFile, Pushed, Record, Registered, RowPlace, RowWriter, Schemas, Stub, Unavailable,
@@ -239,10 +239,14 @@ impl Converter {
         {
             self.progress.pass_key_schema(schema, partition as usize, offset, self.reading)?;
         }
-        if self.keys.is_some()
+        if let Some(keys) = &self.keys
             && let Some(schema) = loose_key_schema(&record)
+            && !self.progress.loose_key_schemas.contains(&schema)
         {
-            self.progress.pass_loose_key_schema(schema, partition as usize, offset, self.reading)?;
+            let has_other_bytes = self.registry.changes_key_bytes(&record, keys.sample.as_deref())?;
+            let reading =
+                if has_other_bytes { self.reading } else { Reading { accepted: Accepted::ALL, ..self.reading } };
+            self.progress.pass_loose_key_schema(schema, partition as usize, offset, reading)?;
         }
         if !read.is_cut {
             return self.push(&record, |rows, registry| rows.push(&record, registry));
@@ -472,8 +476,8 @@ fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
     }
 
     let key = record.key?;
-    if let Some((_, id)) = record.headers.iter().rfind(|(name, _)| *name == KEY_HEADER.as_bytes()) {
-        return id.map(|id| XxHash32::oneshot(0, id));
+    if let Some(id) = key_header(record) {
+        return Some(XxHash32::oneshot(0, id));
     }
     let is_other_json = key.trim_ascii_start().starts_with(b"{") && !key.starts_with(CONNECT_JSON);
     if !is_other_json || !key.windows(b"payload".len()).any(|part| part == b"payload") {
@@ -481,6 +485,10 @@ fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
     }
     let schema = serde_json::from_slice::<Envelope<'_>>(key).ok()?.schema.get();
     schema.starts_with('{').then(|| XxHash32::oneshot(0, schema.as_bytes()))
+}
+
+fn key_header<'a>(record: &Record<'a>) -> Option<&'a [u8]> {
+    record.headers.iter().rfind(|(name, _)| *name == KEY_HEADER.as_bytes())?.1
 }
 
 /// Returns whether a value is JSON without a schema of its own, which the latest version of its subject types.
@@ -535,6 +543,19 @@ impl Registry {
             return Ok(may_be_number.then_some(NUMBER_KEYS));
         }
         Ok(Some(id.unsigned_abs()))
+    }
+
+    /// Returns whether the new schema of a record's key gives keys other bytes. A header is no part of them, so its schema
+    /// counts only if it reads this key, and not the `earlier` one.
+    fn changes_key_bytes(&mut self, record: &Record<'_>, earlier: Option<&[u8]>) -> Result<bool, Trouble> {
+        let Some(header) = key_header(record) else { return Ok(true) };
+        let own = record.key.and_then(|key| Framed::read(key, Some(header)));
+        let earlier = earlier.and_then(|key| Framed::read(key, Some(header)));
+        let Some((own, earlier)) = own.zip(earlier) else { return Ok(false) };
+        let schema = self.schemas.of_keys(own.id, false).map_err(|cause| Trouble::Wait(unreadable(&cause)))?;
+        Ok(schema.is_some_and(|schema| {
+            schema.decode(&own, &mut String::new()).is_ok() && schema.decode(&earlier, &mut String::new()).is_err()
+        }))
     }
 
     fn fail(&mut self, cause: &str) -> Unavailable {

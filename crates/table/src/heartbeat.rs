@@ -136,6 +136,17 @@ pub(crate) async fn living(context: &Context, keys: Vec<String>) -> Result<Optio
     Ok(None)
 }
 
+/// Returns whether this disk has the last beat under a key, and so was copied after the last run of that node.
+pub(crate) async fn has_last_beat(context: &Context, key: &str) -> Result<bool, Trouble> {
+    let Some(last) = read(context, key).await? else { return Ok(false) };
+    let path = context.tables.handles.config.data_dir.clone();
+    let lines = on_another_thread(move || read_local(&path, BEATS_FILE)).await;
+    let lines = lines.map_err(|error| Trouble::Wait(format!("the data directory cannot be read: {error}")))?;
+    let mut original = Heartbeat::new(0, String::from_utf8_lossy(&lines).lines().filter_map(parse).collect());
+    original.observe(Some(last), 0, 0);
+    Ok(original.standing() != Standing::Copy)
+}
+
 /// Returns the key of a node's beat. A copy of the files has another `birth`, and so cannot displace its original.
 pub(crate) fn key_of(directory_id: u128, birth: u64) -> String {
     format!("{FOLDER}/{directory_id:032x}-{birth:016x}")

@@ -22,7 +22,11 @@ impl OpenTable<'_> {
     pub(crate) fn doubt_other_history(&mut self, logs: &Logs<'_>) -> Result<(), Trouble> {
         let Some(found) = progress::find(&self.loaded.metadata) else { return Ok(()) };
         let stored = found.snapshot.unwrap_or(found.property);
-        let lost = self.progress.leave_history(&stored, logs.topic);
+        let mut lost = self.progress.leave_history(&stored, logs.topic);
+        // The original may have taken records after its last beat.
+        if self.context.moved_tables.borrow().contains(&self.record.id) {
+            lost.extend(0..logs.stable_ends.len());
+        }
         logs.doubt(&mut self.progress, &stored.positions, &lost)
     }
 }

@@ -132,7 +132,7 @@ fn beats_of_strangers(context: &Context, marks: &[Owner]) -> Vec<String> {
     strangers.map(|mark| heartbeat::key_of(mark.directory_id, mark.birth)).collect()
 }
 
-/// Returns `None` for a table in the data directory, which is copied with it. A copy first notes on its disk that it is one.
+/// Returns `None` for a table in the data directory, which is copied with it. An older copy first notes that on its disk.
 async fn owners(context: &Context, record: &Table) -> Result<Option<Marks>, Trouble> {
     if context.config().place == TablesPlace::DataDirectory {
         return Ok(None);
@@ -149,7 +149,13 @@ async fn owners(context: &Context, record: &Table) -> Result<Option<Marks>, Trou
     let own = Owner { directory_id, birth, host };
     let (earlier, all) = own.split_earlier(all, &hosts);
     let is_copied = earlier.is_empty() && own.is_copied(&all);
-    if is_copied {
+    let mut is_moved = is_copied;
+    for mark in all.iter().filter(|mark| is_copied && mark.directory_id == directory_id) {
+        is_moved &= heartbeat::has_last_beat(context, &heartbeat::key_of(directory_id, mark.birth)).await?;
+    }
+    if is_moved {
+        context.moved_tables.borrow_mut().insert(record.id);
+    } else if is_copied {
         set_back::note(context, Evidence::Mark, birth).await?;
     }
     Ok(Some(Marks { own, earlier, all, is_host_stored, is_copied }))

@@ -410,6 +410,7 @@ impl Writer {
             self.has_claimed = owner::claim(&context, record).await?;
         }
         table.doubt_other_history(&ends.logs(topic))?;
+        let loaded_sequence = table.progress.sequence;
         if self.has_failed_commit {
             // A catalog that refuses all commits must not cost a data file for each attempt.
             table.begin_term(Vec::new()).await?;
@@ -420,6 +421,9 @@ impl Writer {
         }
         let missed_before = table.progress.missed_offsets;
         let mut ingested = table.ingest(ends).await?;
+        if table.progress.sequence > loaded_sequence {
+            context.moved_tables.borrow_mut().remove(&record.id);
+        }
         if let offsets @ 1.. = table.progress.missed_offsets.saturating_sub(missed_before) {
             warn!(topic = %self.name, offsets, "records were deleted before the table got them");
         }

@@ -1028,12 +1028,16 @@ def a_table_stops_for_the_subject_that_has_typed_its_values(cx):
 @breadth
 @case(**OWN)
 def a_schema_of_keys_counts_in_a_header_and_in_any_spelling(cx):
-    topics = in_header, spaced = [cx.topic(configs=UPSERT) for _ in range(2)]
+    topics = in_header, same_bytes, spaced = [cx.topic(configs=UPSERT) for _ in range(3)]
     for number, state in (1, "running"), (2, "stopped"):
-        send(cx, in_header, [(b"k" * number, "value")], headers={"__key_schema_id": framed(number, b"")})
+        for topic, count in (in_header, number), (same_bytes, 1):
+            fields = [{"name": f"field{index}", "type": "int", "default": number} for index in range(count)]
+            schema_id = Registry(cx.broker).register(f"{topic}-key", json.dumps({"type": "record", "name": "Key", "fields": fields}))
+            send(cx, topic, [(b"\2" * count, "value")], headers={"__key_schema_id": framed(schema_id, b"")})
         send(cx, spaced, [(json.dumps({"payload": 1, "schema": {"type": f"int{32 * number}"}}), "value")])
+        tables.until_complete(cx.broker, same_bytes)
         for topic in topics:
-            tables.until(cx.broker, topic, state=state, rows=1)
+            tables.until(cx.broker, topic, state="running" if topic == same_bytes else state, rows=1)
 
 
 @breadth

@@ -67,6 +67,24 @@ def a_node_remembers_that_its_directory_is_a_copy(cx):
     check_takeover(cx, lambda directory, snapshot: (shutil.rmtree(directory), snapshot.rename(directory)))
 
 
+@breadth
+@case(**OWN)
+def a_moved_directory_has_lost_nothing_for_a_rebuild(cx):
+    node = tables.single_node(cx, store := Directory(cx))
+    send(cx, topic := cx.topic(configs=UPSERT), BEFORE)
+    tables.until(node, topic, rows=2, behind_offsets=0)
+    eventually(lambda: any("writers/" in key and "#" not in key for key in store.keys("")), "a heartbeat", WAIT_S)
+    node.stop()
+    shutil.copytree(node.data_dir.rename(cx.directory / "former"), node.data_dir)
+    tables.until(node.start(), topic, state="stopped")
+    resume(node, topic)
+    tables.until_complete(node, topic)
+    send(cx, topic, AFTER)
+    check(node, topic)
+    rebuild(cx, topic)
+    equal(tables.until(node, topic, rows=3, behind_offsets=0)["bad_rows"], 0)
+
+
 def check_takeover(cx, replace):
     node = tables.single_node(cx, Directory(cx))
     repeated, late, rebuilt, new = *(cx.topic(configs=UPSERT) for _ in range(3)), cx.topic()
