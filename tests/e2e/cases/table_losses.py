@@ -113,6 +113,8 @@ def check_takeover(cx, replace):
         tables.until(node, topic, state="stopped")
     resume(node, repeated)
     tables.until_complete(node, repeated)
+    noted = eventually(lambda: beats[0].exists() and beats[0].read_text(), "a heartbeat", WAIT_S)
+    eventually(lambda: beats[0].read_text() != noted, "a heartbeat stores the takeover", WAIT_S)
     node.stop()
     node.start()
     for topic in late, rebuilt, new:
