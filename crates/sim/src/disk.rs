@@ -15,7 +15,7 @@ use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use chronik_log::disk::{BLOCK_BYTES, Disk, DiskFile, DiskSpace, FileHandle, OpenMode};
+use chronik_log::disk::{BLOCK_BYTES, Disk, DiskFile, DiskSpace, FileHandle, OpenMode, Presence};
 
 use crate::random::Random;
 
@@ -522,6 +522,14 @@ impl DiskFile for SimFile {
     fn has_name(&self) -> io::Result<bool> {
         let platters = self.disk.lock();
         Ok(platters.names.values().any(|node| *node == Node::File(self.number)))
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        match self.disk.lock().names.get(path) {
+            Some(node) if *node == Node::File(self.number) => Presence::Present,
+            Some(_) => Presence::Replaced,
+            None => Presence::Missing,
+        }
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
