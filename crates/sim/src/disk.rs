@@ -524,9 +524,12 @@ impl DiskFile for SimFile {
         Ok(platters.names.values().any(|node| *node == Node::File(self.number)))
     }
 
+    /// Any name counts, because `path` may lie below a simulated mount point.
     fn presence(&self, path: &Path) -> Presence {
-        match self.disk.lock().names.get(path) {
-            Some(node) if *node == Node::File(self.number) => Presence::Present,
+        let (platters, own) = (self.disk.lock(), Node::File(self.number));
+        match platters.names.get(path) {
+            Some(node) if *node == own => Presence::Present,
+            _ if platters.names.values().any(|node| *node == own) => Presence::Present,
             Some(_) => Presence::Replaced,
             None => Presence::Missing,
         }

@@ -219,10 +219,17 @@ fn a_full_target_a_deleted_log_and_vanished_files_end_the_copy() {
 fn a_missing_segment_ends_the_copy_even_if_it_is_known_as_damaged() {
     // The first segment, which is partly copied by then, and the active one.
     for is_active in [false, true] {
-        let ((source, storage, log), disk) = (source(), SimDisk::new(Random::new(2)));
+        let ((source, storage, _), disk) = (source(), SimDisk::new(Random::new(2)));
+        // The active segment has to stay closed, or the log would write it back.
+        storage.close(NOW_MS).unwrap();
+        let source = source.restart(Stop::Kill);
+        let storage = open(&source, None);
+        let log = storage.log(LOG).unwrap();
         let target = open(&disk, None);
         let mut copy = LogCopy::new(Arc::clone(&log), Arc::clone(&target));
-        copy.step(600, NOW_MS).unwrap();
+        if !is_active {
+            copy.step(600, NOW_MS).unwrap();
+        }
         let names = source.list(&log.directory()).unwrap();
         let bases = names.iter().filter_map(|name| name.strip_suffix(".log")?.parse::<i64>().ok());
         let base = if is_active { bases.max().unwrap() } else { 0 };
@@ -232,6 +239,17 @@ fn a_missing_segment_ends_the_copy_even_if_it_is_known_as_damaged() {
         copy.clean_up().unwrap();
         assert_eq!((target.log(LOG).is_some(), files(&disk)), (false, 0));
     }
+}
+
+#[test]
+fn a_deleted_active_segment_is_written_back_and_copied() {
+    let ((source, _storage, log), disk) = (source(), SimDisk::new(Random::new(2)));
+    let (expected, target) = (contents(&log).unwrap(), open(&disk, None));
+    let mut copy = LogCopy::new(Arc::clone(&log), Arc::clone(&target));
+    copy.step(600, NOW_MS).unwrap();
+    let base = log.segments(NOW_MS).unwrap().into_iter().max().unwrap();
+    source.remove(&log.directory().join(format!("{base:020}.log"))).unwrap();
+    assert_eq!(contents(&copy.finish(NOW_MS).unwrap()), Some(expected));
 }
 
 #[test]
