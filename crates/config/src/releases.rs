@@ -19,6 +19,7 @@ const RELEASES: &[(&str, i16)] = &[
     ("0.16", 13),
     ("0.17", 13),
     ("0.18", 13),
+    ("0.19", 13),
     (THIS_VERSION, LevelRange::OURS.max),
 ];
 
@@ -62,6 +63,7 @@ mod tests {
         assert_eq!(level_of("0.16"), Ok(13));
         assert_eq!(level_of("0.17"), Ok(13));
         assert_eq!(level_of("0.18"), Ok(13));
+        assert_eq!(level_of("0.19"), Ok(13));
     }
 
     #[test]
