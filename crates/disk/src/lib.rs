@@ -195,9 +195,7 @@ pub trait DiskFile: Send + Sync {
     /// Whether it can still be opened by a name, for example that of a copy made of links.
     fn has_name(&self) -> io::Result<bool>;
     /// Returns whether `path` still leads to this file. While it does, only a network file system can make this wait.
-    fn presence(&self, _path: &Path) -> Presence {
-        Presence::Present
-    }
+    fn presence(&self, path: &Path) -> Presence;
     /// The descriptor, where there is one, for `sendfile`.
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;
 }

@@ -7,7 +7,7 @@ use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, RealDisk};
+use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, Presence, RealDisk};
 use chronik_log::records::BatchBuilder;
 use chronik_log::*;
 use chronik_state::ids::{LogId, TopicId};
@@ -152,6 +152,10 @@ impl DiskFile for InterruptedFile {
 
     fn has_name(&self) -> io::Result<bool> {
         self.inner.has_name()
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        self.inner.presence(path)
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {

@@ -468,6 +468,9 @@ mod tests {
         fn has_name(&self) -> io::Result<bool> {
             self.file.has_name()
         }
+        fn presence(&self, path: &Path) -> crate::disk::Presence {
+            self.file.presence(path)
+        }
         fn descriptor(&self) -> Option<BorrowedFd<'_>> {
             None
         }

@@ -6,7 +6,7 @@ use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode};
+use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, Presence};
 use chronik_sim::disk::SimDisk;
 
 type Meanwhile = Box<dyn FnOnce() + Send>;
@@ -146,6 +146,10 @@ impl DiskFile for HoldingFile {
 
     fn has_name(&self) -> io::Result<bool> {
         self.file().has_name()
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        self.file().presence(path)
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {

@@ -6,7 +6,7 @@ use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
-use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, RealDisk};
+use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, Presence, RealDisk};
 use parking_lot::{Condvar, Mutex};
 
 #[derive(Default)]
@@ -128,6 +128,9 @@ impl DiskFile for SlowFile {
     }
     fn has_name(&self) -> io::Result<bool> {
         self.file.has_name()
+    }
+    fn presence(&self, path: &Path) -> Presence {
+        self.file.presence(path)
     }
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         self.file.descriptor()

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use chronik_controller::testing::{self, MetadataFixture};
-use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, RealDisk};
+use chronik_log::disk::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, Presence, RealDisk};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Position;
 use chronik_state::metadata::record::{Record, RemoveTopicRecord};
@@ -215,6 +215,10 @@ impl DiskFile for HoldingFile {
 
     fn has_name(&self) -> io::Result<bool> {
         self.file.has_name()
+    }
+
+    fn presence(&self, path: &Path) -> Presence {
+        self.file.presence(path)
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
