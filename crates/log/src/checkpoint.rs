@@ -55,6 +55,24 @@ pub(crate) struct CheckpointFile {
     base_length: u64,
     sequence: u64,
     has_updates: bool,
+    first_header: [u8; GROUP_HEADER_BYTES],
+}
+
+/// The length and the beginning of the file at one time. Later groups only make it longer.
+pub(crate) struct Written {
+    path: PathBuf,
+    handle: FileHandle,
+    length: u64,
+    first_header: [u8; GROUP_HEADER_BYTES],
+}
+
+impl Written {
+    /// Returns the path if another program has truncated or overwritten the file.
+    pub(crate) fn path_if_changed(self) -> Option<PathBuf> {
+        let mut header = [0; GROUP_HEADER_BYTES];
+        self.handle.read_at(&mut header, 0).ok()?;
+        (header != self.first_header || self.handle.length().ok()? < self.length).then_some(self.path)
+    }
 }
 
 /// What a group says beside its rows.
@@ -76,6 +94,7 @@ impl CheckpointFile {
             base_length: 0,
             sequence: 0,
             has_updates: false,
+            first_header: [0; GROUP_HEADER_BYTES],
             path,
         };
         let names = disk.list(directory).map_err(StorageError::io("listing", directory))?;
@@ -92,6 +111,11 @@ impl CheckpointFile {
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    pub(crate) fn written(&self) -> Option<Written> {
+        let CheckpointFile { length, first_header, .. } = *self;
+        Some(Written { handle: self.handle.clone()?, path: self.path.clone(), length, first_header })
     }
 
     /// True when the next group should hold all rows, because it will be the first of a new file.
@@ -131,6 +155,7 @@ impl CheckpointFile {
         self.length = group.len() as u64;
         self.base_length = self.length;
         self.has_updates = false;
+        self.first_header.copy_from_slice(&group[..GROUP_HEADER_BYTES]);
         Ok(())
     }
 
@@ -162,6 +187,7 @@ impl CheckpointFile {
         handle.sync().map_err(StorageError::io("syncing", &self.path))?;
         self.length = at as u64;
         self.has_updates = loaded.has_updates;
+        self.first_header.copy_from_slice(&bytes[..GROUP_HEADER_BYTES]);
         self.handle = Some(handle);
         Ok(loaded)
     }

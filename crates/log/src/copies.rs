@@ -1,8 +1,8 @@
 //! A second copy of each file that a node needs for its start and cannot fetch from a replica (ADR 0059).
 //!
-//! Every change of `NAME` is repeated in `.NAME.copy` beside it. The copy is read only in the place of an unreadable
-//! sector, and only while it is *current*: as long as the file, and not older. A version without copies, or an operator,
-//! may have changed the file alone.
+//! Every change of `NAME` is repeated in `.NAME.copy` beside it. The copy is read in the place of an unreadable
+//! sector only while it is *current*: as long as the file, and not older. A version without copies, or an operator,
+//! may have changed the file alone. The copy also replaces a file that another program has emptied (ADR 0120).
 
 use std::any::Any;
 use std::io;
@@ -23,6 +23,9 @@ const SUFFIX: &str = ".copy";
 const NAMES: [&str; 7] =
     ["node.properties", "node.tmp", "checkpoint", "checkpoint.new", "location.wal", "wal.properties", "marker.tmp"];
 
+/// `echo > FILE` leaves one byte.
+const EMPTIED_BYTES_MAX: u64 = 1;
+
 /// These files of the metadata change every second, and a start can do without them.
 pub(crate) const WAL_END_PREFIX: &str = "wal-end-";
 
@@ -31,6 +34,8 @@ pub(crate) const WAL_END_PREFIX: &str = "wal-end-";
 pub enum CopyEvent {
     /// The file has an unreadable sector, and its copy has supplied the bytes.
     Used(PathBuf),
+    /// A start has found the file empty, and has put its copy in its place.
+    Refilled(PathBuf),
     /// The file has no copy until it is replaced or the node starts again.
     Missing { path: PathBuf, cause: String },
 }
@@ -90,6 +95,8 @@ impl Disk for CopyingDisk {
         let Some(copy_path) = self.copy_of(path) else { return Ok(file) };
         let is_read_only = mode == OpenMode::Read;
         match self.disk.open(&copy_path, if is_read_only { mode } else { OpenMode::Write }) {
+            // A start reads the identity before it takes the lock.
+            Ok(copy) if is_read_only && is_identity(path) && is_emptied(file.as_ref(), copy.as_ref())? => Ok(copy),
             Ok(copy) => Ok(Arc::new(CopiedFile::new(file, copy, path, Arc::clone(&self.report)))),
             Err(_) if is_read_only => Ok(file),
             Err(error) if lacks_descriptors(&error) => Err(error),
@@ -169,6 +176,14 @@ fn original_of(name: &str) -> Option<&str> {
 fn is_current(file: &dyn DiskFile, copy: &dyn DiskFile) -> io::Result<bool> {
     let length = file.length()?;
     Ok(length == copy.length()? && (length == 0 || file.modified_ms()? <= copy.modified_ms()?))
+}
+
+fn is_identity(path: &Path) -> bool {
+    path.ends_with("location.wal") || path.extension().is_some_and(|extension| extension == "properties")
+}
+
+fn is_emptied(file: &dyn DiskFile, copy: &dyn DiskFile) -> io::Result<bool> {
+    Ok(file.length()? <= EMPTIED_BYTES_MAX && copy.length()? > EMPTIED_BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -30,6 +30,16 @@ impl Fatal {
         ))
     }
 
+    /// Returns the reason for an overwritten file that the last checkpoint of a stop has not replaced.
+    pub fn overwritten(path: &Path, cause: &UpkeepError) -> Self {
+        Fatal(format!(
+            "{} was truncated or overwritten, and the node could not replace it: {cause}\n\n\
+             The records since the last checkpoint may be lost.\n\n\
+             Fix: remove that cause, and run chronik-server repair (docs/operate/disks.md)",
+            path.display()
+        ))
+    }
+
     pub(crate) fn io(doing: &str, path: &Path, error: &io::Error) -> Self {
         Fatal(format!("{doing} {} failed: {error}", path.display()))
     }

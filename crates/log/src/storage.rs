@@ -30,6 +30,7 @@ mod frugal;
 mod incremental_flush;
 mod log_copy;
 mod open;
+mod overwritten;
 mod references;
 mod remove;
 mod replay;

@@ -30,6 +30,7 @@ pub(crate) mod commit;
 pub(crate) mod entry;
 pub(crate) mod files;
 mod outgoing;
+mod overwritten;
 pub(crate) mod recover;
 pub(crate) mod reference;
 

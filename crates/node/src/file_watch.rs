@@ -1,5 +1,6 @@
-//! Stops a store whose files another program has deleted, renamed or replaced, and writes these files back. It also notes
-//! the end of each write-ahead log for the next start. Each store has its own thread, because a disk may hang.
+//! Stops a store whose files another program has deleted, renamed or replaced, and writes these files back. It asks for a
+//! checkpoint that replaces overwritten files, and notes the end of each write-ahead log for the next start. Each store has its own
+//! thread, because a disk may hang.
 
 use std::io;
 use std::sync::Arc;
@@ -8,10 +9,11 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use chronik_log::{Fatal, GuardedDisk, WalEnd};
+use chronik_log::{Fatal, GuardedDisk, Storage, UpkeepError, WalEnd};
+use chronik_runtime::clock::now_ms;
 use chronik_runtime::stores::{FIRST_STORE, Store, Stores};
 use chronik_runtime::thread;
-use tracing::{debug, error, warn};
+use tracing::{debug, error, info, warn};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The other program gets this time to finish, or it would delete the saved files too.
@@ -68,9 +70,11 @@ impl FileWatch {
 
 impl Watcher {
     fn run(&self, ended: &Receiver<()>, mut noted: Option<WalEnd>) {
+        let mut is_overwritten = self.replace_overwritten(false);
         while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
             if self.look().is_none() {
                 noted = self.note_end(noted);
+                is_overwritten = self.replace_overwritten(is_overwritten);
             }
             // The first store has the metadata, whose files change until the node has stopped.
             if self.store.index != FIRST_STORE && self.store.shutdown.has_failed() {
@@ -91,6 +95,17 @@ impl Watcher {
             self.store.shutdown.fail(&reason);
         }
         Some(reason)
+    }
+
+    /// Asks for a checkpoint while a file is overwritten. Returns whether one is.
+    fn replace_overwritten(&self, was_overwritten: bool) -> bool {
+        let is_overwritten = check_overwritten(&self.store.storage, was_overwritten);
+        if is_overwritten {
+            self.store.maintenance.ask_for_room();
+        } else if was_overwritten {
+            info!(directory = %self.store.path.display(), "the node has replaced the overwritten file");
+        }
+        is_overwritten
     }
 
     /// Returns the end that is noted afterwards.
@@ -150,4 +165,27 @@ impl Watcher {
         let may_hang = is_interrupted || self.has_failed();
         if may_hang && !self.is_saving.load(Ordering::Relaxed) { FAILED_DISK_WAIT } else { SAVE_WAIT }
     }
+}
+
+/// Closes a storage. Its last checkpoint replaces a file that was overwritten since the last look.
+pub(crate) fn check_and_close(storage: &Storage) -> Result<(), UpkeepError> {
+    check_overwritten(storage, storage.has_overwritten_file());
+    storage.close(now_ms()).map_err(|cause| match storage.find_overwritten() {
+        Some(path) => Fatal::overwritten(&path, &cause).into(),
+        None => cause,
+    })
+}
+
+/// Logs a newly overwritten file. Returns whether any waits for its checkpoint.
+fn check_overwritten(storage: &Storage, was_known: bool) -> bool {
+    let found_by_checkpoint = || storage.has_overwritten_file().then(|| storage.directory().join("checkpoint"));
+    let found = storage.find_overwritten().or_else(found_by_checkpoint);
+    if let Some(path) = found.as_ref().filter(|_| !was_known) {
+        error!(
+            file = %path.display(),
+            "another program has truncated or overwritten the file. The node replaces it from its memory: do not kill it \
+             before that, and keep cleanup jobs out of its directories"
+        );
+    }
+    found.is_some()
 }

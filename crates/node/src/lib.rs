@@ -4,9 +4,9 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `broker_configs`, `discovery`, `error`, `limits`, `memory`, `wiring`
+//! - `broker_configs`, `discovery`, `error`, `file_watch`, `limits`, `memory`, `wiring`
 //! - `report`
-//! - `control_socket`, `directory`, `disk_mover`, `file_watch`, `metrics`, `store_watch`
+//! - `control_socket`, `directory`, `disk_mover`, `metrics`, `store_watch`
 //! - `observe`, `offline`, `prepare`
 //! - `gateway`, `node`
 //! - `leave`

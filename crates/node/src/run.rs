@@ -8,7 +8,6 @@ use std::time::Duration;
 use chronik_link::SourceSettings;
 use chronik_log::disk::RealDisk;
 use chronik_log::{GuardedDisk, UpkeepError};
-use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::task::boxed;
 use chronik_runtime::thread::{end_event_loop, event_loop};
@@ -18,7 +17,7 @@ use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use crate::error::{RunError, StartError};
-use crate::file_watch::FileWatch;
+use crate::file_watch::{FileWatch, check_and_close};
 use crate::node::{Node, Ready};
 use crate::observe::{Observer, Phase};
 use crate::prepare::Prepared;
@@ -210,7 +209,7 @@ async fn close(
             node.controller.metadata.snapshot_if_due(&node.runtime.metrics.snapshots);
             // Nobody appends any more: what is left goes to segments, so that the next start replays nothing.
             let are_stores_whole = stores.close();
-            let closed = node.runtime.storage.close(now_ms());
+            let closed = check_and_close(&node.runtime.storage);
             if let Err(error @ (UpkeepError::Full | UpkeepError::NoDescriptor)) = &closed {
                 warn!("{error}: the next start replays the rest of the write-ahead log");
             } else if let Err(error) = closed {

@@ -12,7 +12,7 @@ use chronik_controller::cluster::disk::DiskState;
 use chronik_log::UpkeepError;
 use chronik_log::disk::{is_full, lacks_descriptors};
 use chronik_runtime::blocking::on_another_thread;
-use chronik_runtime::clock::{now_ms, steady_ms};
+use chronik_runtime::clock::steady_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::stores::{Store, Stores};
 use chronik_runtime::task::boxed;
@@ -23,6 +23,7 @@ use tokio::runtime::LocalRuntime;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
+use crate::file_watch::check_and_close;
 use crate::wiring::publisher::Publisher;
 
 const STAMP_EVERY: Duration = Duration::from_secs(1);
@@ -135,7 +136,7 @@ impl Watched {
         self.background.into_iter().for_each(|thread| drop(thread.join()));
         store.commit.stop_writers();
         self.writers.into_iter().for_each(|thread| drop(thread.join()));
-        match (!store.is_offline()).then(|| store.storage.close(now_ms())) {
+        match (!store.is_offline()).then(|| check_and_close(&store.storage)) {
             // No copy that lacks a record has this stamp.
             Some(Ok(())) => return stamp(stores, store),
             Some(Err(UpkeepError::Fatal(fatal))) => store.shutdown.fail(&fatal),

@@ -1,12 +1,13 @@
-//! An unreadable sector in any file of a data directory, and a disk without a free byte.
+//! An unreadable sector in any file of a data directory, an emptied file, and a disk without a free byte.
 
+use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_log::committed::CommittedIndex;
 use chronik_log::directories::set_back::{self, Cause};
 use chronik_log::directories::{Directories, DirectoryError, Opening};
-use chronik_log::disk::{BLOCK_BYTES, Disk};
+use chronik_log::disk::{BLOCK_BYTES, Disk, OpenMode};
 use chronik_log::records::BatchBuilder;
 use chronik_log::snapshot::{self, Snapshot};
 use chronik_log::vote::{self, Vote};
@@ -116,6 +117,88 @@ fn interrupt_opening(accepted_loss: AcceptedLoss, cause: Cause, damage: fn(&SimD
         let is_refused = open_stores(&disk, first, AcceptedLoss::Nothing, None).unwrap().open.len() == 1;
         assert!(is_marked || is_refused, "power cut after {operations} operations");
     }
+}
+
+#[test]
+fn a_power_cut_while_an_emptied_log_is_replaced_loses_no_record_silently() {
+    let mut refusals = Vec::new();
+    for operations in 1..u64::MAX {
+        let (disk, storage) = filled();
+        storage.allow_references(true);
+        [LARGE_BYTES, LARGE_BYTES, 700].into_iter().for_each(|bytes| append(&storage, LOG, bytes));
+        assert_eq!(storage.find_overwritten(), None);
+        let (path, _) = last_file(&disk, "wal");
+        empty(&disk, &path);
+        append(&storage, LOG, 700);
+        assert_eq!(storage.find_overwritten().as_ref(), Some(&path));
+        disk.set_faults(Faults { cut_at: Some(disk.operations() + operations), ..Faults::default() });
+        let is_replaced = storage.upkeep(NOW_MS, false).is_ok() && !storage.has_overwritten_file();
+        let (is_done, disk) = (disk.is_powered(), disk.restart(Stop::PowerCut));
+        let (storage, recovered) = open(&disk, AcceptedLoss::LastCommit).unwrap_or_else(|error| {
+            assert!(error.is_damaged_entry() && !is_replaced, "{error}");
+            refusals.push(operations);
+            open(&disk, AcceptedLoss::AllAfterDamage).unwrap()
+        });
+        let is_told = refusals.contains(&operations) && recovered.wal_loss.is_some();
+        assert!(end(&storage) == COVERED + 4 || is_told && end(&storage) >= COVERED, "{operations} operations");
+        go_on(&disk, storage, &path);
+        if is_done {
+            // The last operation removes the file, which no start needs any more.
+            assert!(is_replaced && refusals.contains(&1) && !refusals.contains(&(operations - 1)));
+            break;
+        }
+    }
+}
+
+#[test]
+fn the_second_copy_replaces_an_emptied_file() {
+    let (stopped, storage) = filled();
+    storage.close(NOW_MS).unwrap();
+    let metadata = format!("topics/{}/0/{:020}.log", LogId::METADATA.topic, 0);
+    let named = ["node.properties", "checkpoint", "metadata/vote", &metadata].map(|name| root().join(name));
+    for path in named.into_iter().chain([last_file(&stopped, "snapshot").0]) {
+        let disk = stopped.restart(Stop::PowerCut);
+        empty(&disk, &path);
+        assert!(Identity::read(copying(&disk).as_ref(), root(), 1).unwrap().is_some());
+        let (storage, _) = open(&disk, AcceptedLoss::Nothing).unwrap();
+        assert!(disk.content(&path) == stopped.content(&path), "{path:?}");
+        go_on(&disk, storage, &path);
+    }
+}
+
+#[test]
+fn a_checkpoint_does_not_append_to_its_truncated_file() {
+    for length in [0, 1024] {
+        let (disk, storage) = filled();
+        append(&storage, LOG, 700);
+        disk.open(&root().join("checkpoint"), OpenMode::Existing).unwrap().set_length(length).unwrap();
+        storage.upkeep(NOW_MS, true).unwrap();
+        assert!(storage.has_overwritten_file());
+        let (storage, _) = open(&disk.restart(Stop::PowerCut), AcceptedLoss::Nothing).unwrap();
+        assert_eq!(end(&storage), COVERED + 1);
+    }
+}
+
+#[test]
+fn an_append_to_an_emptied_file_keeps_its_second_copy() {
+    let ((disk, storage), path) = (filled(), root().join("checkpoint"));
+    let file = storage.disk().open(&path, OpenMode::Existing).unwrap();
+    empty(&disk, &path);
+    assert!(file.write_at(&[IoSlice::new(b"more")], 512).unwrap_err().to_string().contains("has emptied it"));
+    assert_eq!(end(&open(&disk.restart(Stop::PowerCut), AcceptedLoss::Nothing).unwrap().0), COVERED);
+}
+
+#[test]
+fn the_first_check_of_a_file_finds_that_only_its_header_is_left() {
+    let (disk, storage) = filled();
+    let (path, _) = last_file(&disk, "wal");
+    disk.open(&path, OpenMode::Existing).unwrap().set_length(BLOCK_BYTES as u64).unwrap();
+    assert_eq!(storage.find_overwritten(), Some(path));
+}
+
+fn empty(disk: &SimDisk, path: &Path) {
+    let file = disk.open(path, OpenMode::Existing).unwrap();
+    file.set_length(0).and_then(|()| file.sync()).unwrap();
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
-use super::{CopyEvent, Report, is_current};
+use super::{CopyEvent, Report, is_current, is_emptied};
 use crate::disk::{DiskFile, FileHandle, Presence, change_despite_bad_sector, is_bad_sector, total_bytes};
 
 /// A failure of the copy fails no call: the copy is emptied, and so is not current any more.
@@ -30,6 +30,9 @@ impl CopiedFile {
     fn change(&self, range: Range<u64>, change: &dyn Fn(&dyn DiskFile) -> io::Result<()>) -> io::Result<()> {
         let (file, copy, _changing) = (self.file.as_ref(), self.copy.as_ref(), self.changing.lock());
         if !is_current(file, copy)? {
+            if range.start > 0 && is_emptied(file, copy)? {
+                return Err(io::Error::other("another program has emptied it. The next start uses its second copy"));
+            }
             self.empty_copy()?;
             if file.length()? > 0 {
                 return change(file);

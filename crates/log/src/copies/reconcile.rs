@@ -1,9 +1,9 @@
-//! Makes each file and its copy equal at a start. The file decides, unless it cannot be read.
+//! Makes each file and its copy equal at a start. The file decides, unless it cannot be read or was emptied.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
 
-use super::{CopyEvent, CopyingDisk, is_current, original_of};
+use super::{CopyEvent, CopyingDisk, is_current, is_emptied, original_of};
 use crate::disk::{DiskFile, OpenMode, is_bad_sector};
 
 const PIECE_BYTES: usize = 64 << 10;
@@ -13,6 +13,9 @@ const START_BYTES: u64 = 64 << 10;
 const LEFT_FREE_BYTES: u64 = 1 << 20;
 /// A copy while it is written. It has no file, so the next start removes it.
 const TEMPORARY: &str = ".new.copy";
+/// The files that get their name only when they are complete, and the segments of the metadata. The node empties such a segment
+/// before its copy, and a crash in between may undo that truncation like any other that is not synced.
+const REFILLED: [&str; 5] = ["node.properties", "checkpoint", "vote", crate::snapshot::SUFFIX, ".log"];
 
 impl CopyingDisk {
     /// Fails only if a wrong copy would stay. The reader of a file reports the faults of that file.
@@ -50,6 +53,11 @@ impl CopyingDisk {
 
     /// Returns whether a name has changed.
     fn reconcile_file(&self, path: &Path, copy_path: &Path, is_full: bool) -> io::Result<bool> {
+        if REFILLED.iter().any(|end| path.to_string_lossy().ends_with(end)) && self.was_emptied(path, copy_path) {
+            self.disk.open(copy_path, OpenMode::Read)?.sync()?;
+            self.disk.rename(copy_path, path)?;
+            (self.report)(CopyEvent::Refilled(path.to_owned()));
+        }
         let Ok(file) = self.disk.open(path, OpenMode::Read) else { return Ok(false) };
         let copy = self.disk.open(copy_path, OpenMode::Read).ok();
         if let Some(copy) = copy.filter(|copy| is_current(file.as_ref(), copy.as_ref()).unwrap_or(false)) {
@@ -72,6 +80,11 @@ impl CopyingDisk {
             (self.report)(CopyEvent::Missing { path: path.to_owned(), cause: error.to_string() });
         }
         Ok(true)
+    }
+
+    fn was_emptied(&self, path: &Path, copy_path: &Path) -> bool {
+        let open = |path| self.disk.open(path, OpenMode::Read);
+        open(path).and_then(|file| is_emptied(file.as_ref(), open(copy_path)?.as_ref())).unwrap_or(false)
     }
 
     fn write_copy(&self, from: &Path, to: &Path) -> io::Result<()> {

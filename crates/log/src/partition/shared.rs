@@ -64,6 +64,8 @@ pub(crate) struct Shared {
     pub(crate) room_waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
     /// A row may hold only the producers that have changed.
     pub(crate) allows_producer_changes: AtomicBool,
+    /// The next checkpoint has to replace its own file, and the overwritten ones of the write-ahead log.
+    pub(crate) has_overwritten_file: AtomicBool,
     /// The producers of all logs, counted once for each log.
     pub(crate) producers: AtomicUsize,
     pub(crate) removed: Removed,

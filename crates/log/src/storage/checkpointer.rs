@@ -31,8 +31,11 @@ impl Storage {
         shared.end_pass();
         let mut checkpointer = shared.checkpointer.lock();
         checkpointer.ensure_file().map_err(|error| checkpointer.error(shared, error))?;
+        // A change that only this checkpoint finds stays noted, so that the node reports it.
+        let was_known = self.has_overwritten_file();
+        checkpointer.check_file(shared);
         // On a full disk a later checkpoint does it: this one makes room.
-        if let Err(ReserveError::Fatal(fatal)) = shared.wal.downgrade() {
+        if let Err(ReserveError::Fatal(fatal)) = shared.wal.downgrade().and_then(|()| shared.wal.leave_overwritten()) {
             return Err(fatal.into());
         }
         // In this order: whoever gets a place before this is on the list already.
@@ -49,7 +52,8 @@ impl Storage {
         // A truncation lists its log again.
         dirty.sort_unstable();
         dirty.dedup();
-        let all = checkpointer.file.wants_rewrite() || self.has_forbidden_rows(&checkpointer);
+        let all =
+            self.has_overwritten_file() || checkpointer.file.wants_rewrite() || self.has_forbidden_rows(&checkpointer);
         let logs = self.log_list(if all { self.log_ids() } else { dirty });
         let info = GroupInfo { replay_lsn, clean };
         let mut captured = Vec::with_capacity(logs.len());
@@ -68,7 +72,11 @@ impl Storage {
         // Not before: the distance that appends may use shrinks with this count.
         shared.settled(settled);
         drop(checkpointer);
-        Ok(shared.wal.recycle(replay_lsn, added_bytes)?)
+        shared.wal.recycle(replay_lsn, added_bytes)?;
+        if was_known && shared.wal.overwritten().is_none() {
+            shared.has_overwritten_file.store(false, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     #[expect(

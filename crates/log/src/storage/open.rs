@@ -103,6 +103,7 @@ impl Storage {
             free_bytes: AtomicU64::new(0),
             room_waker: Default::default(),
             allows_producer_changes: AtomicBool::new(false),
+            has_overwritten_file: AtomicBool::new(false),
             producers: AtomicUsize::new(0),
             removed: Default::default(),
             replayed: replayed.bytes,

@@ -102,7 +102,7 @@ impl Storage {
 
     /// True when a checkpoint is due, whatever its age.
     pub fn wants_checkpoint(&self) -> bool {
-        self.shared.checkpoint_distance() >= self.shared.due_distance()
+        self.shared.checkpoint_distance() >= self.shared.due_distance() || self.has_overwritten_file()
     }
 
     /// Returns the age at which a checkpoint is due, where it is `age_min` for a trickle of records in few logs.
@@ -216,17 +216,21 @@ impl Storage {
         let stamped = self.wal_directory.lock().stamp(self.disk(), &self.shared.options);
         stamped.map_err(|error| self.shared.wal.stop(Fatal::stamping(&error)))?;
         // A deletion that is not carried out keeps its file of the write-ahead log, which an earlier version may not know.
-        while self.sweep(now_ms)? && self.shared.wal.needs_downgrade() {}
+        let needs_new_files = || self.shared.wal.needs_downgrade() || self.has_overwritten_file();
+        while self.sweep(now_ms)? && needs_new_files() {}
         self.release_space(Lsn::MAX);
         let changed = self.shared.lists.lock().dirty.len();
         let is_short = self.replay_bytes() <= URGENT_CHECKPOINT * self.shared.options.checkpoint_distance_bytes;
-        let is_too_new = self.shared.wal.needs_downgrade() || self.has_forbidden_rows(&self.shared.checkpointer.lock());
-        if changed > self.shared.options.logs_at_stop_max && is_short && !is_too_new {
+        let is_due = needs_new_files() || self.has_forbidden_rows(&self.shared.checkpointer.lock());
+        if changed > self.shared.options.logs_at_stop_max && is_short && !is_due {
             return Ok(());
         }
         self.checkpoint(now_ms, true)?;
+        if self.has_overwritten_file() {
+            self.checkpoint(now_ms, true)?;
+        }
         self.shared.wal.trim_spares(0)?;
-        if self.shared.wal.needs_downgrade() { Err(UpkeepError::Full) } else { Ok(()) }
+        if needs_new_files() { Err(UpkeepError::Full) } else { Ok(()) }
     }
 
     /// Looks whether both disks have room, and refuses or takes appends accordingly.
@@ -278,7 +282,8 @@ impl Storage {
         if shared.is_full() {
             shared.wal.trim_spares(0)?;
         }
-        self.sweep(now_ms)?;
+        // A deletion that is not carried out would keep an overwritten file in the write-ahead log.
+        while self.sweep(now_ms)? && self.has_overwritten_file() {}
         if self.wants_checkpoint() || (force && self.is_unsettled()) {
             as_class_unless_commit(IoClass::Checkpoint, || self.checkpoint(now_ms, false))?;
         } else {

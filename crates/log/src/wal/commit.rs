@@ -196,6 +196,11 @@ impl Wal {
         if self.allows_references() || !self.placing.lock().file.has_references {
             return Ok(());
         }
+        self.switch_file()
+    }
+
+    /// Ends the current file, and returns when the next one is part of the log.
+    pub(super) fn switch_file(&self) -> Result<(), ReserveError> {
         self.check()?;
         let spare = match self.new_spare(self.options.file_bytes) {
             Err(ReserveError::Full) => self.new_spare(FILE_HEADER_BYTES as u64)?,

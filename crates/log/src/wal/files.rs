@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::entry::{EntryKind, FILE_HEADER_BYTES, FileHeader, Lsn};
+use super::overwritten::Checked;
 use super::{NewEntry, Placing, Wal, WalOptions};
 use crate::chunk::{ChunkPool, ChunkSlice};
 use crate::disk::{BLOCK_BYTES, Disk, FileHandle, OpenMode, is_full, lacks_descriptors};
@@ -47,6 +48,7 @@ pub(crate) struct WalFile {
     pub(crate) length: u64,
     pub(crate) has_references: bool,
     pub(crate) is_prewritten: bool,
+    pub(super) checked: Checked,
 }
 
 /// All files that may still be needed, and the number of the next spare one.
@@ -74,7 +76,13 @@ impl WalFile {
             length: spare.length,
             has_references: false,
             is_prewritten: spare.is_prewritten,
+            checked: Checked::default(),
         }
+    }
+
+    pub(super) fn header(&self) -> FileHeader {
+        let WalFile { sequence, salt, start_lsn, has_references, .. } = *self;
+        FileHeader { sequence, salt, start_lsn, has_references }
     }
 
     /// Whether its format has entries of this kind.
@@ -86,9 +94,9 @@ impl WalFile {
     pub(crate) fn activate(&self, disk: &dyn Disk, directory: &Path, pool: &Arc<ChunkPool>) -> io::Result<()> {
         let mut header = pool.take(FILE_HEADER_BYTES).take(FILE_HEADER_BYTES);
         header.fill_zero();
-        let WalFile { sequence, salt, start_lsn, has_references, .. } = *self;
-        FileHeader { sequence, salt, start_lsn, has_references }.write(header.bytes_mut());
+        self.header().write(header.bytes_mut());
         self.handle.write_durable(&[IoSlice::new(&header.freeze())], 0)?;
+        self.checked.note_length(self.handle.length()?);
         disk.rename(&self.spare_path, &self.path)?;
         disk.sync_directory(directory)
     }
@@ -255,7 +263,7 @@ impl Wal {
     }
 
     fn take_back(&self, file: &WalFile, added_bytes: u64) -> io::Result<()> {
-        let usual = file.length == self.options.file_bytes;
+        let usual = file.length == self.options.file_bytes && !file.is_overwritten();
         if !usual || self.placing.lock().spares.len() >= self.spares_max(added_bytes) {
             return self.disk.remove(&file.path);
         }

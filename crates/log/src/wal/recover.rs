@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use parking_lot::{Condvar, Mutex};
 
 use super::commit::Writer;
-use super::entry::{BLOCK_HEADER_BYTES, COUNT_MAX, BlockHeader, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES, FileHeader};
+use super::entry::{BLOCK_HEADER_BYTES, COUNT_MAX, BlockHeader, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES, FileHeader, HeaderError};
 use super::files::{Files, Spare, WalFile, file_name, is_log_file, make_spare};
 use super::reference::SegmentMarks;
 use super::{Lsn, Placing, Wal, WalOptions};
@@ -304,6 +304,8 @@ struct Found {
     files: Vec<FoundFile>,
     /// Last files with an unreadable header and no entry, newest first.
     empty: Vec<FoundFile>,
+    /// The index of the newest file whose first block is readable, but is no header.
+    overwritten: Option<usize>,
     spares: Spares,
 }
 
@@ -338,13 +340,14 @@ impl FoundFile {
             length: self.length,
             has_references: self.header.has_references,
             is_prewritten: false,
+            checked: Default::default(),
         })
     }
 }
 
 impl Found {
     fn list(disk: &dyn Disk, pool: &Arc<ChunkPool>, directory: &Path) -> Result<Self, StorageError> {
-        let mut found = Found { files: Vec::new(), empty: Vec::new(), spares: Spares::default() };
+        let mut found = Found { files: Vec::new(), empty: Vec::new(), overwritten: None, spares: Spares::default() };
         let mut names = disk.list(directory).map_err(StorageError::io("listing", directory))?;
         names.sort_unstable();
         for name in names {
@@ -357,18 +360,24 @@ impl Found {
                 let length = handle.length().map_err(StorageError::io("reading", &path))?;
                 spares.spares.push(Spare { is_prewritten: handle.is_written(), handle, path, length });
             } else if is_log_file(&name) {
-                found.files.push(open_file(disk, pool, &name, path)?);
+                let (file, is_overwritten) = open_file(disk, pool, &name, path)?;
+                if is_overwritten {
+                    found.overwritten = Some(found.files.len());
+                }
+                found.files.push(file);
             }
         }
         Ok(found)
     }
 }
 
-fn open_file(disk: &dyn Disk, pool: &Arc<ChunkPool>, name: &str, path: PathBuf) -> Result<FoundFile, StorageError> {
+/// Returns the file, and whether its first block is readable but no header.
+fn open_file(disk: &dyn Disk, pool: &Arc<ChunkPool>, name: &str, path: PathBuf) -> Result<(FoundFile, bool), StorageError> {
     let handle = disk.open(&path, OpenMode::Wal).map_err(StorageError::io("opening", &path))?;
     let length = handle.length().map_err(StorageError::io("reading", &path))?;
     let (block, unreadable) = read_range(handle.as_ref(), pool, 0, FILE_HEADER_BYTES).map_err(StorageError::io("reading", &path))?;
-    let has_header = unreadable.is_empty();
+    let is_overwritten = unreadable.is_empty() && matches!(FileHeader::read(&block), Err(HeaderError::Damaged));
+    let has_header = unreadable.is_empty() && !is_overwritten;
     let header = match name.trim_end_matches(".wal").parse() {
         Ok(sequence @ ..=COUNT_MAX) if !has_header => FileHeader { sequence, salt: 0, start_lsn: 0, has_references: true },
         _ => FileHeader::read(&block).map_err(|error| damaged(&path, 0, error.to_string()))?,
@@ -376,7 +385,7 @@ fn open_file(disk: &dyn Disk, pool: &Arc<ChunkPool>, name: &str, path: PathBuf) 
     if name != file_name(header.sequence) {
         return Err(damaged(&path, 0, format!("its header contains the name {}", file_name(header.sequence))));
     }
-    Ok(FoundFile { path, handle, header, length, has_header, used_bytes: length })
+    Ok((FoundFile { path, handle, header, length, has_header, used_bytes: length }, is_overwritten))
 }
 
 fn damaged(path: &Path, position: u64, what: String) -> StorageError {

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use chronik_state::ids::TimestampMs;
 
-use crate::checkpoint::{CheckpointFile, GroupInfo, RowChange};
+use crate::checkpoint::{CheckpointFile, GroupInfo, RowChange, Written};
 use crate::errors::UpkeepError;
 use crate::partition::shared::Shared;
 use crate::partition::{Captured, PartitionLog, sync_captured};
@@ -86,6 +86,13 @@ impl Checkpointer {
         self.file.rewrite(GroupInfo { replay_lsn: self.replay_lsn, clean: false }, &[])
     }
 
+    /// Makes a rewrite due if another program has changed the file. An append would hide that it is shorter.
+    pub(crate) fn check_file(&self, shared: &Shared) {
+        if self.file.written().and_then(Written::path_if_changed).is_some() {
+            shared.has_overwritten_file.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Gives one log a new row, for someone who has just changed what replay could not repeat.
     pub(crate) fn write_one(
         &mut self,
@@ -109,7 +116,7 @@ impl Checkpointer {
         self.ensure_file().map_err(|error| self.error(shared, error))?;
         let rows: Vec<_> = captured.row.take().into_iter().map(|row| RowChange::Set(Box::new(row))).collect();
         let info = GroupInfo { replay_lsn: self.replay_lsn, clean: false };
-        self.file.append(info, &rows).map_err(|error| self.error(shared, error))
+        self.write(shared, info, &rows, false)
     }
 
     pub(crate) fn write(
@@ -119,6 +126,7 @@ impl Checkpointer {
         rows: &[RowChange],
         all: bool,
     ) -> Result<(), UpkeepError> {
+        self.check_file(shared);
         let written = if all { self.file.rewrite(info, rows) } else { self.file.append(info, rows) };
         written.map_err(|error| self.error(shared, error))?;
         self.replay_lsn = info.replay_lsn;

@@ -41,6 +41,7 @@ impl Opening<'_> {
     pub(super) fn find(&self, replayed: &mut Replayed) -> Result<Found, StorageError> {
         let mut found = Found::list(self.disk.as_ref(), self.pool, &self.options.directory)?;
         self.check_newest(found.files.last(), replayed)?;
+        self.check_headers(&found, replayed)?;
         let files = &mut found.files;
         for index in (0..files.len()).rev() {
             if files[index].has_header {
@@ -75,6 +76,17 @@ impl Opening<'_> {
         replayed.torn_tail = true;
         replayed.loss = Some(WalLoss { path: path.to_owned(), position, what });
         Ok(())
+    }
+
+    /// Refuses a file with a damaged header, unless the checkpoint covers it: its entries may have been overwritten too.
+    fn check_headers(&self, found: &Found, replayed: &mut Replayed) -> Result<(), StorageError> {
+        let Some(index) = found.overwritten else { return Ok(()) };
+        if found.files[index..].iter().any(|later| later.has_header && Some(later.header.start_lsn) <= self.replay_lsn)
+        {
+            return Ok(());
+        }
+        let (file, what) = (&found.files[index], "the header before that byte is missing or damaged".to_owned());
+        self.give_up(AcceptedLoss::AllAfterDamage, (&file.path, FILE_HEADER_BYTES as u64), what, replayed)
     }
 
     fn first_block(&self, file: &FoundFile, replayed: &mut Replayed) -> Result<Option<BlockHeader>, StorageError> {
