@@ -50,7 +50,9 @@ pub enum OpenError {
     )]
     NoVote,
     /// The log cannot be what the group agreed on.
-    #[error("{0}")]
+    #[error(
+        "{0}\n\nWith this log the node could help to elect a metadata leader that lacks committed changes, so it does not start.\n\nFix: restore its files as they were when it last ran, or start it with an empty data directory and run chronik-server cluster replace-node (docs/operate/members.md)"
+    )]
     Group(#[from] BadState),
     /// The log could not be cut to what the snapshot says.
     #[error("{0}")]

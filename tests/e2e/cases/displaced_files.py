@@ -214,3 +214,18 @@ def a_snapshot_from_just_before_a_crash_stays_offline(cx):
     topic.configure({"chronik.table": "append"})
     assert "but was durable up to" in node.log_path.read_text()
     assert "may have given up records" in topic.until(state="stopped")["reason"]
+
+
+@breadth
+@case(nodes=3, fresh=True, only_chronik=True, timeout_s=200)
+def a_voter_that_lacks_committed_metadata_does_not_start(cx):
+    node = cx.cluster[1]
+    node.stop()
+    shutil.copytree(node.data_dir, snapshot := cx.directory / "snapshot")
+    node.start()
+    cx.cluster.wait_in_sync(cx.topic(partitions=1), of=node)
+    node.stop()
+    for name in ("wal", "topics", "checkpoint"):
+        delete(node.data_dir / name)
+        (snapshot / name).rename(node.data_dir / name)
+    assert_refused(node, "was committed", "replace-node")
