@@ -1,5 +1,8 @@
 //! Finds backups in a store.
 
+use std::collections::BTreeSet;
+
+use chronik_operations::patterns::Patterns;
 use chronik_state::link::MIRROR_CONFIG;
 use chronik_tier::backup::journal::{Entry, Journal};
 use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
@@ -35,6 +38,18 @@ impl Catalogue {
         Ok(catalogue)
     }
 
+    /// Returns the newest backup of each cluster and choice of topics, newest first. One of all topics replaces the earlier ones.
+    pub(super) fn newest_of_jobs(&self) -> Vec<&Summary> {
+        let (mut jobs, mut whole, mut newest) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        for summary @ Summary { cluster_id, selection, .. } in self.summaries.iter().rev() {
+            if !whole.contains(cluster_id) && jobs.insert((cluster_id, selection)) {
+                whole.extend(Patterns::new(selection).covers("*").then_some(cluster_id));
+                newest.push(summary);
+            }
+        }
+        newest
+    }
+
     /// Returns all summaries, for a choice that an unreadable one could falsify.
     pub(super) fn complete(mut self) -> Result<Vec<Summary>, Error> {
         self.unreadable.pop().map_or(Ok(self.summaries), |error| Err(Error::UnreadableSummary(error)))
@@ -45,6 +60,20 @@ impl Catalogue {
 pub async fn manifest(repository: &Repository, id: Option<&str>) -> Result<Manifest, Error> {
     let found = repository.ids().await?.into_iter().rfind(|found| id.is_none_or(|id| id == found));
     Ok(repository.manifest(&found.ok_or_else(|| no_backup(repository, id.unwrap_or_default()))?).await?)
+}
+
+/// Reads the backups that a restore takes for the topics outside of the scope of the `newest` one.
+pub async fn of_other_topics(repository: &Repository, newest: &Summary) -> Result<Vec<Manifest>, Error> {
+    let mut manifests = Vec::new();
+    if !Patterns::new(&newest.selection).covers("*") {
+        let mut summaries = Catalogue::load(repository).await?.complete()?;
+        summaries.retain(|other| other.cluster_id == newest.cluster_id && other.selection != newest.selection);
+        let catalogue = Catalogue { summaries, ..Catalogue::default() };
+        for other in catalogue.newest_of_jobs() {
+            manifests.push(repository.manifest(&other.id).await?);
+        }
+    }
+    Ok(manifests)
 }
 
 /// Marks a base as incomplete if the store has no journal. The base shows that there was one, with later points.

@@ -185,6 +185,18 @@ pub(super) fn leave_out_retention(settings: &mut [Settings], observer: &dyn Obse
     }
 }
 
+/// Names the broker configs that are the defaults of topics, for a cluster that has other topics.
+pub(super) fn warn_of_topic_defaults(settings: &[Settings], observer: &dyn Observer) {
+    let is_saved =
+        |name: &&str| settings.iter().any(|saved| saved.resource_type == BROKER && saved.configs.contains_key(*name));
+    for name in TOPIC_CONFIGS.iter().flat_map(|config| config.broker_names).map(|synonym| synonym.name).filter(is_saved)
+    {
+        observer.remark(&format!(
+            "warning: the broker config {name} also applies to the other topics of the cluster; --skip settings leaves it out"
+        ));
+    }
+}
+
 /// Sets those of the configs that are not set in the cluster.
 pub(super) async fn restore_settings(
     cluster: &Cluster,

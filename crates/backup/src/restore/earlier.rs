@@ -8,11 +8,15 @@ use chronik_tier::backup::{BackupError, Contents, GroupOffset, Manifest, Partiti
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
+use super::changes::Changes;
 use crate::catalogue::Catalogue;
 use crate::error::Error;
+use crate::options::RestoreOptions;
 use crate::progress::Observer;
 
 const BACKUPS_READ_MAX: usize = 8;
+/// The timestamps of producers with good clocks may be so far out of order.
+pub(super) const DISORDER_MS_MAX: i64 = 10_000;
 
 /// A topic's ID and the index of a partition.
 pub(super) type Place = (String, i32);
@@ -24,6 +28,9 @@ pub(super) struct Earlier {
     starts: BTreeMap<Place, (String, i64)>,
     /// By the name of the group. The restore has the output of all records before these offsets.
     offsets: BTreeMap<(String, Place), GroupOffset>,
+    /// By the ID of a topic, a backup that has records beyond the restored end, with timestamps well after its own time.
+    ahead: BTreeMap<String, String>,
+    pub(super) changes: Changes,
 }
 
 /// Returns the partitions of these topics.
@@ -34,14 +41,15 @@ pub(super) fn places(topics: &[Topic]) -> impl Iterator<Item = (Place, &Partitio
 }
 
 impl Earlier {
-    /// `topics` are those of the backup `later`, and end at `until_ms`.
+    /// The topics of the backup `later` end at `until_ms`.
     pub(super) async fn load(
         repository: &Repository,
-        later: &Summary,
-        topics: &[Topic],
+        (later, contents): (&Summary, &Contents),
+        options: &RestoreOptions,
         until_ms: i64,
     ) -> Result<Earlier, Error> {
-        let ends: BTreeMap<Place, i64> = places(topics).map(|(place, saved)| (place, saved.end_offset)).collect();
+        let ends: BTreeMap<Place, i64> =
+            places(&contents.topics).map(|(place, saved)| (place, saved.end_offset)).collect();
         let mut summaries = Catalogue::load(repository).await?.summaries;
         summaries.retain(|other| other.cluster_id == later.cluster_id && other.point_ms <= until_ms);
         let mut earlier = Earlier::default();
@@ -52,6 +60,7 @@ impl Earlier {
                 // Without its facts, the restore assumes the worst.
                 Err(_) => continue,
             };
+            earlier.changes.compare(&manifest, contents, options);
             if earlier.add(manifest, &ends) {
                 break;
             }
@@ -66,6 +75,10 @@ impl Earlier {
             let Some(end_offset) = ends.get(&place) else { continue };
             found += 1;
             is_restored &= saved.end_offset <= *end_offset;
+            let newest_ms = saved.chunks.iter().map(|chunk| chunk.max_timestamp_ms).max();
+            if saved.end_offset > *end_offset && newest_ms > Some(summary.point_ms.saturating_add(DISORDER_MS_MAX)) {
+                self.ahead.entry(place.0.clone()).or_insert_with(|| summary.id.clone());
+            }
             self.starts.entry(place).or_insert_with(|| (summary.id.clone(), saved.start_offset));
         }
         // A backup reads the offsets a moment after its point, and before the ends of the logs.
@@ -81,6 +94,16 @@ impl Earlier {
             }
         }
         found == ends.len() && summary.skipped.is_empty()
+    }
+
+    /// Returns a line for the topics that end before records which already existed at `until_ms`.
+    pub(super) fn cut_off(&self, topics: &[Topic], until_ms: i64) -> Option<String> {
+        let id = self.ahead.values().max()?;
+        let names = topics.iter().filter(|topic| self.ahead.contains_key(&topic.id)).map(|topic| topic.name.as_str());
+        let (names, until) = (listed("topic", &Vec::from_iter(names)), rfc3339(until_ms));
+        Some(format!(
+            "records of {names} that existed at {until}, but have later timestamps: --backup {id} without --until restores them"
+        ))
     }
 
     /// Returns a line for the topics with a partition whose start may have moved between `until_ms` and the backup.
@@ -103,13 +126,11 @@ impl Earlier {
     }
 
     /// Moves the groups back, because the records that the partitions in `shortened` have lost may be their output.
+    /// Names the other groups that have moved since.
     pub(super) fn rewind(&self, contents: &mut Contents, shortened: &BTreeSet<Place>, observer: &dyn Observer) {
         let shortened: BTreeSet<&String> = shortened.iter().map(|(id, _)| id).collect();
-        if shortened.is_empty() {
-            return;
-        }
         let topics: BTreeMap<_, _> = contents.topics.iter().map(|topic| (&topic.name, topic)).collect();
-        let (mut moved, mut doubtful) = (BTreeSet::new(), BTreeSet::new());
+        let (mut moved, mut doubtful, mut kept) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for group in &mut contents.groups {
             for saved in &mut group.offsets {
                 let Some(&topic) = topics.get(&saved.topic) else { continue };
@@ -117,7 +138,11 @@ impl Earlier {
                 let before = self.offsets.get(&(group.name.clone(), (topic.id.clone(), saved.partition)));
                 // Below the start, auto.offset.reset could skip the whole partition.
                 let offset = before.map_or(0, |before| before.offset).max(partition.start_offset);
-                if offset >= saved.offset.min(partition.end_offset) {
+                let restored_offset = saved.offset.min(partition.end_offset);
+                if shortened.is_empty() || offset >= restored_offset {
+                    if before.is_some() && offset != restored_offset.max(partition.start_offset) {
+                        kept.insert(group.name.clone());
+                    }
                     continue;
                 }
                 // Few applications write to the topic that they read, so that alone sends none back to the start.
@@ -133,7 +158,8 @@ impl Earlier {
         let repeats =
             "moved back to the offsets of a backup before --until, or else to the start, so records may be repeated";
         let skips = "no backup has the offsets from before --until, so an application that writes to its input may skip records";
-        for (groups, text) in [(moved, repeats), (doubtful, skips)] {
+        let later = "the offsets have changed since the backup before --until, perhaps after that time, and the later ones are restored";
+        for (groups, text) in [(moved, repeats), (doubtful, skips), (kept, later)] {
             if !groups.is_empty() {
                 let names = listed("group", &Vec::from_iter(groups.iter().map(String::as_str)));
                 observer.remark(&harmless(&format!(

@@ -3,6 +3,7 @@
 //! The cluster holds all progress: [`RESTORE_CONFIG`](chronik_state::backup::RESTORE_CONFIG) names the restore of a topic,
 //! and the ends of its logs tell how far it is.
 
+mod changes;
 mod choice;
 mod deletions;
 mod earlier;
@@ -12,6 +13,7 @@ mod groups;
 mod later;
 mod newer;
 mod omitted;
+mod others;
 mod plan;
 mod reach;
 mod readers;
@@ -74,6 +76,8 @@ pub async fn run(
     };
     let (warned, others): (Vec<_>, Vec<_>) = contents.topics.iter().partition(is_expiring);
     retention::warn(warned.into_iter(), "add --set retention.ms=-1", observer);
+    let oversized = contents.topics.iter().filter(|topic| retention::is_oversized(topic));
+    retention::warn(oversized, "add --set retention.bytes=-1", observer);
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
     let copies = Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved, &live), observer)).await?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
@@ -113,9 +117,12 @@ pub async fn run(
         Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await.map(|()| lacks)
     };
     let lacks = until_interrupted(Box::pin(work), observer).await.inspect_err(|_| {
-        observer.remark(
-            "note: the restore is not complete. Its topics stay closed to clients until the command is repeated",
-        );
+        // Only the label of a journal's point remembers a relative time.
+        let until = options.until_ms.filter(|_| tail.adoption_number.is_none());
+        let until = until.map(|time_ms| format!(" with --until {}", rfc3339(time_ms))).unwrap_or_default();
+        observer.remark(&format!(
+            "note: the restore is not complete. Its topics stay closed to clients until the command is repeated{until}"
+        ));
     })?;
     summary.lacks.extend(lacks);
     Ok(Restored { manifest: Manifest { summary, contents }, part_bytes })

@@ -15,9 +15,9 @@ use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::choice::{self, Choice};
-use super::earlier::{self, Earlier, Place, places};
+use super::earlier::{self, DISORDER_MS_MAX, Earlier, Place, places};
 use super::tail::Tail;
-use super::{newer, omitted, reach, retired, schema_ids, skipped, state};
+use super::{newer, omitted, others, reach, retired, schema_ids, skipped, state};
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
@@ -25,9 +25,6 @@ use crate::options::{Part, RestoreOptions};
 use crate::point::parse_id;
 use crate::progress::Observer;
 use crate::schemas;
-
-/// The timestamps of producers with good clocks may be so far out of order.
-const DISORDER_MS_MAX: i64 = 10_000;
 
 /// Also returns the saved ACLs, which the manifest keeps only if they are restored.
 pub(super) async fn make(
@@ -64,6 +61,10 @@ pub(super) async fn make(
     }
     if wants_last {
         let lacks = Box::pin(newer::left_out((&manifest, &tail), options, repository, observer)).await?;
+        manifest.summary.lacks.extend(lacks);
+    }
+    if options.backup.is_none() {
+        let lacks = Box::pin(others::left_out(&manifest, options, repository, observer)).await?;
         manifest.summary.lacks.extend(lacks);
     }
     let saved_acls = Box::pin(skipped::check(&mut manifest, options, repository, observer)).await?;
@@ -130,8 +131,10 @@ async fn reduce(
         warn_of_emptied(emptied.collect(), observer);
         let shortened = places(&contents.topics).zip(ends).filter(|((_, saved), end)| saved.end_offset < *end);
         let shortened: BTreeSet<Place> = shortened.map(|((place, _), _)| place).collect();
-        let before = Box::pin(Earlier::load(repository, &summary, &contents.topics, until_ms)).await?;
+        let before = Box::pin(Earlier::load(repository, (&summary, &contents), options, until_ms)).await?;
+        summary.lacks.extend(before.cut_off(&contents.topics, until_ms));
         if until_ms < summary.point_ms {
+            before.changes.warn(observer);
             summary.lacks.extend(before.deleted(&contents.topics, until_ms));
             summary
                 .lacks
@@ -185,6 +188,7 @@ async fn reduce(
     let restored: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
     if metadata.topics.values().any(|topic| !topic.is_internal && !restored.contains(&topic.name)) {
         crate::configs::leave_out_retention(&mut contents.settings, observer);
+        crate::configs::warn_of_topic_defaults(&contents.settings, observer);
     }
     contents.users.retain(|_| options.restores(Part::Users));
     contents.acls.retain(|_| options.restores(Part::Acls));

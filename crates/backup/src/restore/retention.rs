@@ -15,13 +15,28 @@ use crate::requests::patiently;
 
 /// The time that an operator needs to use the records.
 const SOON_MS: i64 = 3_600_000;
+const DEFAULT_SEGMENT_BYTES: u64 = 1 << 30;
 
 /// Returns whether retention deletes a record with this timestamp now or soon.
 pub(super) fn expires_soon(topic: &Topic, timestamp_ms: i64) -> bool {
-    let deletes = topic.retention.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
     let retention_ms = topic.retention.get("retention.ms").and_then(|value| value.parse::<i64>().ok());
-    let limit_ms = retention_ms.filter(|ms| deletes && *ms >= 0).map_or(0, |ms| now_ms() + SOON_MS - ms);
+    let limit_ms = retention_ms.filter(|ms| deletes(topic) && *ms >= 0).map_or(0, |ms| now_ms() + SOON_MS - ms);
     (1..limit_ms).contains(&timestamp_ms)
+}
+
+/// Returns whether the chunks of a partition exceed `retention.bytes` by a segment, which retention then deletes.
+pub(super) fn is_oversized(topic: &Topic) -> bool {
+    let bytes = |name: &str| topic.retention.get(name).or(topic.configs.get(name))?.parse::<u64>().ok();
+    let Some(kept_bytes) = bytes("retention.bytes").filter(|_| deletes(topic)) else { return false };
+    let bytes_max = kept_bytes.saturating_add(bytes("segment.bytes").unwrap_or(DEFAULT_SEGMENT_BYTES));
+    topic.partitions.iter().any(|saved| {
+        let whole = saved.chunks.iter().filter(|chunk| chunk.start_offset >= saved.start_offset);
+        whole.map(|chunk| chunk.size_bytes).sum::<u64>() >= bytes_max
+    })
+}
+
+fn deletes(topic: &Topic) -> bool {
+    topic.retention.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
 }
 
 /// Returns the timestamp of the oldest batch that `partition` gets from `chunk`, or `i64::MAX`.

@@ -107,7 +107,7 @@ pub(crate) struct ListArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArguments {
-    /// ID of the backup [default: the journal with all backups, or else the newest backup]
+    /// ID of the backup [default: the journal with all backups, or else the newest backup of each topic]
     pub(super) backup: Option<String>,
     /// Count the requests and bytes, and read no records
     #[arg(long)]

@@ -1,5 +1,7 @@
 //! `backup create`, `restore`, `verify` and `delete`: from the arguments to a task, and from its result to a report.
 
+use std::collections::BTreeSet;
+
 use chronik_backup::create::Outcome;
 use chronik_backup::restore::Restored;
 use chronik_backup::verify::Damage;
@@ -86,17 +88,32 @@ pub(super) async fn verify(arguments: &VerifyArguments, repository: &Repository)
         return Ok(super::journal::report_verdict(arguments, verdict));
     }
     let mut manifest = catalogue::manifest(repository, arguments.backup.as_deref()).await?;
+    let mut others = Vec::new();
     if arguments.backup.is_none() {
         catalogue::note_lost_journal(repository, &mut manifest.summary).await?;
+        others = catalogue::of_other_topics(repository, &manifest.summary).await?;
     }
+    for Manifest { summary: other, .. } in &others {
+        manifest.summary.lacks.extend(other.lacks.iter().map(|line| format!("in backup {}: {line}", other.id)));
+    }
+    let all = || [&manifest].into_iter().chain(&others);
     let (Manifest { summary, contents }, output) = (&manifest, arguments.offline.common.output.output);
-    let report = |result| Report::new(result).with("backup", &*summary.id).with_scope(summary).with_contents(contents);
+    let report = |result| {
+        let report = Report::new(result).with("backup", &*summary.id).with_scope(summary).with_contents(contents);
+        let ids = Vec::from_iter(others.iter().map(|other| other.summary.id.as_str()));
+        if ids.is_empty() { report } else { report.with("further_backups", ids) }
+    };
     if arguments.dry_run {
-        let chunks = contents.topics.iter().flat_map(|topic| topic.chunks()).count();
-        report("would be verified").planning(Operation::Get, chunks as u64, summary.size_bytes).print(output);
+        let chunks = all().flat_map(|one| &one.contents.topics).flat_map(|topic| topic.chunks()).count();
+        let bytes = all().map(|one| one.summary.size_bytes).sum();
+        report("would be verified").planning(Operation::Get, chunks as u64, bytes).print(output);
         return Ok(Exit::Done);
     }
-    let damaged = verify::run(repository, &manifest, &Terminal).await?;
+    let (mut damaged, mut named) = (Vec::new(), BTreeSet::new());
+    for one in all() {
+        damaged.extend(verify::run(repository, one, &Terminal).await?);
+    }
+    damaged.retain(|damage| named.insert(damage.key.clone()));
     let keys: Vec<&str> = damaged.iter().map(|damage| damage.key.as_str()).collect();
     let mut exit = report(if keys.is_empty() { "intact" } else { "damaged" }).with("damaged", keys).conclude(output);
     for Damage { topic, partition, offsets, error, .. } in damaged {

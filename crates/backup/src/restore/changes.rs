@@ -1,0 +1,97 @@
+//! Without a journal, `--until` cuts only records. Configs and access come from the backup after that time, so the restore names
+//! those that were different in the backup before it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_tier::backup::{Contents, Manifest, Topic};
+use chronik_units::text::{harmless, listed};
+
+use crate::options::{Part, RestoreOptions};
+use crate::progress::Observer;
+
+const PARTS: [Part; 4] = [Part::Settings, Part::Users, Part::Acls, Part::Quotas];
+
+/// The differences from the newest earlier backup that has each topic or part.
+#[derive(Default)]
+pub(super) struct Changes {
+    topic_ids: BTreeSet<String>,
+    parts: Vec<Part>,
+    warnings: Vec<String>,
+}
+
+impl Changes {
+    /// Compares all that no newer backup had.
+    pub(super) fn compare(&mut self, earlier: &Manifest, later: &Contents, options: &RestoreOptions) {
+        let id = &earlier.summary.id;
+        let mut warn = |what: String, remedy: &str| {
+            self.warnings.push(format!(
+                "warning: {what} changed since backup {id}, perhaps after --until, and the restore has the later state; {remedy}, \
+                 or add --backup {id}"
+            ));
+        };
+        let before = BTreeMap::from_iter(earlier.contents.topics.iter().map(|topic| (&topic.id, topic)));
+        let mut changed = BTreeMap::<String, Vec<&str>>::new();
+        for topic in &later.topics {
+            if let Some(before) = before.get(&topic.id).filter(|_| self.topic_ids.insert(topic.id.clone())) {
+                for name in changed_configs(before, topic) {
+                    changed.entry(name).or_default().push(&topic.name);
+                }
+            }
+        }
+        for (name, topics) in changed.iter().filter(|(name, _)| options.set.iter().all(|(given, _)| given != *name)) {
+            warn(format!("the config {name} of {} has", listed("topic", topics)), "choose its value with --set");
+        }
+        for part in PARTS.into_iter().filter(|part| options.restores(*part)) {
+            if !self.parts.contains(&part) && !earlier.summary.skipped.iter().any(|skipped| skipped == part.name()) {
+                self.parts.push(part);
+                if let Some(what) = changed_part(part, &earlier.contents, later) {
+                    warn(format!("{what} have"), &format!("add --skip {}", part.name()));
+                }
+            }
+        }
+    }
+
+    pub(super) fn warn(&self, observer: &dyn Observer) {
+        observer
+            .remark("note: without a journal, --until cuts only records; configs and access are those of the backup");
+        self.warnings.iter().for_each(|warning| observer.remark(&harmless(warning)));
+    }
+}
+
+fn changed_configs(before: &Topic, after: &Topic) -> BTreeSet<String> {
+    let own = before.configs.keys().chain(after.configs.keys());
+    let own = own.filter(|name| before.configs.get(*name) != after.configs.get(*name));
+    // A backup of an earlier version has fewer of the values in effect.
+    let inherited = before.retention.keys().filter(|name| before.retention.get(*name) != after.retention.get(*name));
+    own.chain(inherited).cloned().collect()
+}
+
+fn changed_part(part: Part, before: &Contents, after: &Contents) -> Option<String> {
+    let (before, after) = (items(part, before), items(part, after));
+    let names = BTreeSet::from_iter(before.symmetric_difference(&after).map(|(name, _)| name.as_str()));
+    let (what, noun) = match part {
+        Part::Users => ("credentials", "user"),
+        Part::Acls => ("ACLs", "principal"),
+        Part::Quotas => ("quotas", "client"),
+        _ => ("values", "setting"),
+    };
+    (!names.is_empty()).then(|| format!("the {what} of {}", listed(noun, &Vec::from_iter(names))))
+}
+
+/// Returns the name of each item of a part, with a text that changes when the item does.
+fn items(part: Part, contents: &Contents) -> BTreeSet<(String, String)> {
+    match part {
+        Part::Users => {
+            contents.users.iter().map(|saved| (saved.user.clone(), format!("{:?}", saved.stored_key))).collect()
+        }
+        Part::Acls => contents.acls.iter().map(|acl| (acl.principal.clone(), format!("{acl:?}"))).collect(),
+        Part::Quotas => BTreeSet::from_iter(contents.quotas.iter().map(|quota| {
+            let names = Vec::from_iter(quota.entity.values().map(|name| name.as_deref().unwrap_or("<default>")));
+            (names.join("/"), format!("{quota:?}"))
+        })),
+        _ => BTreeSet::from_iter(contents.settings.iter().flat_map(|saved| {
+            let owner = (saved.resource_type, &saved.name);
+            saved.configs.iter().map(move |(name, value)| (name.clone(), format!("{owner:?} {value}")))
+        })),
+    }
+}
