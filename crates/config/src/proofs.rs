@@ -115,6 +115,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("backup.keep", ("tests/e2e/cases/journal.py", "old_points_expire")),
     ("backup.hold", ("tests/e2e/cases/journal_money.py", "short")),
     ("backup.restore_if_empty", ("tests/e2e/cases/journal_money.py", "short")),
+    ("backup.allow_wider_access", ("tests/e2e/cases/backup_access.py", "staging_without_acls_refuses_a_journal_with_some")),
     ("backup.never_start_empty", ("tests/e2e/cases/journal_owner.py", "production_never_starts_empty")),
     ("backup.restore_from", ("tests/e2e/cases/journal_owner.py", "staging_leaves_an_idle_journal_alone")),
     ("backup.check_interval", ("tests/e2e/cases/journal_checks.py", "damage_is_found_and_healed")),

@@ -630,6 +630,7 @@ pub static KEYS: &[&Key] = &[
     &backup::RESTORE_IF_EMPTY,
     &backup::NEVER_START_EMPTY,
     &backup::RESTORE_FROM,
+    &backup::ALLOW_WIDER_ACCESS,
     &backup::CHECK_INTERVAL,
     &tier::URL,
     &tier::ENDPOINT,

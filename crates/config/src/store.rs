@@ -67,6 +67,15 @@ pub(crate) fn continuous_backup(settings: &Settings, problems: &mut Vec<Problem>
         let problem = Problem::error(Code::Missing, "`backup.continuous` has no object store");
         problems.push(problem.at(place(&backup::CONTINUOUS)).fix("set `url` in [backup] or in [tier]"));
     }
+    if let Some(directory) = store.as_ref().and_then(enclosing_directory) {
+        let what = format!("the continuous backup lies inside the node's directory {}", directory.display());
+        problems.push(
+            Problem::warning(Code::Contradiction, what)
+                .at(place(&backup::CONTINUOUS))
+                .why("the backup is lost when that directory is lost, or is emptied for a restore")
+                .fix("set `url` in [backup] to a bucket, or to a directory on another machine"),
+        );
+    }
     Some(BackupConfig {
         store: store.or_else(|| source.clone())?,
         is_continuous,
@@ -78,6 +87,17 @@ pub(crate) fn continuous_backup(settings: &Settings, problems: &mut Vec<Problem>
         check_interval_ms: settings.duration_ms(&backup::CHECK_INTERVAL),
         restores_if_empty,
         never_starts_empty,
+        allows_wider_access: is_on(settings, &backup::ALLOW_WIDER_ACCESS),
+    })
+}
+
+/// Returns the directory of the node in which `store` lies, by their paths or through symbolic links.
+fn enclosing_directory(store: &StoreConfig) -> Option<&PathBuf> {
+    let Location::Directory(path) = &store.location else { return None };
+    let real = path.ancestors().find_map(|above| above.canonicalize().ok())?;
+    store.node_directories.iter().find(|directory| {
+        std::path::absolute(directory).is_ok_and(|directory| path.starts_with(directory))
+            || directory.canonicalize().is_ok_and(|directory| real.starts_with(directory))
     })
 }
 

@@ -26,9 +26,9 @@ const NODES_PATIENCE: Duration = Duration::from_secs(60);
 const REFUSALS_MAX: u32 = 10;
 
 const WEAKER_ACLS: &str = "give all nodes the table [acl] of the saved cluster, with `acl.enabled`, and start again. To open the \
-                           topics to more clients, start on empty data directories without the keys of [backup], and run \
-                           `chronik-server backup restore --store URL` with --allow-wider-access, or in a cluster without ACLs \
-                           with --skip users,acls";
+                           topics to more clients, set `backup.allow_wider_access`. A cluster without ACLs cannot take saved \
+                           ones: start it on empty data directories without the keys of [backup], and run \
+                           `chronik-server backup restore --store URL --skip users,acls`";
 const IN_THE_WAY: &str = "if the cluster is in use, start it without the keys of [backup], delete the topics that `chronik-server \
                           cluster status` reports as UNFINISHED_RESTORE, and add the keys again. If it has never served clients, \
                           start on empty data directories";
@@ -171,7 +171,12 @@ async fn restore(journal: &Journal, cluster: &Cluster, repository: &Repository) 
         memory_bytes: Some(journal.node.config.memory.total_bytes / 4),
         ..TransferOptions::default()
     };
-    let options = RestoreOptions { automatic_number: Some(number), transfer, ..RestoreOptions::default() };
+    let options = RestoreOptions {
+        automatic_number: Some(number),
+        transfer,
+        allow_wider_access: journal.config.allows_wider_access,
+        ..RestoreOptions::default()
+    };
     let Manifest { summary, contents } = restore::run(&options, cluster, repository, &observer).await?.manifest;
     if let Some(reason) = &summary.inexact {
         observer.remark(&harmless(&format!("warning: transactions may be restored in part: {reason}")));

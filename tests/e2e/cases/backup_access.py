@@ -384,3 +384,7 @@ def staging_without_acls_refuses_a_journal_with_some(cx):
     refuses_to_start(staging, "--skip users,acls")
     staging.tables["acl"] = {"enabled": True, "log_only": True}
     refuses_to_start(staging, "`acl.log_only`")
+    staging.tables["backup"]["allow_wider_access"] = True
+    staging.start()
+    equal(commands.run(cx, "consume", "orders", "--exit", bootstrap=staging.bootstrap).out, "record\n")
+    assert "User:eve" in commands.run(cx, "acl", "list", bootstrap=staging.bootstrap).out

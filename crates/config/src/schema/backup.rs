@@ -61,6 +61,12 @@ pub(crate) const RESTORE_FROM: Key = Key {
     about: "Journal of another cluster, which a cluster without topics restores before it serves clients. The node only reads it.",
     ..key("backup", "restore_from")
 };
+pub(crate) const ALLOW_WIDER_ACCESS: Key = Key {
+    kind: Kind::Boolean,
+    default: Some("false"),
+    about: "Lets `restore_if_empty` or `restore_from` go on with a warning if a weaker `[acl]` gives topics more readers than they had.",
+    ..key("backup", "allow_wider_access")
+};
 pub(crate) const CHECK_INTERVAL: Key = Key {
     kind: Kind::Duration { min_ms: 1_000, max_ms: 365 * DAY_MS },
     default: Some("1d"),

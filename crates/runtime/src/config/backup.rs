@@ -21,4 +21,6 @@ pub struct BackupConfig {
     pub check_interval_ms: u64,
     pub restores_if_empty: bool,
     pub never_starts_empty: bool,
+    /// An automatic restore may give topics more readers than the saved cluster did.
+    pub allows_wider_access: bool,
 }
