@@ -258,6 +258,13 @@ impl Seen {
     }
 }
 
+/// Returns whether an undecoded JSON value, or undecoded fields of Protobuf, have the placeholder.
+pub(crate) fn encodes_placeholder(bytes: &[u8]) -> bool {
+    let with_length = |part: &[u8]| usize::from(part[0]) == PLACEHOLDER.len() && part.ends_with(PLACEHOLDER.as_bytes());
+    bytes.windows(PLACEHOLDER.len() + 1).any(with_length)
+        || str::from_utf8(bytes).is_ok_and(|json| has_placeholder(json.trim_matches('"')))
+}
+
 /// Returns whether a text is the placeholder, or is JSON that has it at any depth.
 pub(crate) fn has_placeholder(text: &str) -> bool {
     let search = Search::of(text);

@@ -6,7 +6,7 @@ use crate::chunk::Cell;
 use crate::convert::{self, Conversion, Parts, out_of_range};
 use crate::layout::{ROOT, ROOT_ID};
 use crate::limits::ROW_BYTES_MAX;
-use crate::placeholder::{PLACEHOLDER, Placeholders, Unchanged};
+use crate::placeholder::{PLACEHOLDER, Placeholders, Unchanged, encodes_placeholder};
 use crate::row_group::RowGroup;
 use crate::step::{Action, Step};
 
@@ -23,6 +23,8 @@ pub(crate) struct Shredder<'a> {
     placeholders: Option<Placeholders>,
     /// A column of times has null for a placeholder.
     lacks_time: bool,
+    /// A field that the schema lacks has a placeholder.
+    has_raw_placeholder: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -53,12 +55,22 @@ impl<'a> Shredder<'a> {
             conversion: Conversion::default(),
             placeholders: is_upsert.then(Placeholders::default),
             lacks_time: false,
+            has_raw_placeholder: false,
         }
     }
 
     /// Returns whether the columns lack a part of the value: a field that its schema lacks, or digits.
     pub(crate) fn is_lossy(&self) -> bool {
         self.conversion.is_lossy
+    }
+
+    /// Returns the reason why the row is bad although it keeps its columns. Protobuf leaves out all fields that have their default.
+    pub(crate) fn flaw(&self, is_json_object: bool) -> Option<&'static str> {
+        if self.has_raw_placeholder && self.operation != Some(b'r') {
+            return Some("a field that the schema lacks has Debezium's placeholder, so its value is unknown");
+        }
+        (is_json_object && self.is_lossy() && self.visited == 0)
+            .then_some("the schema has none of the value's properties")
     }
 
     /// Returns the values for which the record has Debezium's placeholder. The read of a snapshot has all values.
@@ -143,8 +155,11 @@ impl<'a> Visitor for Shredder<'a> {
         self.count_value().map(|()| if is_part { Place { step, is_part, ..place } } else { Place::of(step) })
     }
 
-    fn undeclared(&mut self, place: Place<'a>, _: &[u8]) {
-        self.conversion.is_lossy |= matches!(place.step.action, Action::Struct | Action::Compound(_));
+    fn undeclared(&mut self, place: Place<'a>, bytes: &[u8]) {
+        if matches!(place.step.action, Action::Struct | Action::Compound(_)) {
+            self.conversion.is_lossy = true;
+            self.has_raw_placeholder |= self.placeholders.is_some() && encodes_placeholder(bytes);
+        }
     }
 
     fn rounded(&mut self, place: Place<'a>) {

@@ -45,6 +45,8 @@ pub struct RowWriter {
     file: Option<FileWriter>,
     rows: u64,
     unchanged: Vec<Unchanged>,
+    /// See [`Shredder::flaw`].
+    flaw: Option<&'static str>,
 }
 
 enum Value {
@@ -59,7 +61,7 @@ impl RowWriter {
     pub fn new(mapping: Mapping, options: Options) -> Self {
         let group = RowGroup::new(&mapping.fields);
         let plans = Plans::new(mapping, options.unwraps_debezium, options.arranges_columns);
-        Self { options, plans, group, file: None, rows: 0, unchanged: Vec::new() }
+        Self { options, plans, group, file: None, rows: 0, unchanged: Vec::new(), flaw: None }
     }
 
     pub fn push(&mut self, record: &Record<'_>, schemas: &mut dyn Schemas) -> Result<Pushed, FileError> {
@@ -134,11 +136,13 @@ impl RowWriter {
             self.group = RowGroup::new(&self.plans.mapping.fields);
         }
         let mut shredder = Shredder::new(&mut self.group, self.options.is_upsert);
+        let text = payload.bytes.trim_ascii();
         plan.shred(payload, &mut shredder)?;
         if self.options.unwraps_debezium && shredder.is_deletion()? {
             return Ok(Value::Deletion);
         }
         let keeps_raw = shredder.is_lossy();
+        self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
         self.unchanged = shredder.into_unchanged()?;
         Ok(Value::Written { keeps_raw })
     }
@@ -149,7 +153,12 @@ impl RowWriter {
             self.group.discard_row();
         }
         // A flaw outside the value leaves the value's columns as they are.
-        let reasons = remarks.error.take().into_iter().chain(record.flaws().into_iter().flatten());
+        let reasons = remarks
+            .error
+            .take()
+            .or(self.flaw.take().map(str::to_owned))
+            .into_iter()
+            .chain(record.flaws().into_iter().flatten());
         remarks.error = reasons.reduce(|one, other| format!("{one}; {other}"));
         let is_bad = remarks.error.is_some();
         let headers = record.headers.get(..HEADERS_MAX).unwrap_or(record.headers);

@@ -9,7 +9,7 @@ use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
 use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Accepted, Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, NO_KEY_SCHEMA, NUMBER_KEYS,
+    Accepted, Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, Mode, NO_KEY_SCHEMA, NUMBER_KEYS,
     Position, Progress, Reading, Reason, Unread, is_plain_key,
 };
 use chronik_table_rows::{
@@ -240,7 +240,7 @@ impl Converter {
             self.progress.pass_key_schema(schema, partition as usize, offset, self.reading)?;
         }
         if let Some(keys) = &self.keys
-            && let Some(schema) = loose_key_schema(&record)
+            && let Some(schema) = loose_key_schema(&record).or_else(|| key_columns(key?, self.progress.mode))
             && !self.progress.loose_key_schemas.contains(&schema)
         {
             let has_other_bytes = self.registry.changes_key_bytes(&record, keys.sample.as_deref())?;
@@ -485,6 +485,16 @@ fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
     }
     let schema = serde_json::from_slice::<Envelope<'_>>(key).ok()?.schema.get();
     schema.starts_with('{').then(|| XxHash32::oneshot(0, schema.as_bytes()))
+}
+
+/// Returns that fingerprint for the names in a JSON key without a schema. They are the columns of the primary key if Debezium has
+/// written it; other producers may vary them on purpose.
+fn key_columns(key: &[u8], mode: Mode) -> Option<u32> {
+    if mode != Mode::Debezium || !key.starts_with(b"{") || key.starts_with(CONNECT_JSON) {
+        return None;
+    }
+    let columns = serde_json::from_slice::<BTreeMap<String, serde::de::IgnoredAny>>(key).ok()?;
+    Some(columns.keys().map(String::as_bytes).fold(1, XxHash32::oneshot))
 }
 
 fn key_header<'a>(record: &Record<'a>) -> Option<&'a [u8]> {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value as Json;
 
 use super::arguments::ChangeArguments;
-use super::requests::{description, offset_counts, path_of, statuses};
+use super::requests::{description, is_compacted, offset_counts, path_of, statuses};
 use super::show::state;
 use crate::confirm::confirm_in;
 use crate::connection::Failure;
@@ -42,15 +42,19 @@ impl Change {
         };
         let before = description(client, &arguments.topic).await?;
         let counts = if self == Change::Rebuild { offset_counts(client, &arguments.topic).await } else { None };
+        let mut question = self.question(&before, counts);
+        if self == Change::Rebuild && before["mode"] == "append" && is_compacted(client, &arguments.topic).await {
+            question.push_str(", and lose the history that compaction has removed, which these numbers do not show");
+        }
         if !is_confirmed {
-            confirm_in(&format!("the cluster at {}", client.url()), &self.question(&before, counts))?;
+            confirm_in(&format!("the cluster at {}", client.url()), &question)?;
         }
         let response = client.send(method, &(path_of(&arguments.topic) + verb), None).await?;
         if !response.is_success() {
             return Err(response.failure());
         }
         if is_confirmed && self == Change::Rebuild {
-            print::remark(&format!("note: the writer will {}", self.question(&before, counts)));
+            print::remark(&format!("note: the writer will {question}"));
         }
         if self == Change::Rebuild && before["metadata_location"].is_string() {
             print::remark(&format!(
@@ -122,7 +126,7 @@ impl Change {
 
 /// Describes the rows that a rebuild cannot write again. `counts` are the topic's deleted and present offsets.
 fn loss(rows: u64, counts: Option<(u64, u64)>) -> String {
-    let lost = "the rows of deleted records are lost";
+    let lost = "the rows of deleted or compacted records are lost";
     let Some((deleted, present)) = counts else { return format!("their number is unknown; {lost}") };
     let topic = format!("up to {present}, after {}", counted(deleted as usize, "deleted offset"));
     match rows.saturating_sub(present) {

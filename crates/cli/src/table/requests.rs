@@ -29,6 +29,12 @@ pub(super) async fn offset_counts(client: &HttpClient, topic: &str) -> Option<(u
     sum("start_offset").zip(sum("records"))
 }
 
+/// Returns false too if the user may not see the topic's configs.
+pub(super) async fn is_compacted(client: &HttpClient, topic: &str) -> bool {
+    let described = read(client, &format!("/api/v1/topics/{}", segment(topic))).await;
+    described.is_ok_and(|topic| topic["cleanup_policy"].as_str().is_some_and(|policy| policy.contains("compact")))
+}
+
 /// Reads all pages of a list. `path` has a query.
 async fn items(client: &HttpClient, path: &str) -> Result<Vec<Json>, Failure> {
     let (mut all, mut cursor) = (Vec::new(), String::new());

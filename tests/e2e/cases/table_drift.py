@@ -1,0 +1,54 @@
+"""The records of a topic drift away from what its table expects, and the table says so."""
+
+import json
+
+from harness import commands
+from harness.commands import REFUSED
+from harness.context import equal
+from harness.registry import case
+from harness.schema_registry import Registry
+from harness.table_readers import Readers
+from harness.tables import PLACEHOLDER, body, resume, send, until
+
+OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
+UPSERT = {"chronik.table": "upsert", "chronik.table.interval.ms": "50"}
+
+
+@case(**OWN)
+def a_renamed_key_column_stops_a_table_of_debezium(cx):
+    topics = unwrapped, plain = cx.topic(1, UPSERT | {"chronik.table.unwrap": "debezium"}), cx.topic(1, UPSERT)
+
+    def insert(*keys):
+        for topic in topics:
+            send(cx, topic, [(json.dumps(key), json.dumps({"op": "c", "after": key})) for key in keys])
+
+    insert({"id": 1}, {"id": 2})
+    until(cx.broker, unwrapped, rows=2)
+    cx.broker.stop()
+    cx.broker.start()
+    insert({"order_id": 1})
+    assert "another schema than earlier keys" in until(cx.broker, unwrapped, state="stopped")["reason"]
+    until(cx.broker, plain, state="running", rows=3)
+    resume(cx.broker, unwrapped)
+    until(cx.broker, unwrapped, state="running", rows=3)
+
+
+@case(**OWN)
+def a_value_beside_its_schema_is_a_bad_row(cx):
+    topic, schema = cx.topic(1, UPSERT), {"type": "object", "properties": {"n": {"type": "integer"}}}
+    Registry(cx.broker).register(f"{topic}-value", json.dumps(schema), schemaType="JSON")
+    values = {"wrapped": body("text"), "empty": "{}", "unchanged": json.dumps({"n": 1, "more": PLACEHOLDER}), "wider": '{"n":2,"more":"text"}'}
+    send(cx, topic, values.items())
+    equal(until(cx.broker, topic, rows=4)["bad_rows"], 2)
+    rows = {row["_key"]: (row["n"], bool(row["_error"])) for row in Readers.of(cx.broker).pyiceberg(topic)}
+    equal(rows, {b"wrapped": (None, True), b"empty": (None, False), b"unchanged": (1, True), b"wider": (2, False)})
+
+
+@case(**OWN)
+def a_rebuild_warns_of_compacted_history(cx):
+    for mode, policy, warns in ("append", "compact", True), ("append", "delete", False), ("upsert", "compact", False):
+        topic = cx.topic(1, UPSERT | {"chronik.table": mode, "cleanup.policy": policy})
+        send(cx, topic, [("key", "value")])
+        until(cx.broker, topic, rows=1)
+        asked = commands.run(cx, "table", "rebuild", topic, "--http", f"127.0.0.1:{cx.broker.http_port}", code=REFUSED).error
+        equal("lose the history" in asked, warns, asked)
