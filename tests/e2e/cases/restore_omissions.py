@@ -1,113 +1,259 @@
-"""A command that chooses one backup names what the other backups of the store have."""
+"""A restore names the topics and records that it leaves out, and neither a takeover nor an empty store ends a backup unseen."""
 
-import shutil
-import time
+import glob
+import os
+import re
+import subprocess
 
 from harness import commands
-from harness.backups import Backups, commit, destroy, fill, run_as
-from harness.commands import INCOMPLETE
-from harness.context import equal
-from harness.journal import Journal, produce_lines
-from harness.registry import breadth, case
-from harness.security import ADMIN, start_secured
-from harness.store import Directory
-from harness.tables import send
-
-OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
-
-
-def now_ms():
-    return time.time_ns() // 10**6
+from harness.backups import Backups, destroy
+from harness.commands import INCOMPLETE, REFUSED
+from harness.context import equal, eventually
+from harness.journal import PAUSE_GAP, Journal, produce_lines, restored_values, topic_values
+from harness.levels import set_level
+from harness.records import produce_all
+from harness.registry import Skipped, breadth, case
+from harness.schema_registry import Registry, avro
+from harness.starts import refuses_to_start, switch_to
+from harness.store import S3, Directory
 
 
-def save(cx, backups, topic, *selection):
-    produce_lines(cx, cx.topic(1, name=topic), "record")
-    return backups("create", *selection)["backup"]
+def start_with_orders(cx, store=Directory, **keys):
+    journal = Journal(cx, store(cx), **keys).start()
+    produce_lines(cx, cx.topic(name="orders"), "a")
+    journal.wait()
+    return journal
 
 
-@case(**OWN)
-def each_job_is_named_and_verified(cx):
-    backups = Backups(cx, Directory(cx))
-    first = save(cx, backups, "orders", "orders")
-    [chunk] = backups.chunks()
-    second = save(cx, backups, "logs", "logs")
-    [line] = backups("restore", "--prefix", "all.", code=INCOMPLETE)["lacks"]
-    assert "`orders`" in line and f"--backup {first}" in line, line
-    backups("restore", "--prefix", "one.", "--backup", second)
-    backups("restore", "--prefix", "named.", "logs")
-    equal(backups("verify")["further_backups"], [first])
-    next(cx.directory.glob(f"**/{chunk}")).unlink()
-    equal(len(backups("verify", code=1)["damaged"]), 1)
-    backups("verify", second)
+def delete(cx, journal, topic):
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    journal.wait()
+
+
+@case(fresh=True, only_chronik=True)
+def topics_that_were_deleted_at_different_times_are_named(cx):
+    journal = start_with_orders(cx)
+    produce_lines(cx, cx.topic(name="offers"), "a")
+    delete(cx, journal, "orders")
+    assert "leaves out topic `orders`" in journal.backups.run("restore", "o*", "--prefix", "live.", "--dry-run").error
+    produce_lines(cx, "offers", "b")
+    delete(cx, journal, "offers")
+    assert "later records of topic `offers`" in journal.backups.run("restore", "orders", "offers", code=REFUSED).error
+    assert "`orders`" in journal.backups("restore", "o*", code=INCOMPLETE)["lacks"][0]
+    equal(topic_values(cx, "offers"), ["a", "b"])
 
 
 @breadth
-@case(**OWN)
-def a_new_journal_does_not_hide_the_lost_cluster(cx):
-    journal = Journal(cx, Directory(cx))
-    del cx.broker.tables["backup"]
-    cx.broker.start()
-    saved = save(cx, journal.backups, "orders")
-    destroy(cx, [cx.broker])
-    journal.attach(cx.broker).start()
-    journal.wait()
-    assert f"--backup {saved}" in journal.backups("restore", "--dry-run", code=INCOMPLETE)["lacks"][0]
-    cx.topic(1, name="orders")
-    journal.wait()
-    assert f"--backup {saved}" in journal.backups.run("restore", "orders", "--prefix", "old.").error
-
-
-@case(**OWN)
-def until_names_what_has_changed_since_the_backup_before(cx):
-    backups = Backups(cx, Directory(cx))
-    fill(cx, cx.topic(1, {"segment.bytes": "1048576"}, name="orders"), 2)
-    send(cx, cx.topic(1, name="ahead"), [(None, "record")], timestamp=now_ms() + 3_600_000)
-    produce_lines(cx, cx.topic(1, name="same"), "record")
-    commit(cx, "billing", "orders", 2)
-    commit(cx, "idle", "same", 1)
-    before, until = backups("create")["backup"], ("--until", str(now_ms()), "--prefix", "old.", "--dry-run")
-    commit(cx, "billing", "orders", 8)
-    commands.run(cx, "topic", "set", "orders", "retention.bytes=1000")
-    backups("create")
-    said = backups.run("restore", "orders", *until).error
-    for words in "the config retention.bytes of topic `orders`", "--set retention.bytes=-1", "group `billing`":
-        assert words in said, said
-    assert "retention" not in backups.run("restore", "orders", *until, "--set", "retention.bytes=-1").error
-    assert "warning:" not in backups.run("restore", "same", *until).error
-    [line] = backups("restore", "ahead", *until, code=INCOMPLETE)["lacks"]
-    assert "later timestamps" in line and before in line, line
+@case(fresh=True, only_chronik=True)
+def a_continued_restore_names_the_same_topics(cx):
+    journal = start_with_orders(cx)
+    produce_lines(cx, cx.topic(name="offers"), "unique value")
+    delete(cx, journal, "orders")
+    delete(cx, journal, "offers")
+    objects = {key: journal.store.read(key) for key in journal.keys() + journal.store.keys("backups/data/")}
+    objects = {key: data for key, data in objects.items() if b"unique value" in data}
+    # The restore meets damaged records only after it has created its topic.
+    for key, data in objects.items():
+        journal.store.write(key, data.replace(b"unique value", b"broken value"))
+    assert "stay closed" in journal.backups.run("restore", "o*", code=None).error
+    for key, data in objects.items():
+        journal.store.write(key, data)
+    ended = journal.backups.run("restore", "o*", code=INCOMPLETE)
+    assert "continuing the interrupted restore" in ended.error and "`orders`" in ended.out, ended
 
 
 @breadth
-@case(**OWN)
-def later_access_and_the_defaults_of_other_topics_are_named(cx):
-    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
-    produce_lines(cx, cx.topic(name="orders"), "record")
-    run_as(cx, security, ADMIN, "backup create")
-    until_ms = now_ms()
-    security.add_user("eve")
-    commands.run(cx, "acl", "add", "--user", "eve", "--operation", "Read", "--topic", "orders")
-    commands.run(cx, "setting", "set", "--cluster", "message.max.bytes=10000")
-    run_as(cx, security, ADMIN, "backup create")
-    destroy(cx, security.nodes)
-    cx.broker.start()
-    cx.topic(name="live")
-    said = run_as(cx, security, ADMIN, f"backup restore --dry-run --until {until_ms}").error
-    for words in "credentials of user `eve` have", "ACLs of principal `User:eve` have", "setting `message.max.bytes`", "message.max.bytes also applies":
-        assert words in said, said
+@case(fresh=True, only_chronik=True)
+def a_restore_of_nothing_names_the_last_point_with_topics(cx):
+    journal = start_with_orders(cx)
+    delete(cx, journal, "orders")
+    refusal = journal.backups.run("restore", code=REFUSED).error
+    journal.backups("restore", "--until", re.search(r"has topics with --until (\S+)", refusal)[1])
+    equal(topic_values(cx, "orders"), ["a"])
 
 
-@case(only_chronik=True)
-def a_journal_inside_the_data_directory_is_a_warning(cx):
-    data, config = cx.directory / "own", cx.directory / "own.toml"
+@breadth
+@case(fresh=True, only_chronik=True)
+def below_level_13_a_deleted_topic_is_not_known_to_be_whole(cx):
+    journal = Journal(cx, Directory(cx), interval="1m").start()
+    eventually(lambda: journal.status()["backup"]["point"], "the first base is complete")
+    equal(set_level(cx.broker, 12), None)
+    produce_lines(cx, cx.topic(name="orders"), "a")
+    cx.admin().delete_topics(["orders"])["orders"].result(30)
+    assert "before the deletion" in journal.backups("restore", "orders", code=INCOMPLETE)["lacks"][0]
+    equal(topic_values(cx, "orders"), ["a"])
 
-    def warns(store):
-        config.write_text(f'data_dir = "{data}"\n[backup]\ncontinuous = true\nurl = "file://{store}"\n')
-        checked = commands.run(cx, "config", "check", "--config", config, bootstrap=False)
-        return "lies inside" in checked.out + checked.error
 
-    data.mkdir()
-    (cx.directory / "link").symlink_to(data)
-    equal([warns(cx.directory / name) for name in ("own/backup", "link/backup", "own-backup")], [True, True, False])
-    shutil.rmtree(data)
-    assert warns(data / "backup")
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_backup_from_a_wrong_clock_is_judged_by_its_offsets(cx):
+    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    if not libraries:
+        raise Skipped("libfaketime is not installed")
+    journal = start_with_orders(cx)
+    clock = {"LD_PRELOAD": libraries[0], "FAKETIME": "+2h", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    command = [os.environ["E2E_SERVER"], "backup", "create", "-c", journal.backups.file, "-b", cx.bootstrap]
+    subprocess.run(command, env=os.environ | clock, check=True, capture_output=True, timeout=100)
+    produce_lines(cx, "orders", "b")
+    equal(restored_values(cx, journal, "orders"), ["a", "b"])
+    cx.broker.kill()
+    switch_to(cx, cx.new_broker("drill")).start()
+    equal(restored_values(cx, journal, "orders"), ["a", "b"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_backup_with_a_later_time_and_fewer_records_is_named(cx):
+    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    if not libraries:
+        raise Skipped("libfaketime is not installed")
+    backups = Backups(cx, Directory(cx))
+    produce_lines(cx, cx.topic(name="orders"), "a")
+    clock = {"LD_PRELOAD": libraries[0], "FAKETIME": "+2h", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    command = [os.environ["E2E_SERVER"], "backup", "create", "-c", backups.file, "-b", cx.bootstrap]
+    subprocess.run(command, env=os.environ | clock, check=True, capture_output=True, timeout=100)
+    produce_lines(cx, "orders", "b")
+    assert f"add --backup {backups('create')['backup']}" in backups.run("restore", "--prefix", "copy.").error
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_copy_that_outlasts_the_tombstones_is_incomplete(cx):
+    store = S3(cx)
+    backups, compact = Backups(cx, store), {"cleanup.policy": "compact"}
+    brief, lasting = cx.topic(configs=compact | {"delete.retention.ms": "5000"}), cx.topic(configs=compact)
+    for topic in brief, lasting:
+        produce_all(cx.producer(), topic, [("key", "value")])
+    store.fail("slow", methods=("PUT",), path="/backups/data/", times=2, delay_s=6)
+    [lacks] = backups("create", "--parallel", "1", code=INCOMPLETE)["lacks"]
+    assert f"tombstones of topic `{brief}`" in lacks and lasting not in lacks, lacks
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_damaged_older_backup_does_not_block_the_journal(cx):
+    journal = start_with_orders(cx)
+    bases = set(journal.store.keys("backups/manifests/"))
+    journal.backups("create")
+    (manifest,) = set(journal.store.keys("backups/manifests/")) - bases
+    journal.store.write(manifest, journal.store.read(manifest)[:-10])
+    produce_lines(cx, "orders", "b")
+    journal.wait()
+    cx.broker.kill()
+    switch_to(cx, cx.new_broker("drill")).start()
+    equal(restored_values(cx, journal, "orders"), ["a", "b"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def an_empty_mount_point_gets_no_journal_unasked(cx):
+    journal = start_with_orders(cx)
+    eventually((cx.broker.data_dir / "metadata/journal-at").exists, "the node knows of its journal")
+    cx.broker.stop()
+    journal.store.path.rename(cx.directory / "away")
+    journal.store.path.mkdir()
+    journal.start().problem("BACKUP_STOPPED", "has disappeared")
+    equal(journal.store.keys(), [])
+    journal.backups("take-over", "--yes", "-b", cx.bootstrap)
+    journal.wait()
+    equal((restored_values(cx, journal, "orders"), journal.backups("verify")["result"]), (["a"], "intact"))
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_bucket_that_was_emptied_during_a_stop_is_a_gap(cx):
+    journal = start_with_orders(cx, S3)
+    eventually((cx.broker.data_dir / "metadata/journal-at").exists, "the node knows of its journal")
+    cx.broker.stop()
+    for key in journal.store.keys("backups/"):
+        journal.store.delete(key)
+    journal.start().problem("BACKUP_GAP", "has disappeared")
+    journal.wait()
+    equal(restored_values(cx, journal, "orders"), ["a"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def staging_is_neither_advised_nor_allowed_to_take_over(cx):
+    journal = start_with_orders(cx)
+    cx.topic(configs={"remote.storage.enable": "true"})
+    journal.wait()
+    staging = cx.new_broker("staging")
+    staging.tables["backup"] = {"restore_from": journal.store.url}
+    refuses_to_start(staging, "correct `backup.restore_from`")
+    assert "take-over" not in staging.log_path.read_text()
+
+    def refusal():
+        return journal.backups.run("take-over", "--yes", "-b", staging.bootstrap, code=REFUSED).error
+
+    del staging.tables["backup"]
+    staging.start()
+    commands.run(cx, "topic", "create", "orders", bootstrap=staging.bootstrap)
+    assert "not set to continue" in refusal()
+    staging.stop()
+    journal.attach(staging).start()
+    assert "still writes it" in refusal()
+    equal(journal.head()["seals"], [])
+    journal.backups("take-over", "--yes", "--force", "-b", staging.bootstrap)
+    journal.problem("BACKUP_STOPPED", "another cluster")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def an_empty_cluster_restores_before_it_takes_over(cx):
+    journal = start_with_orders(cx)
+    destroy(cx, journal.nodes)
+    journal.start()
+    take_over = ("take-over", "--yes", "-b", cx.bootstrap)
+    assert "lacks its topic `orders`" in journal.backups.run(*take_over, code=REFUSED).error
+    journal.backups(*take_over, "--force")
+    journal.wait()
+    assert "the last point that has topics" in journal.backups.run("restore", code=REFUSED).error
+    equal(restored_values(cx, journal, "orders"), ["a"])
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_names_the_schemas_that_the_registry_has_lost(cx):
+    journal = start_with_orders(cx)
+    registry = Registry(cx.broker)
+    for subject in ("orders-value", "other-value"):
+        registry.register(subject, avro("Record", subject[:5]))
+    restore = ("restore", "orders", "--until", journal.wait(), "--include", "schemas", "--prefix")
+    equal(journal.backups(*restore, "whole.")["lacks"], [])
+    for query in ("", "?permanent=true"):
+        registry("DELETE", f"/subjects/orders-value{query}")
+    [line] = journal.backups(*restore, "bare.", code=INCOMPLETE)["lacks"]
+    assert "schemas of subject `orders-value`," in line, line
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_pause_of_the_journal_is_a_gap_and_a_restart_is_none(cx):
+    journal = start_with_orders(cx)
+    cx.broker.stop()
+    journal.start().wait()
+    equal(journal.backups("verify")["gaps"], [])
+    with journal.switched_off():
+        produce_lines(cx, "orders", "b")
+        commands.run(cx, "topic", "delete", "orders", "--yes")
+        cx.broker.stop()
+        until = str(journal.head()["time_ms"])
+    journal.start().wait()
+    journal.problem("BACKUP_GAP", PAUSE_GAP)
+    assert "before the deletion" in journal.backups("restore", "orders", "--prefix", "old.", "--until", until, code=INCOMPLETE)["lacks"][0]
+    assert PAUSE_GAP in " ".join(journal.backups("restore", "orders", code=INCOMPLETE)["lacks"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_restore_names_each_deleted_namesake(cx):
+    journal = start_with_orders(cx)
+    for _ in range(2):
+        commands.run(cx, "topic", "delete", "orders", "--yes")
+        journal.wait()
+        commands.run(cx, "topic", "create", "orders")
+        journal.wait()
+    error = journal.backups.run("restore", "orders", "--prefix", "new.").error
+    empty, first = re.findall(r"add --until (\S+)", error)
+    assert first in journal.backups.run("restore", "orders", "--prefix", "empty.", "--until", empty).error
+    equal(restored_values(cx, journal, "orders", "--until", first), ["a"])
