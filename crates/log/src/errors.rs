@@ -199,7 +199,7 @@ pub enum StorageError {
     /// Records that were acknowledged can no longer be read: not a torn tail, which a crash leaves and recovery cuts.
     #[error(
         "{} is damaged at byte {position}: {what}\n\n\
-         The node does not start, because acknowledged records would be lost.\n\n\
+         The directory is not opened, because acknowledged records would be lost.\n\n\
          Fix: restore the missing or damaged files as they were when the node last ran{}",
         path.display(),
         way_out(path, *position)

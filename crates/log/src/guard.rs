@@ -18,12 +18,14 @@ use crate::write_back::write_back;
 
 const LOCK: &str = "lock";
 const SUFFIXES: [&str; 3] = [".wal", ".log", crate::snapshot::SUFFIX];
-const NAMES: [&str; 9] = [
+const NAMES: [&str; 11] = [
     LOCK,
     "checkpoint",
     "location.wal",
     "node.properties",
     "wal.properties",
+    "label.1",
+    "label.2",
     "ledger.1",
     "ledger.2",
     "vote",

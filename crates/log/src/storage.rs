@@ -215,6 +215,8 @@ impl Storage {
         self.shared.wal.stop(reason);
         self.shared.wal.wake_committers();
         drop(self.shared.checkpointer.lock());
+        // Without that space, the write-back of a deleted file waits for an operator.
+        let _ = self.shared.wal.shrink_deleted();
     }
 
     /// Reads which segments were damaged when the last run ended.

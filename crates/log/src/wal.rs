@@ -373,6 +373,7 @@ impl Placing {
         let spare = self.spares.remove(index);
         let mut file = WalFile::after(&self.file, spare, self.next_lsn, &wal.options);
         file.has_references = kind.needs_references() || (self.file.has_references && wal.allows_references());
+        self.file.used_bytes.get_or_init(|| self.position);
         self.file = Arc::new(file);
         self.unentered.push_back(Arc::clone(&self.file));
         self.position = FILE_HEADER_BYTES as u64;

@@ -9,6 +9,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_log::disk::is_full;
 use chronik_log::{Fatal, GuardedDisk, Storage, UpkeepError, WalEnd};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::stores::{FIRST_STORE, Store, Stores};
@@ -122,6 +123,7 @@ impl Watcher {
 
     fn save(&self) {
         let (storage, root) = (&self.store.storage, self.store.storage.directory());
+        let deadline = Instant::now() + SAVE_WAIT;
         let on_found = || self.is_saving.store(true, Ordering::Relaxed);
         for reason in std::iter::from_fn(|| self.look()).take(SAVES_MAX) {
             on_found();
@@ -134,14 +136,7 @@ impl Watcher {
                 return;
             }
             storage.halt(reason);
-            for (path, written) in self.disk.write_back(root) {
-                match written {
-                    Ok(()) => {
-                        warn!(file = %path.display(), "the node has written the file back, with all its contents")
-                    }
-                    Err(error) => error!(file = %path.display(), "the file cannot be written back: {error}"),
-                }
-            }
+            self.write_back(deadline);
         }
         for log in storage.log_ids().into_iter().filter_map(|id| storage.log(id)) {
             let announce = || {
@@ -154,6 +149,33 @@ impl Watcher {
             if let Err(error) = log.save_open_segments(&announce) {
                 error!("a deleted segment of {} cannot be written back: {error}", log.directory().display());
             }
+        }
+    }
+
+    /// Tries again until `deadline` while the disk is full: the end of the process would free a deleted file.
+    fn write_back(&self, deadline: Instant) {
+        for attempt in 0_u32.. {
+            let mut lacks_space = false;
+            for (path, written) in self.disk.write_back(self.store.storage.directory()) {
+                match written {
+                    Ok(()) => {
+                        warn!(file = %path.display(), "the node has written the file back, with all its contents")
+                    }
+                    Err(error) if is_full(&error) && Instant::now() < deadline => lacks_space = true,
+                    Err(error) => error!(file = %path.display(), "the file cannot be written back: {error}"),
+                }
+            }
+            if !lacks_space {
+                return;
+            }
+            if attempt == 0 {
+                error!(
+                    directory = %self.store.path.display(),
+                    "the disk has no room to write deleted files back. Free space within {} s, and do not kill the node",
+                    SAVE_WAIT.as_secs()
+                );
+            }
+            std::thread::sleep(LOOK_EVERY);
         }
     }
 

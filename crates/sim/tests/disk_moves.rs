@@ -253,6 +253,17 @@ fn a_deleted_active_segment_is_written_back_and_copied() {
 }
 
 #[test]
+fn an_emptied_active_segment_ends_the_copy_and_is_noted_as_damaged() {
+    let ((source, storage, log), disk) = (source(), SimDisk::new(Random::new(2)));
+    storage.upkeep(NOW_MS, true).unwrap();
+    let base = log.segments(NOW_MS).unwrap().into_iter().max().unwrap();
+    source.open(&log.directory().join(format!("{base:020}.log")), OpenMode::Existing).unwrap().set_length(0).unwrap();
+    let failure = LogCopy::new(log, open(&disk, None)).finish(NOW_MS).err().unwrap();
+    assert!(failure.to_string().contains("too short"), "{failure}");
+    assert_eq!(Vec::from_iter(storage.damaged_segments().iter().map(|damaged| damaged.base)), [base]);
+}
+
+#[test]
 fn a_middle_segment_that_was_missing_at_the_start_ends_the_copy() {
     let ((_, _first, log), disk) = (source(), SimDisk::new(Random::new(2)));
     let second = open(&disk, None);

@@ -1,15 +1,17 @@
 """Another program deletes, renames or replaces the files of a running node, or a start finds less than the node had."""
 
+import contextlib
 import shutil
 import signal
 import struct
 
-from harness import commands, disk
+from harness import commands, disk, frozen
 from harness.compaction import partition_values
 from harness.context import equal, eventually
 from harness.disks import give, joined_values, layout, start_with_records, wait_for_offline
+from harness.node_log import wait_for_log
 from harness.records import produce_all
-from harness.registry import breadth, case
+from harness.registry import Skipped, breadth, case
 from harness.starts import assert_refused
 from harness.tables import TableTopic
 
@@ -99,11 +101,40 @@ def an_idle_node_saves_each_file_that_its_start_needs(cx):
 def a_further_disk_goes_offline_and_keeps_its_records(cx):
     node = cx.new_broker("node")
     topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
-    delete(second / "wal")
-    wait_for_offline(node, topic, placed["second"])
-    node.stop()
+    for pattern in "wal", "label.*":
+        for path in list(second.glob(pattern)):
+            delete(path)
+        wait_for_offline(node, topic, placed["second"])
+        node.stop()
+        node.start()
+        equal(joined_values(cx, topic, 4), [b"a"] * 4)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_full_disk_gets_its_deleted_files_back(cx):
+    if not frozen.available():
+        raise Skipped("needs root and loop devices")
+    node = cx.new_broker("node", storage={"wal_file_size": "4MiB", "disk_reserve": "32MiB"})
+    node.data_dir.mkdir(parents=True, exist_ok=True)
+    frozen.run("mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", node.data_dir)
+    cx.use(node.start())
+    topic, filler = cx.topic(partitions=1), node.data_dir / "filler"
+    produce_all(cx.producer(), topic, [(None, "kept")])
+    with contextlib.suppress(OSError):
+        filler.write_bytes(bytes(64 << 20))
+    delete(newest(node.data_dir / "wal"))
+    assert node.wait_until_stopped() != 0
+    filler.unlink()
     node.start()
-    equal(joined_values(cx, topic, 4), [b"a"] * 4)
+    equal(partition_values(cx, topic), ["kept"])
+    # No space that the node can free is enough for a file of this length.
+    with (node.data_dir / "lock").open("ab") as lock:
+        lock.truncate(64 << 20)
+    delete(node.data_dir / "lock")
+    wait_for_log(node, "no room to write deleted files back")
+    frozen.run("mount", "-o", "remount,size=256m", node.data_dir)
+    assert node.wait_until_stopped() != 0 and (node.data_dir / "lock").exists()
 
 
 @breadth

@@ -339,7 +339,11 @@ impl LogCopy {
                 continue;
             }
             let length = shared.disk.open(&path, OpenMode::Read).and_then(|file| file.length());
-            if length.map_err(failed(&path))? != copied.length || !shared.damages.knows(self.source.id(), extent.base) {
+            let length = length.map_err(failed(&path))?;
+            if length != copied.length || !shared.damages.knows(self.source.id(), extent.base) {
+                if Some(length) < extent.active_length {
+                    shared.damages.note(self.source.id(), extent.base);
+                }
                 return Err(LogCopyError::Io { path, source: io::Error::other("the file is too short") });
             }
         }

@@ -7,8 +7,8 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 use super::entry::{EntryKind, FILE_HEADER_BYTES, FileHeader, Lsn};
 use super::overwritten::Checked;
@@ -49,6 +49,8 @@ pub(crate) struct WalFile {
     pub(crate) has_references: bool,
     pub(crate) is_prewritten: bool,
     pub(super) checked: Checked,
+    /// The end of its last block, once the log has gone on to another file.
+    pub(super) used_bytes: OnceLock<u64>,
 }
 
 /// All files that may still be needed, and the number of the next spare one.
@@ -77,6 +79,7 @@ impl WalFile {
             has_references: false,
             is_prewritten: spare.is_prewritten,
             checked: Checked::default(),
+            used_bytes: OnceLock::new(),
         }
     }
 
@@ -247,6 +250,20 @@ impl Wal {
         let mut spares = std::mem::take(&mut self.placing.lock().spares);
         spares.extend(self.preparing.lock().take().map(|half| half.spare));
         spares.iter().try_for_each(|spare| self.disk.remove(&spare.path))
+    }
+
+    /// Frees the spare files and the unused end of each deleted file, so that its copy fits on a full disk. The log has stopped.
+    pub(crate) fn shrink_deleted(&self) -> io::Result<()> {
+        let mut deleted = self.files.lock().live.clone();
+        deleted.retain(|file| file.handle.has_name().is_ok_and(|has_name| !has_name));
+        let placing = self.placing.lock();
+        let open_bytes = placing.open.as_ref().map_or(0, |open| open.memory.length().next_multiple_of(BLOCK_BYTES));
+        let current_bytes = placing.position + open_bytes as u64;
+        drop(placing);
+        for file in &deleted {
+            file.handle.set_length(*file.used_bytes.get().unwrap_or(&current_bytes))?;
+        }
+        if deleted.is_empty() { Ok(()) } else { self.remove_spares() }
     }
 
     fn pop_before(&self, replay_lsn: Lsn) -> Option<Arc<WalFile>> {

@@ -341,6 +341,7 @@ impl FoundFile {
             has_references: self.header.has_references,
             is_prewritten: false,
             checked: Default::default(),
+            used_bytes: self.used_bytes.into(),
         })
     }
 }
