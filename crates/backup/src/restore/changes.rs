@@ -53,7 +53,7 @@ impl Changes {
 
     pub(super) fn warn(&self, observer: &dyn Observer) {
         observer
-            .remark("note: without a journal, --until cuts only records; configs and access are those of the backup");
+            .remark("note: without a journal, --until cuts only records; partitions, schemas, configs and access are those of the backup");
         self.warnings.iter().for_each(|warning| observer.remark(&harmless(warning)));
     }
 }

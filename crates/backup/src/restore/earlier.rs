@@ -77,7 +77,7 @@ impl Earlier {
             is_restored &= saved.end_offset <= *end_offset;
             let newest_ms = saved.chunks.iter().map(|chunk| chunk.max_timestamp_ms).max();
             if saved.end_offset > *end_offset && newest_ms > Some(summary.point_ms.saturating_add(DISORDER_MS_MAX)) {
-                self.ahead.entry(place.0.clone()).or_insert_with(|| summary.id.clone());
+                self.note_ahead(place.0.clone(), &summary);
             }
             self.starts.entry(place).or_insert_with(|| (summary.id.clone(), saved.start_offset));
         }
@@ -96,13 +96,17 @@ impl Earlier {
         found == ends.len() && summary.skipped.is_empty()
     }
 
-    /// Returns a line for the topics that end before records which already existed at `until_ms`.
+    pub(super) fn note_ahead(&mut self, topic_id: String, backup: &Summary) {
+        self.ahead.entry(topic_id).or_insert_with(|| backup.id.clone());
+    }
+
+    /// Returns a line for the topics that end before records which may have existed at `until_ms`.
     pub(super) fn cut_off(&self, topics: &[Topic], until_ms: i64) -> Option<String> {
         let id = self.ahead.values().max()?;
         let names = topics.iter().filter(|topic| self.ahead.contains_key(&topic.id)).map(|topic| topic.name.as_str());
         let (names, until) = (listed("topic", &Vec::from_iter(names)), rfc3339(until_ms));
         Some(format!(
-            "records of {names} that existed at {until}, but have later timestamps: --backup {id} without --until restores them"
+            "any records of {names} that existed at {until}, but have later timestamps: --backup {id} without --until restores them"
         ))
     }
 
@@ -126,18 +130,20 @@ impl Earlier {
     }
 
     /// Moves the groups back, because the records that the partitions in `shortened` have lost may be their output.
-    /// Names the other groups that have moved since.
+    /// Names the other groups that have moved or lost offsets since.
     pub(super) fn rewind(&self, contents: &mut Contents, shortened: &BTreeSet<Place>, observer: &dyn Observer) {
         let shortened: BTreeSet<&String> = shortened.iter().map(|(id, _)| id).collect();
         let topics: BTreeMap<_, _> = contents.topics.iter().map(|topic| (&topic.name, topic)).collect();
         let (mut moved, mut doubtful, mut kept) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut deleted = self.offsets.clone();
+        deleted.retain(|(_, (id, _)), saved| topics.get(&saved.topic).is_some_and(|topic| topic.id == *id));
         for group in &mut contents.groups {
             for saved in &mut group.offsets {
                 let Some(&topic) = topics.get(&saved.topic) else { continue };
                 let Some(partition) = topic.partitions.get(saved.partition as usize) else { continue };
-                let before = self.offsets.get(&(group.name.clone(), (topic.id.clone(), saved.partition)));
+                let before = deleted.remove(&(group.name.clone(), (topic.id.clone(), saved.partition)));
                 // Below the start, auto.offset.reset could skip the whole partition.
-                let offset = before.map_or(0, |before| before.offset).max(partition.start_offset);
+                let offset = before.as_ref().map_or(0, |before| before.offset).max(partition.start_offset);
                 let restored_offset = saved.offset.min(partition.end_offset);
                 if shortened.is_empty() || offset >= restored_offset {
                     if before.is_some() && offset != restored_offset.max(partition.start_offset) {
@@ -151,7 +157,7 @@ impl Earlier {
                     continue;
                 }
                 saved.offset = offset;
-                saved.metadata = before.map(|before| before.metadata.clone()).unwrap_or_default();
+                saved.metadata = before.map(|before| before.metadata).unwrap_or_default();
                 moved.insert(group.name.clone());
             }
         }
@@ -159,7 +165,9 @@ impl Earlier {
             "moved back to the offsets of a backup before --until, or else to the start, so records may be repeated";
         let skips = "no backup has the offsets from before --until, so an application that writes to its input may skip records";
         let later = "the offsets have changed since the backup before --until, perhaps after that time, and the later ones are restored";
-        for (groups, text) in [(moved, repeats), (doubtful, skips), (kept, later)] {
+        let gone = "only the backup before --until has some of the offsets, so they are not restored";
+        let deleted = deleted.into_keys().map(|(group, _)| group).collect();
+        for (groups, text) in [(moved, repeats), (doubtful, skips), (kept, later), (deleted, gone)] {
             if !groups.is_empty() {
                 let names = listed("group", &Vec::from_iter(groups.iter().map(String::as_str)));
                 observer.remark(&harmless(&format!(

@@ -26,6 +26,16 @@ use crate::point::parse_id;
 use crate::progress::Observer;
 use crate::schemas;
 
+/// The place at which `--until` ends a partition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    InTime,
+    /// Much earlier records follow.
+    BeforeEarlier,
+    /// The next record has a timestamp after its own backup, so it may have been written at any time.
+    AtWrongTime,
+}
+
 /// Also returns the saved ACLs, which the manifest keeps only if they are restored.
 pub(super) async fn make(
     options: &RestoreOptions,
@@ -117,21 +127,20 @@ async fn reduce(
             contents.topics.iter().filter(|topic| has_records(topic)).map(|topic| topic.id.clone()),
         );
         let ends: Vec<i64> = places(&contents.topics).map(|(_, saved)| saved.end_offset).collect();
+        let times_ms = (until_ms, summary.point_ms);
         let cuts = contents.topics.iter_mut().flat_map(|Topic { id, partitions, .. }| {
             let id = &*id;
-            (0..).zip(partitions).map(move |(index, partition)| cut(repository, budget, id, index, partition, until_ms))
+            (0..).zip(partitions).map(move |(index, partition)| cut(repository, budget, id, index, partition, times_ms))
         });
-        let early: Vec<Option<String>> = stream::iter(cuts).buffer_unordered(budget.parallel).try_collect().await?;
-        summary.lacks.extend(ended_early(
-            &contents.topics,
-            &BTreeSet::from_iter(early.into_iter().flatten()),
-            until_ms,
-        ));
+        let cuts: Vec<(String, End)> = stream::iter(cuts).buffer_unordered(budget.parallel).try_collect().await?;
+        let ids = |wanted| BTreeSet::from_iter(cuts.iter().filter(|(_, end)| *end == wanted).map(|(id, _)| id.clone()));
+        summary.lacks.extend(ended_early(&contents.topics, &ids(End::BeforeEarlier), until_ms));
         let emptied = contents.topics.iter().filter(|topic| filled.contains(&topic.id) && !has_records(topic));
         warn_of_emptied(emptied.collect(), observer);
         let shortened = places(&contents.topics).zip(ends).filter(|((_, saved), end)| saved.end_offset < *end);
         let shortened: BTreeSet<Place> = shortened.map(|((place, _), _)| place).collect();
-        let before = Box::pin(Earlier::load(repository, (&summary, &contents), options, until_ms)).await?;
+        let mut before = Box::pin(Earlier::load(repository, (&summary, &contents), options, until_ms)).await?;
+        ids(End::AtWrongTime).into_iter().for_each(|id| before.note_ahead(id, &summary));
         summary.lacks.extend(before.cut_off(&contents.topics, until_ms));
         if until_ms < summary.point_ms {
             before.changes.warn(observer);
@@ -285,16 +294,16 @@ fn ended_early(topics: &[Topic], ids: &BTreeSet<String>, until_ms: i64) -> Optio
     })
 }
 
-/// Ends a partition before its first record or marker after `until_ms`. Returns the topic's ID if that leaves out much earlier records.
+/// Ends a partition before its first record or marker after `until_ms`. `point_ms` is the time of the backup.
 async fn cut(
     repository: &Repository,
     budget: &Budget,
     topic_id: &str,
     index: i32,
     partition: &mut Partition,
-    until_ms: i64,
-) -> Result<Option<String>, Error> {
-    let (early_ms, mut is_early) = (until_ms.saturating_sub(DISORDER_MS_MAX), false);
+    (until_ms, point_ms): (i64, i64),
+) -> Result<(String, End), Error> {
+    let (early_ms, mut end) = (until_ms.saturating_sub(DISORDER_MS_MAX), End::InTime);
     for chunk in partition.chunks.iter().filter(|chunk| chunk.max_timestamp_ms > until_ms) {
         let key = chunk.key(topic_id, index);
         let _memory = budget.for_chunk(chunk.size_bytes).await;
@@ -305,13 +314,20 @@ async fn cut(
             let mut later = partition.chunks.iter().filter(|later| left_out.contains(&later.start_offset));
             let has_earlier_chunk = later.any(|later| (0..early_ms).contains(&later.max_timestamp_ms));
             // A marker has the server's time. The records after it were written later, whatever their timestamps are.
-            is_early = !has_marker_at(&bytes, offset) && (has_earlier_chunk || has_earlier(&bytes, early_ms, left_out));
+            if !left_out.is_empty() && !has_marker_at(&bytes, offset) {
+                let impossible = first_after(&bytes, point_ms.saturating_add(DISORDER_MS_MAX), offset);
+                if has_earlier_chunk || has_earlier(&bytes, early_ms, left_out) {
+                    end = End::BeforeEarlier;
+                } else if impossible.is_ok_and(|first| first == Some(offset)) {
+                    end = End::AtWrongTime;
+                }
+            }
             partition.end_offset = offset.min(partition.end_offset);
             break;
         }
     }
     partition.chunks.retain(|chunk| chunk.start_offset < partition.end_offset);
-    Ok(is_early.then(|| topic_id.to_owned()))
+    Ok((topic_id.to_owned(), end))
 }
 
 /// Renames topics and groups, and fits the offsets of the groups to the restored partitions.

@@ -96,6 +96,14 @@ pub(super) async fn verify(arguments: &VerifyArguments, repository: &Repository)
     for Manifest { summary: other, .. } in &others {
         manifest.summary.lacks.extend(other.lacks.iter().map(|line| format!("in backup {}: {line}", other.id)));
     }
+    if arguments.backup.is_none()
+        && let unread @ 1.. = repository.ids().await?.len().saturating_sub(1 + others.len())
+    {
+        crate::print::remark(&format!(
+            "note: the command does not read {}, which may have deleted topics or another cluster; give it an ID of `backup list`",
+            crate::text::counted(unread, "other backup")
+        ));
+    }
     let all = || [&manifest].into_iter().chain(&others);
     let (Manifest { summary, contents }, output) = (&manifest, arguments.offline.common.output.output);
     let report = |result| {
