@@ -25,6 +25,8 @@ pub(crate) struct Shredder<'a> {
     lacks_time: bool,
     /// A field that the schema lacks has a placeholder.
     has_raw_placeholder: bool,
+    /// The row has a field that its schema knows.
+    has_column: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -56,6 +58,7 @@ impl<'a> Shredder<'a> {
             placeholders: is_upsert.then(Placeholders::default),
             lacks_time: false,
             has_raw_placeholder: false,
+            has_column: false,
         }
     }
 
@@ -69,7 +72,7 @@ impl<'a> Shredder<'a> {
         if self.has_raw_placeholder && self.operation != Some(b'r') {
             return Some("a field that the schema lacks has Debezium's placeholder, so its value is unknown");
         }
-        (is_json_object && self.is_lossy() && self.visited == 0)
+        (is_json_object && self.is_lossy() && self.has_row && !self.has_column)
             .then_some("the schema has none of the value's properties")
     }
 
@@ -149,6 +152,7 @@ impl<'a> Visitor for Shredder<'a> {
         if let Some(placeholders) = self.placeholders.as_mut().filter(|_| is_part) {
             placeholders.field(name);
         }
+        self.has_column |= matches!(place.step.action, Action::Struct);
         if self.group.is_written(step.node) {
             return Err(RecordError::new("the object has this property twice"));
         }

@@ -243,6 +243,11 @@ impl Converter {
             && let Some(schema) = loose_key_schema(&record).or_else(|| key_columns(key?, self.progress.mode))
             && !self.progress.loose_key_schemas.contains(&schema)
         {
+            // A table of version 0.19 has not stored the columns of its keys.
+            if self.progress.loose_key_schemas.is_empty() && loose_key_schema(&record).is_none() {
+                let earlier = keys.sample.as_deref().and_then(|sample| key_columns(sample, self.progress.mode));
+                self.progress.loose_key_schemas.extend(earlier);
+            }
             let has_other_bytes = self.registry.changes_key_bytes(&record, keys.sample.as_deref())?;
             let reading =
                 if has_other_bytes { self.reading } else { Reading { accepted: Accepted::ALL, ..self.reading } };
@@ -487,14 +492,20 @@ fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
     schema.starts_with('{').then(|| XxHash32::oneshot(0, schema.as_bytes()))
 }
 
-/// Returns that fingerprint for the names in a JSON key without a schema. They are the columns of the primary key if Debezium has
-/// written it; other producers may vary them on purpose.
+/// Returns that fingerprint for the names, the order and the quoting of the properties of a JSON key
+/// without a schema. They are the columns of the primary key if Debezium has written it; other producers may vary them.
 fn key_columns(key: &[u8], mode: Mode) -> Option<u32> {
     if mode != Mode::Debezium || !key.starts_with(b"{") || key.starts_with(CONNECT_JSON) {
         return None;
     }
-    let columns = serde_json::from_slice::<BTreeMap<String, serde::de::IgnoredAny>>(key).ok()?;
-    Some(columns.keys().map(String::as_bytes).fold(1, XxHash32::oneshot))
+    let columns = serde_json::from_slice::<BTreeMap<String, &RawValue>>(key).ok()?;
+    let mut columns = Vec::from_iter(columns.iter().map(|(name, value)| (name, value.get())));
+    // The values are slices of the key.
+    columns.sort_unstable_by_key(|(_, value)| value.as_ptr());
+    // A null does not show the type of its column.
+    columns.into_iter().try_fold(1, |hash, (name, value)| {
+        (value != "null").then(|| XxHash32::oneshot(hash ^ u32::from(value.starts_with('"')), name.as_bytes()))
+    })
 }
 
 fn key_header<'a>(record: &Record<'a>) -> Option<&'a [u8]> {

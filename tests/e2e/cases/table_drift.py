@@ -52,3 +52,17 @@ def a_rebuild_warns_of_compacted_history(cx):
         until(cx.broker, topic, rows=1)
         asked = commands.run(cx, "table", "rebuild", topic, "--http", f"127.0.0.1:{cx.broker.http_port}", code=REFUSED).error
         equal("lose the history" in asked, warns, asked)
+
+
+@case(**OWN)
+def debezium_changes_the_order_or_the_type_of_its_key_or_all_its_columns(cx):
+    after = {"type": ["object", "null"], "properties": {"n": {"type": "integer"}}}
+    schema = {"type": "object", "properties": {"op": {"type": "string"}, "after": after}}
+    good, other = (json.dumps({"op": "c", "after": {name: 1, "more": 2}}) for name in "nN")
+    for key in '{"b":2,"a":"1"}', '{"a":1,"b":2}':
+        topic = cx.topic(1, UPSERT | {"chronik.table.unwrap": "debezium"})
+        Registry(cx.broker).register(f"{topic}-value", json.dumps(schema), schemaType="JSON")
+        send(cx, topic, [('{"a":"1","b":2}', good), ('{"a":null,"b":2}', other)])
+        equal(until(cx.broker, topic, rows=2)["bad_rows"], 1)
+        send(cx, topic, [(key, good)])
+        until(cx.broker, topic, state="stopped")
