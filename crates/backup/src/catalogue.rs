@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use chronik_operations::patterns::Patterns;
 use chronik_state::link::MIRROR_CONFIG;
+use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::journal::{Entry, Journal};
 use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
 use chronik_units::text::listed;
@@ -69,8 +70,15 @@ pub async fn of_other_topics(repository: &Repository, newest: &Summary) -> Resul
         let mut summaries = Catalogue::load(repository).await?.complete()?;
         summaries.retain(|other| other.cluster_id == newest.cluster_id && other.selection != newest.selection);
         let catalogue = Catalogue { summaries, ..Catalogue::default() };
+        let mut newer = newest.selection.clone();
         for other in catalogue.newest_of_jobs() {
-            manifests.push(repository.manifest(&other.id).await?);
+            let (manifest, scope) = (repository.manifest(&other.id).await?, Patterns::new(&newer));
+            let is_further = |topic: &Topic| topic.name != SCHEMAS_TOPIC && !scope.covers(&topic.name);
+            // The restore of all topics prefers a backup of all.
+            if Patterns::new(&other.selection).covers("*") || manifest.contents.topics.iter().any(is_further) {
+                manifests.push(manifest);
+            }
+            newer.extend_from_slice(&other.selection);
         }
     }
     Ok(manifests)

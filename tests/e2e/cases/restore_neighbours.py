@@ -39,6 +39,8 @@ def each_job_is_named_and_verified(cx):
     next(cx.directory.glob(f"**/{chunk}")).unlink()
     equal(len(backups("verify", code=1)["damaged"]), 1)
     backups("verify", second)
+    backups("create", "orders", "logs")
+    assert "further_backups" not in backups("verify")
 
 
 @breadth
