@@ -125,6 +125,16 @@ impl Watcher {
         let (storage, root) = (&self.store.storage, self.store.storage.directory());
         let deadline = Instant::now() + SAVE_WAIT;
         let on_found = || self.is_saving.store(true, Ordering::Relaxed);
+        // A store that has failed for another reason was not closed.
+        if self.has_failed() && !self.disk.has_left(root) && check_overwritten(storage, storage.has_overwritten_file())
+        {
+            on_found();
+            // If the log stays short, the next start has to see that.
+            self.note_end(None);
+            if let Err(reason) = replace_before_exit(storage) {
+                error!("{reason}");
+            }
+        }
         for reason in std::iter::from_fn(|| self.look()).take(SAVES_MAX) {
             on_found();
             std::thread::sleep(SETTLE);
@@ -169,11 +179,7 @@ impl Watcher {
                 return;
             }
             if attempt == 0 {
-                error!(
-                    directory = %self.store.path.display(),
-                    "the disk has no room to write deleted files back. Free space within {} s, and do not kill the node",
-                    SAVE_WAIT.as_secs()
-                );
+                ask_for_space(&self.store.storage, "write deleted files back");
             }
             std::thread::sleep(LOOK_EVERY);
         }
@@ -189,13 +195,38 @@ impl Watcher {
     }
 }
 
-/// Closes a storage. Its last checkpoint replaces a file that was overwritten since the last look.
+/// Closes a storage, after it has replaced a file that was overwritten since the last look.
 pub(crate) fn check_and_close(storage: &Storage) -> Result<(), UpkeepError> {
+    replace_before_exit(storage)?;
+    storage.close(now_ms())
+}
+
+/// Makes the checkpoint for an overwritten file, once the thread `upkeep` has ended. It waits for space, and halts the storage if it fails.
+fn replace_before_exit(storage: &Storage) -> Result<(), Fatal> {
     check_overwritten(storage, storage.has_overwritten_file());
-    storage.close(now_ms()).map_err(|cause| match storage.find_overwritten() {
-        Some(path) => Fatal::overwritten(&path, &cause).into(),
-        None => cause,
-    })
+    let (deadline, mut attempts) = (Instant::now() + SAVE_WAIT, 0);
+    while let Some(path) = storage.find_overwritten() {
+        if attempts == 1 {
+            ask_for_space(storage, "replace the overwritten file");
+        }
+        std::thread::sleep(LOOK_EVERY * attempts.min(1));
+        attempts += 1;
+        let cause = storage.upkeep(now_ms(), true).err().unwrap_or(UpkeepError::Full);
+        if matches!(cause, UpkeepError::Fatal(_)) || Instant::now() >= deadline {
+            let reason = Fatal::overwritten(&path, &cause);
+            storage.halt(reason.clone());
+            return Err(reason);
+        }
+    }
+    Ok(())
+}
+
+fn ask_for_space(storage: &Storage, task: &str) {
+    error!(
+        directory = %storage.directory().display(),
+        "the disk has no room to {task}. Free space within {} s, and do not kill the node",
+        SAVE_WAIT.as_secs()
+    );
 }
 
 /// Logs a newly overwritten file. Returns whether any waits for its checkpoint.

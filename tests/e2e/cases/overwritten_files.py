@@ -1,6 +1,7 @@
 """Another program empties, shortens or overwrites a file of a node in place."""
 
 import os
+import signal
 
 from harness import commands
 from harness.compaction import partition_values
@@ -110,3 +111,16 @@ def a_repair_gives_up_only_the_emptied_log(cx):
     commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
     node.start()
     equal(partition_values(cx, topic), ["old"])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_node_that_stops_for_a_deleted_file_replaces_its_emptied_log(cx):
+    node, topic = start(cx)
+    produce_all(cx.producer(), topic, [(None, "new")])
+    node.process.send_signal(signal.SIGSTOP)
+    harm(node.data_dir, "wal/0*.wal", empty)
+    (node.data_dir / "lock").unlink()
+    node.process.send_signal(signal.SIGCONT)
+    assert node.wait_until_stopped() != 0
+    node.start()
+    equal(partition_values(cx, topic), ["old", "new"])
