@@ -7,8 +7,8 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `batch`, `disk`, `large_copy`, `mutation`
-//! - `chunk`, `committed`, `copies`, `damage`, `disk_probe`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `torn`, `vote`, `write_back`
-//! - `gather`, `wal`
+//! - `chunk`, `committed`, `damage`, `disk_probe`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `torn`, `vote`, `write_back`
+//! - `copies`, `gather`, `wal`
 //! - `checkpoint`, `options`
 //! - `partition`, `wal_directory`
 //! - `storage`
