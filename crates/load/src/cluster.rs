@@ -148,6 +148,8 @@ impl Cluster {
             let last = match self.metadata(topic)? {
                 Found::Topic(target) if target.partitions() == partitions => match self.offsets(&target) {
                     Ok(_) => return Ok(target),
+                    // Another broker has answered, which does not know the topic yet.
+                    Err(LoadError::NoTopic(_)) => ErrorCode::UnknownTopicOrPartition.code(),
                     Err(LoadError::Refused { code, .. }) if code != ErrorCode::TopicAuthorizationFailed.code() => code,
                     Err(error) => return Err(error),
                 },
