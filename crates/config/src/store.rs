@@ -2,6 +2,8 @@
 
 use std::mem::discriminant;
 use std::path::PathBuf;
+use std::sync::mpsc;
+use std::time::Duration;
 
 use chronik_runtime::config::TierConfig;
 use chronik_runtime::config::backup::BackupConfig;
@@ -12,6 +14,9 @@ use crate::schema::tier::{CACHE_SIZE, CONCURRENCY, CREDENTIALS_FILE, ENDPOINT, P
 use crate::schema::{DATA_DIR, DATA_DIRS, DISK_RESERVE, Key, WAL_DIR, backup};
 use crate::settings::Settings;
 use crate::value::Value;
+
+/// A store or a disk that hangs must not keep the node from starting, just for a warning.
+const LINKS_WAIT: Duration = Duration::from_secs(3);
 
 pub(crate) fn of_node(settings: &Settings, problems: &mut Vec<Problem>) -> TierConfig {
     TierConfig { store: config(settings, None, problems), cache_bytes: settings.bytes(&CACHE_SIZE) as usize }
@@ -92,13 +97,18 @@ pub(crate) fn continuous_backup(settings: &Settings, problems: &mut Vec<Problem>
 }
 
 /// Returns the directory of the node in which `store` lies, by their paths or through symbolic links.
-fn enclosing_directory(store: &StoreConfig) -> Option<&PathBuf> {
-    let Location::Directory(path) = &store.location else { return None };
-    let real = path.ancestors().find_map(|above| above.canonicalize().ok())?;
-    store.node_directories.iter().find(|directory| {
-        std::path::absolute(directory).is_ok_and(|directory| path.starts_with(directory))
-            || directory.canonicalize().is_ok_and(|directory| real.starts_with(directory))
-    })
+fn enclosing_directory(store: &StoreConfig) -> Option<PathBuf> {
+    let Location::Directory(path) = store.location.clone() else { return None };
+    let (directories, (tell, told)) = (store.node_directories.clone(), mpsc::channel());
+    let find = move || {
+        let real = path.ancestors().find_map(|above| above.canonicalize().ok())?;
+        directories.into_iter().find(|directory| {
+            std::path::absolute(directory).is_ok_and(|directory| path.starts_with(directory))
+                || directory.canonicalize().is_ok_and(|directory| real.starts_with(directory))
+        })
+    };
+    std::thread::Builder::new().spawn(move || tell.send(find())).ok()?;
+    told.recv_timeout(LINKS_WAIT).ok()?
 }
 
 /// Returns the place that `backup.url` names.

@@ -45,7 +45,8 @@ impl Changes {
             if !self.parts.contains(&part) && !earlier.summary.skipped.iter().any(|skipped| skipped == part.name()) {
                 self.parts.push(part);
                 if let Some(what) = changed_part(part, &earlier.contents, later) {
-                    warn(format!("{what} have"), &format!("add --skip {}", part.name()));
+                    // `--skip acls` is no remedy: it could open the topics.
+                    warn(format!("{what} have"), "correct them after the restore");
                 }
             }
         }
