@@ -10,18 +10,18 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use chronik_log::disk::is_full;
-use chronik_log::{Fatal, GuardedDisk, Storage, UpkeepError, WalEnd};
-use chronik_runtime::clock::now_ms;
+use chronik_log::{Fatal, GuardedDisk, WalEnd};
 use chronik_runtime::stores::{FIRST_STORE, Store, Stores};
 use chronik_runtime::thread;
 use tracing::{debug, error, info, warn};
+
+use crate::overwritten::{SAVE_WAIT, ask_for_space, check_overwritten, replace_before_exit};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The other program gets this time to finish, or it would delete the saved files too.
 const SETTLE: Duration = Duration::from_millis(250);
 const SAVES_MAX: usize = 3;
-/// A stop waits so long for files that are being saved, and for the last look at a disk that may hang.
-const SAVE_WAIT: Duration = Duration::from_secs(300);
+/// A stop waits so long for the last look at a disk that may hang.
 const FAILED_DISK_WAIT: Duration = Duration::from_secs(1);
 const JOIN_EVERY: Duration = Duration::from_millis(1);
 
@@ -168,9 +168,7 @@ impl Watcher {
             let mut lacks_space = false;
             for (path, written) in self.disk.write_back(self.store.storage.directory()) {
                 match written {
-                    Ok(()) => {
-                        warn!(file = %path.display(), "the node has written the file back, with all its contents")
-                    }
+                    Ok(()) => warn!(file = %path.display(), "the node has written the file back"),
                     Err(error) if is_full(&error) && Instant::now() < deadline => lacks_space = true,
                     Err(error) => error!(file = %path.display(), "the file cannot be written back: {error}"),
                 }
@@ -193,52 +191,4 @@ impl Watcher {
         let may_hang = is_interrupted || self.has_failed();
         if may_hang && !self.is_saving.load(Ordering::Relaxed) { FAILED_DISK_WAIT } else { SAVE_WAIT }
     }
-}
-
-/// Closes a storage, after it has replaced a file that was overwritten since the last look.
-pub(crate) fn check_and_close(storage: &Storage) -> Result<(), UpkeepError> {
-    replace_before_exit(storage)?;
-    storage.close(now_ms())
-}
-
-/// Makes the checkpoint for an overwritten file, once the thread `upkeep` has ended. It waits for space, and halts the storage if it fails.
-fn replace_before_exit(storage: &Storage) -> Result<(), Fatal> {
-    check_overwritten(storage, storage.has_overwritten_file());
-    let (deadline, mut attempts) = (Instant::now() + SAVE_WAIT, 0);
-    while let Some(path) = storage.find_overwritten() {
-        if attempts == 1 {
-            ask_for_space(storage, "replace the overwritten file");
-        }
-        std::thread::sleep(LOOK_EVERY * attempts.min(1));
-        attempts += 1;
-        let cause = storage.upkeep(now_ms(), true).err().unwrap_or(UpkeepError::Full);
-        if matches!(cause, UpkeepError::Fatal(_)) || Instant::now() >= deadline {
-            let reason = Fatal::overwritten(&path, &cause);
-            storage.halt(reason.clone());
-            return Err(reason);
-        }
-    }
-    Ok(())
-}
-
-fn ask_for_space(storage: &Storage, task: &str) {
-    error!(
-        directory = %storage.directory().display(),
-        "the disk has no room to {task}. Free space within {} s, and do not kill the node",
-        SAVE_WAIT.as_secs()
-    );
-}
-
-/// Logs a newly overwritten file. Returns whether any waits for its checkpoint.
-fn check_overwritten(storage: &Storage, was_known: bool) -> bool {
-    let found_by_checkpoint = || storage.has_overwritten_file().then(|| storage.directory().join("checkpoint"));
-    let found = storage.find_overwritten().or_else(found_by_checkpoint);
-    if let Some(path) = found.as_ref().filter(|_| !was_known) {
-        error!(
-            file = %path.display(),
-            "another program has truncated or overwritten the file. The node replaces it from its memory: do not kill it \
-             before that, and keep cleanup jobs out of its directories"
-        );
-    }
-    found.is_some()
 }

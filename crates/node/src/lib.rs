@@ -4,8 +4,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `broker_configs`, `discovery`, `error`, `file_watch`, `limits`, `memory`, `wiring`
-//! - `report`
+//! - `broker_configs`, `discovery`, `error`, `limits`, `memory`, `overwritten`, `wiring`
+//! - `file_watch`, `report`
 //! - `control_socket`, `directory`, `disk_mover`, `metrics`, `store_watch`
 //! - `observe`, `offline`, `prepare`
 //! - `gateway`, `node`
@@ -31,6 +31,7 @@ mod metrics;
 mod node;
 mod observe;
 mod offline;
+mod overwritten;
 mod prepare;
 mod report;
 mod run;

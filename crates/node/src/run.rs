@@ -17,9 +17,10 @@ use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use crate::error::{RunError, StartError};
-use crate::file_watch::{FileWatch, check_and_close};
+use crate::file_watch::FileWatch;
 use crate::node::{Node, Ready};
 use crate::observe::{Observer, Phase};
+use crate::overwritten::check_and_close;
 use crate::prepare::Prepared;
 use crate::store_watch::StoreWatch;
 

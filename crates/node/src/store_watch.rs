@@ -23,7 +23,7 @@ use tokio::runtime::LocalRuntime;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
-use crate::file_watch::check_and_close;
+use crate::overwritten::check_and_close;
 use crate::wiring::publisher::Publisher;
 
 const STAMP_EVERY: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{FoundFile, Replay, Replayed, Scanner, Step, Walk, damaged};
 use crate::errors::StorageError;
-use crate::wal::entry::{FILE_HEADER_BYTES, FileHeader};
+use crate::wal::entry::FILE_HEADER_BYTES;
 use crate::wal::files::WalFile;
 use crate::wal::{Lsn, Wal};
 
@@ -32,8 +32,7 @@ impl Wal {
         replay: &mut Replay<'_>,
         replayed: &mut Replayed,
     ) -> Result<(), StorageError> {
-        let WalFile { sequence, salt, start_lsn, has_references, length, .. } = *file;
-        let header = FileHeader { sequence, salt, start_lsn, has_references };
+        let (header, length) = (file.header(), file.length);
         let (path, handle) = (file.path.clone(), Arc::clone(&file.handle));
         let found = FoundFile { path, handle, header, length, has_header: true, used_bytes: length };
         let mut scanner = Scanner::new(&found, &self.pool).map_err(StorageError::io("reading", &file.path))?;
@@ -42,7 +41,7 @@ impl Wal {
         let mut walk = Walk {
             position,
             used_bytes: position,
-            lsn: start_lsn,
+            lsn: file.start_lsn,
             end_lsn: Some(lsns.end),
             replay_lsn: lsns.start,
             trust_entries: false,
