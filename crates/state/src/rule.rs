@@ -874,6 +874,8 @@ rules! {
         GivenUpRecordsStopTables,
         /// The loss of the subject that has typed the values stops a table. Else its columns get nulls.
         LostSubjectsStopTables,
+        /// A table of Debezium also stops when its keys return to an earlier schema. Else rows are doubled unseen.
+        ReturningKeySchemasStopTables,
         /// Another timestamp, key or value at a table's last offset shows another history. Else the table skips its records.
         OtherRecordsShowASetBack,
         /// A table with rows is rebuilt only if its topic can be read. The rows may be the last copy.

@@ -9,8 +9,8 @@ use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
 use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Accepted, Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, Mode, NO_KEY_SCHEMA, NUMBER_KEYS,
-    Position, Progress, Reading, Reason, Unread, is_plain_key,
+    Accepted, Borrowed, Cause, Gap, KeyOrder, KeySchema, KeyScope, KeyStamp, Kind, LogHistory, Mode, NO_KEY_SCHEMA,
+    NUMBER_KEYS, Position, Progress, Reading, Reason, Unread, is_plain_key,
 };
 use chronik_table_rows::{
     FileError, HEADERS_MAX, ParquetFile, Pushed, Record, Registered, RowPlace, RowWriter, Schemas, Stub, Unavailable,
@@ -23,6 +23,7 @@ use twox_hash::XxHash32;
 
 use crate::budget::Budget;
 use crate::error::Trouble;
+use crate::key_columns;
 use crate::keys::{Keys, Row};
 use crate::names::{self, FileKind};
 
@@ -229,30 +230,7 @@ impl Converter {
         if self.registry.may_be_behind && value.is_some_and(needs_latest_schema) {
             return Err(Trouble::LacksSchemas);
         }
-        if self.progress.key_schemas.is_empty()
-            && let Some(sample) = self.keys.as_ref().and_then(|keys| keys.sample.as_deref())
-        {
-            self.progress.key_schemas.extend(self.registry.key_schema(sample, &[])?);
-        }
-        if let Some(key) = key.filter(|_| self.keys.is_some())
-            && let Some(schema) = self.registry.key_schema(key, &self.progress.key_schemas)?
-        {
-            self.progress.pass_key_schema(schema, partition as usize, offset, self.reading)?;
-        }
-        if let Some(keys) = &self.keys
-            && let Some(schema) = loose_key_schema(&record).or_else(|| key_columns(key?, self.progress.mode))
-            && !self.progress.loose_key_schemas.contains(&schema)
-        {
-            // A table of version 0.19 has not stored the columns of its keys.
-            if self.progress.loose_key_schemas.is_empty() && loose_key_schema(&record).is_none() {
-                let earlier = keys.sample.as_deref().and_then(|sample| key_columns(sample, self.progress.mode));
-                self.progress.loose_key_schemas.extend(earlier);
-            }
-            let has_other_bytes = self.registry.changes_key_bytes(&record, keys.sample.as_deref())?;
-            let reading =
-                if has_other_bytes { self.reading } else { Reading { accepted: Accepted::ALL, ..self.reading } };
-            self.progress.pass_loose_key_schema(schema, partition as usize, offset, reading)?;
-        }
+        self.check_key_schema(&record)?;
         if !read.is_cut {
             return self.push(&record, |rows, registry| rows.push(&record, registry));
         }
@@ -261,6 +239,38 @@ impl Converter {
             self.budget.record_bytes >> 20
         );
         self.push(&record, |rows, _| rows.push_unreadable(&record, &reason))
+    }
+
+    /// Stops an upsert table if the same key would have had other bytes in an earlier record.
+    fn check_key_schema(&mut self, record: &Record<'_>) -> Result<(), Trouble> {
+        let Converter { keys, progress, registry, reading, .. } = self;
+        let (Some(keys), &Record { partition, offset, timestamp_ms, key: Some(key), .. }) = (keys, record) else {
+            return Ok(());
+        };
+        let (sample, partition) = (keys.sample.as_deref(), partition as usize);
+        let schema = |fingerprint, is_loose| KeySchema { fingerprint, is_loose, partition, offset, timestamp_ms };
+        if let Some(sample) = sample.filter(|_| progress.key_schemas.is_empty()) {
+            progress.key_schemas.extend(registry.key_schema(sample, &[])?);
+        }
+        if let Some(fingerprint) = registry.key_schema(key, &progress.key_schemas)? {
+            progress.pass_key_schema(schema(fingerprint, false), *reading)?;
+        }
+        let mut loose = loose_key_schema(record);
+        // The check above covers keys with a schema.
+        let are_plain = progress.key_schemas.last().copied().is_some_and(is_plain_key) || key.starts_with(b"{");
+        if loose.is_none() && progress.mode == Mode::Debezium && are_plain && !key.starts_with(CONNECT_JSON) {
+            let known = &mut progress.loose_key_schemas;
+            // A table of an earlier version has not stored the columns of its keys.
+            if let Some(sample) = sample.filter(|_| known.is_empty() && progress.key_schemas.len() == 1) {
+                known.extend(key_columns::fingerprint(sample, &mut []));
+            }
+            loose = key_columns::fingerprint(key, known);
+        }
+        if let Some(loose) = loose.map(|it| schema(it, true)).filter(|it| !progress.expects_key_schema(*it)) {
+            let accepted = if registry.changes_key_bytes(record, sample)? { reading.accepted } else { Accepted::ALL };
+            progress.pass_key_schema(loose, Reading { accepted, ..*reading })?;
+        }
+        Ok(())
     }
 
     /// Gives each record of a damaged batch a bad row without its bytes. Returns the next offset.
@@ -492,22 +502,6 @@ fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
     schema.starts_with('{').then(|| XxHash32::oneshot(0, schema.as_bytes()))
 }
 
-/// Returns that fingerprint for the names, the order and the quoting of the properties of a JSON key
-/// without a schema. They are the columns of the primary key if Debezium has written it; other producers may vary them.
-fn key_columns(key: &[u8], mode: Mode) -> Option<u32> {
-    if mode != Mode::Debezium || !key.starts_with(b"{") || key.starts_with(CONNECT_JSON) {
-        return None;
-    }
-    let columns = serde_json::from_slice::<BTreeMap<String, &RawValue>>(key).ok()?;
-    let mut columns = Vec::from_iter(columns.iter().map(|(name, value)| (name, value.get())));
-    // The values are slices of the key.
-    columns.sort_unstable_by_key(|(_, value)| value.as_ptr());
-    // A null does not show the type of its column.
-    columns.into_iter().try_fold(1, |hash, (name, value)| {
-        (value != "null").then(|| XxHash32::oneshot(hash ^ u32::from(value.starts_with('"')), name.as_bytes()))
-    })
-}
-
 fn key_header<'a>(record: &Record<'a>) -> Option<&'a [u8]> {
     record.headers.iter().rfind(|(name, _)| *name == KEY_HEADER.as_bytes())?.1
 }
@@ -534,7 +528,7 @@ impl Registry {
     }
 
     /// Returns a fingerprint of the schema in a key: its ID, or the hash of the schema in Connect's JSON. `None` if the
-    /// fingerprint is known, or the key only seems to have a schema.
+    /// key only seems to have a schema.
     fn key_schema(&mut self, key: &[u8], known: &[u32]) -> Result<Option<u32>, Trouble> {
         const PAYLOAD: &[u8] = b",\"payload\":";
         if key.starts_with(CONNECT_JSON) {
@@ -550,7 +544,10 @@ impl Registry {
         // A big-endian long looks like an ID too, also with the timestamp and the counter of a window after it.
         let may_be_number = matches!(key.len(), 8 | 12 | 16 | 20 | 24) && are_plain;
         let is_number = may_be_number && known.contains(&NUMBER_KEYS);
-        if is_number || known.contains(&id.unsigned_abs()) || self.other_key_id == (id, may_be_number) {
+        if known.contains(&id.unsigned_abs()) {
+            return Ok(Some(id.unsigned_abs()));
+        }
+        if is_number || self.other_key_id == (id, may_be_number) {
             return Ok(None);
         }
         let schema = self.schemas.of_keys(SchemaId::Id(id), may_be_number);

@@ -5,7 +5,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `budget`, `catalog`, `keys`, `progress`, `source`
+//! - `budget`, `catalog`, `key_columns`, `keys`, `progress`, `source`
 //! - `error`, `names`
 //! - `requests`
 //! - `tables`
@@ -31,6 +31,7 @@ mod error;
 mod heartbeat;
 mod ingest;
 mod inherited;
+mod key_columns;
 mod keys;
 mod lost;
 mod mirror;

@@ -136,15 +136,16 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
     };
     let mode = settings.filter(|_| head.is_none()).map_or(table.head.mode, |settings| settings.mode);
     let Totals { rows, bad_rows, files, bytes, .. } = table.head.totals;
-    let stale_rows = settings.map_or(0, |settings| table.stale_rows(settings.key_scope));
+    let own_topic = image.topic(name).filter(|topic| settings.is_some() || topic.id == table.head.topic_id);
+    let stale_rows = table.stale_rows(own_topic.map_or(KeyScope::Auto, |topic| KeyScope::of(&topic.configs)));
     let flaws = || flaws(&table, image.open_table_flaws(name), settings?.key_scope).filter(|_| state == "running");
-    let missed = "records were deleted before the table got them. `table resume` acknowledges that";
-    let missed = (state == "off" && table.has_open_loss()).then(|| missed.to_owned());
+    let has_namesake = own_topic.is_none() && image.topic(name).is_some();
+    let while_off = || flaws_while_off(&table, stale_rows, has_namesake).filter(|_| state == "off");
     Some(TableStatus {
         topic: name.to_owned(),
         mode: if mode.is_upsert() { "upsert" } else { "append" },
         state,
-        reason: trouble.or_else(flaws).or(missed),
+        reason: trouble.or_else(flaws).or_else(while_off),
         writer,
         location: head.and_then(|head| Some(head.metadata_location.rsplit_once("/metadata/")?.0.to_owned())),
         metadata_location: head.map(|head| head.metadata_location.clone()),
@@ -198,4 +199,19 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
     let is_open = table.missed_offsets() > 0 || guessed_rows > 0 || open != OpenFlaws::default();
     let acknowledgement = if is_open { ". `table resume` acknowledges that" } else { "" };
     (!present.is_empty()).then(|| present.join(". Also, ") + acknowledgement)
+}
+
+/// The same for a table that is switched off, or whose topic was deleted. Readers still get its rows.
+fn flaws_while_off(table: &Table, stale_rows: u64, has_namesake: bool) -> Option<String> {
+    let (bad_rows, guessed_rows) = (table.head.totals.bad_rows, table.guessed_rows());
+    let wrong = OpenFlaws { bad_rows, stale_rows, guessed_rows, has_old_rows: false }.summary();
+    let missed = "records were deleted before the table got them. `table resume` acknowledges that";
+    let namesake = "the table has the rows of an earlier topic of this name, and gets none of the present one. \
+                    Set chronik.table on that topic, or run `table delete`";
+    let flaws = [
+        table.has_open_loss().then(|| missed.to_owned()),
+        has_namesake.then(|| namesake.to_owned()),
+        wrong.map(|wrong| format!("the table {wrong}")),
+    ];
+    flaws.into_iter().flatten().reduce(|text, next| format!("{text}. Also, {next}"))
 }

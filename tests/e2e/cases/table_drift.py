@@ -66,3 +66,39 @@ def debezium_changes_the_order_or_the_type_of_its_key_or_all_its_columns(cx):
         equal(until(cx.broker, topic, rows=2)["bad_rows"], 1)
         send(cx, topic, [(key, good)])
         until(cx.broker, topic, state="stopped")
+
+
+@case(**OWN)
+def debeziums_keys_change_and_return_in_several_partitions(cx):
+    ids = [Registry(cx.broker).register(f"{kind}-key", f'"{kind}"') for kind in ("int", "long")]
+    framed = [b"\0" + schema_id.to_bytes(4, "big") + b"\2" for schema_id in ids]
+    for old, new in ('{"id":1,"site":null}', '{"no":1,"site":null}'), ("1", '{"id":1}'), framed:
+        topic = cx.topic(2, UPSERT | {"chronik.table.unwrap": "debezium"})
+
+        def insert(key, *partitions, topic=topic):
+            for partition in partitions:
+                send(cx, topic, [(key, '{"op":"c","after":{}}')], partition=partition)
+
+        insert(old, 0, 1)
+        until(cx.broker, topic, rows=2)
+        insert(new, 0)
+        until(cx.broker, topic, state="stopped")
+        resume(cx.broker, topic)
+        until(cx.broker, topic, state="running", rows=3)
+        insert(new, 1)
+        until(cx.broker, topic, state="running", rows=4)
+        insert(old, 1)
+        until(cx.broker, topic, state="stopped")
+
+
+@case(**OWN)
+def a_table_that_is_off_names_its_wrong_rows_and_a_new_topic(cx):
+    topic = cx.topic(2, UPSERT)
+    for partition in 0, 1:
+        send(cx, topic, [("key", "value"), (None, "value")], partition=partition)
+    until(cx.broker, topic, rows=4)
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    status = until(cx.broker, topic, state="off")
+    equal((status["stale_rows"], status["reason"]), (1, "the table has bad rows (2), and doubled or stale rows (up to 1)"))
+    cx.topic(name=topic)
+    assert "an earlier topic of this name" in until(cx.broker, topic, state="off")["reason"]

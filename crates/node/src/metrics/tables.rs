@@ -21,7 +21,8 @@ pub(super) fn write(text: &mut Text, tables: &Tables) {
     };
     per_table(&TABLE_ROWS, |table| Some(table.rows as f64));
     per_table(&TABLE_BAD_ROWS, |table| Some(table.bad_rows as f64));
-    per_table(&TABLE_STALE_ROWS, |table| Some(table.stale_rows as f64));
+    // Switching a table off ends its alert.
+    per_table(&TABLE_STALE_ROWS, |table| Some(if table.state == "off" { 0.0 } else { table.stale_rows as f64 }));
     per_table(&TABLE_FILES, |table| Some(table.files as f64));
     per_table(&TABLE_SIZE, |table| Some(table.bytes as f64));
     per_table(&TABLE_MISSED, |table| table.writer.map(|_| table.missed_offsets as f64));

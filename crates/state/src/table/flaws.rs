@@ -37,7 +37,7 @@ pub struct OpenFlaws {
 
 impl OpenFlaws {
     /// Returns the words that follow the name of the table in the status; `None` without a flaw.
-    fn summary(self) -> Option<String> {
+    pub fn summary(self) -> Option<String> {
         let OpenFlaws { bad_rows, stale_rows, guessed_rows, has_old_rows } = self;
         let parts = [
             (bad_rows > 0).then(|| format!("bad rows ({bad_rows})")),

@@ -10,6 +10,7 @@
 //! `flaws` decides which wrong rows are a problem of the cluster, and `heartbeat` whether a node is the clone of another.
 //! `reason` has the kinds of a trouble and the causes that `table resume` lets pass, and `rebuild` keeps replaced rows.
 //! `losses` finds the places at which a log may lack records, and `inherited` keeps the files of a clone's original.
+//! `key_schemas` stops a table whose keys change their bytes.
 
 mod commit;
 mod configs;
@@ -18,6 +19,7 @@ mod flaws;
 mod heartbeat;
 mod hold;
 mod inherited;
+mod key_schemas;
 mod losses;
 mod moved_keys;
 mod placeholders;
@@ -43,10 +45,9 @@ pub(crate) use heartbeat::CLONE_HAS_RUN;
 pub use heartbeat::{Beat, Heartbeat, Standing, is_appended_by_copy};
 pub use hold::{HOLD_MS, Hold};
 pub use inherited::{FileHold, LastMachine};
+pub use key_schemas::{KeySchema, NO_KEY_SCHEMA, NUMBER_KEYS, is_plain_key};
 pub use losses::{LogHistory, Runs, SetBack};
-pub use moved_keys::{
-    KeyOrder, KeyStamp, NO_KEY_SCHEMA, NUMBER_KEYS, RecentKeys, RecentTimes, have_reached, is_plain_key,
-};
+pub use moved_keys::{KeyOrder, KeyStamp, RecentKeys, RecentTimes, have_reached};
 pub use placeholders::{Borrowed, Doubt, Unread};
 pub use position::{Gap, Position, Reading};
 pub use reason::{Accepted, Cause, Kind, Reason};

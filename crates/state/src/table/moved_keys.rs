@@ -7,23 +7,10 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{Cause, KeyScope, Position, Progress, Reading, Stop, TableSettings};
+use super::{KeyScope, Position, Progress, TableSettings};
 use crate::ids::{Offset, TimestampMs, TopicId};
 use crate::metadata::Image;
 use crate::rule::{Rule, upheld};
-
-/// A topic with so many schemas of keys has them on purpose.
-const KEY_SCHEMAS_MAX: usize = 16;
-
-/// The fingerprint of keys without a schema.
-pub const NO_KEY_SCHEMA: u32 = 0;
-/// The same, for numbers that begin with the ID of a schema, and are no records of it.
-pub const NUMBER_KEYS: u32 = u32::MAX;
-
-/// Returns whether a fingerprint is that of keys without a schema.
-pub fn is_plain_key(fingerprint: u32) -> bool {
-    matches!(fingerprint, NO_KEY_SCHEMA | NUMBER_KEYS)
-}
 
 /// The place and the time of a record of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -200,35 +187,4 @@ impl Progress {
         };
         self.lacks_recent_times || self.recent_times.iter().any(follows)
     }
-
-    /// Notes the schema that the bytes of a key name or contain. With another one, the same key has other bytes.
-    pub fn pass_key_schema(
-        &mut self,
-        schema: u32,
-        partition: usize,
-        offset: Offset,
-        reading: Reading,
-    ) -> Result<(), Stop> {
-        add_key_schema(&mut self.key_schemas, schema, reading).ok_or(Stop::OtherKeySchema { partition, offset })
-    }
-
-    /// The same for [`Progress::loose_key_schemas`]. Such keys also count as having no schema, as before version 0.19.
-    pub fn pass_loose_key_schema(
-        &mut self,
-        schema: u32,
-        partition: usize,
-        offset: Offset,
-        reading: Reading,
-    ) -> Result<(), Stop> {
-        add_key_schema(&mut self.loose_key_schemas, schema, reading).ok_or(Stop::OtherKeySchema { partition, offset })
-    }
-}
-
-/// Returns `None` if the table has to stop.
-fn add_key_schema(known: &mut Vec<u32>, schema: u32, reading: Reading) -> Option<()> {
-    if known.contains(&schema) || known.len() >= KEY_SCHEMAS_MAX {
-        return Some(());
-    }
-    let stays_plain = is_plain_key(schema) && known.iter().copied().any(is_plain_key);
-    (known.is_empty() || stays_plain || reading.accepted.has(Cause::OtherKeySchema)).then(|| known.push(schema))
 }

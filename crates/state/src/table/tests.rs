@@ -224,9 +224,39 @@ fn a_second_schema_of_keys_stops_a_table_once() {
     let passed =
         [(1, false), (1, false), (2, false), (2, true), (1, false), (2, false)].map(|(schema, is_resuming)| {
             let accepted = if is_resuming { Accepted::ALL } else { Accepted::NONE };
-            progress.pass_key_schema(schema, 0, 0, Reading { accepted, now_ms: 0 }).is_ok()
+            let key = KeySchema { fingerprint: schema, ..KeySchema::default() };
+            progress.pass_key_schema(key, Reading { accepted, now_ms: 0 }).is_ok()
         });
     assert_eq!(passed, [true, true, false, true, true, true]);
+}
+
+/// Reads keys of Debezium, each as partition, timestamp and schema, and returns the timestamps of those that need `table resume`.
+fn key_stops(keys: &[(usize, i64, u32)]) -> Vec<i64> {
+    let mut progress = Progress { mode: Mode::Debezium, positions: vec![Position::UNKNOWN; 2], ..Progress::default() };
+    let mut stops = Vec::new();
+    for &(partition, timestamp_ms, fingerprint) in keys {
+        let key = KeySchema { fingerprint, partition, timestamp_ms, ..KeySchema::default() };
+        if progress.pass_key_schema(key, Reading { accepted: Accepted::NONE, now_ms: 0 }).is_err() {
+            stops.push(timestamp_ms);
+            progress.pass_key_schema(key, Reading { accepted: Accepted::ALL, now_ms: 0 }).unwrap();
+        }
+        progress.positions[partition].batch_ms = timestamp_ms;
+    }
+    stops
+}
+
+#[test]
+fn each_schema_of_debeziums_keys_stops_a_table_at_its_first_return() {
+    let alternating = Vec::from_iter((0..).zip([7, 8, 8, 7, 7, 8, 7, 8]).map(|(ms, schema)| (0, ms, schema)));
+    assert_eq!(key_stops(&alternating), [1, 3, 5]);
+    assert_eq!(without(Rule::ReturningKeySchemasStopTables, || key_stops(&alternating)), [1]);
+}
+
+#[test]
+fn an_older_key_in_another_partition_is_no_return() {
+    assert_eq!(key_stops(&[(0, 1, 7), (0, 5, 8), (1, 2, 7), (1, 6, 8), (0, 7, 7)]), [5, 2, 7]);
+    assert_eq!(key_stops(&[(0, 5, 8), (1, 2, 7), (0, 6, 8), (0, 7, 7)]), [2, 7]);
+    assert_eq!(key_stops(&[(0, 5, 7), (0, 5, 8), (1, 5, 7), (1, 5, 8), (0, 7, 7)]), [5, 5, 7]);
 }
 
 #[test]

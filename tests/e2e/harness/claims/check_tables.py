@@ -34,7 +34,8 @@ def wait_until_settled(world, name):
 def observe(world, name, table):
     claimed = state(world, name)
     # With a reason or in another state, the table claims nothing about its rows.
-    if claimed.get("state") not in ("running", "off") or claimed["reason"] or claimed["rows"] is None:
+    is_whole_but_off = claimed.get("state") == "off" and not claimed["missed_offsets"]
+    if claimed.get("state") not in ("running", "off") or (claimed["reason"] and not is_whole_but_off) or claimed["rows"] is None:
         return None
     claim = f"the table {name} has " + str({key: claimed[key] for key in ("state", "rows", "bad_rows", "behind_offsets", "missed_offsets", "reason")})
     try:
