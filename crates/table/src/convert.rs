@@ -67,6 +67,7 @@ pub(crate) struct Output {
     dead: Vec<Row>,
     /// The hash of the last record of the current batch, once it is converted.
     last_hash: u32,
+    has_new_key_schema: bool,
     /// The live rows with placeholders.
     unchanged: BTreeMap<Row, Vec<Lacked>>,
 }
@@ -243,16 +244,25 @@ impl Converter {
 
     /// Stops an upsert table if the same key would have had other bytes in an earlier record.
     fn check_key_schema(&mut self, record: &Record<'_>) -> Result<(), Trouble> {
-        let Converter { keys, progress, registry, reading, .. } = self;
+        let Converter { keys, progress, registry, reading, output, .. } = self;
         let (Some(keys), &Record { partition, offset, timestamp_ms, key: Some(key), .. }) = (keys, record) else {
             return Ok(());
         };
         let (sample, partition) = (keys.sample.as_deref(), partition as usize);
-        let schema = |fingerprint, is_loose| KeySchema { fingerprint, is_loose, partition, offset, timestamp_ms };
+        let follows_change = output.has_new_key_schema;
+        let schema = |fingerprint, is_loose| KeySchema {
+            fingerprint,
+            is_loose,
+            partition,
+            offset,
+            timestamp_ms,
+            follows_change,
+        };
         if let Some(sample) = sample.filter(|_| progress.key_schemas.is_empty()) {
             progress.key_schemas.extend(registry.key_schema(sample, &[])?);
         }
         if let Some(fingerprint) = registry.key_schema(key, &progress.key_schemas)? {
+            output.has_new_key_schema |= !progress.expects_key_schema(schema(fingerprint, false));
             progress.pass_key_schema(schema(fingerprint, false), *reading)?;
         }
         let mut loose = loose_key_schema(record);
@@ -268,6 +278,7 @@ impl Converter {
         }
         if let Some(loose) = loose.map(|it| schema(it, true)).filter(|it| !progress.expects_key_schema(*it)) {
             let accepted = if registry.changes_key_bytes(record, sample)? { reading.accepted } else { Accepted::ALL };
+            output.has_new_key_schema = true;
             progress.pass_key_schema(loose, Reading { accepted, ..*reading })?;
         }
         Ok(())

@@ -1,6 +1,7 @@
 """The records of a topic drift away from what its table expects, and the table says so."""
 
 import json
+import time
 
 from harness import commands
 from harness.commands import REFUSED
@@ -102,3 +103,16 @@ def a_table_that_is_off_names_its_wrong_rows_and_a_new_topic(cx):
     equal((status["stale_rows"], status["reason"]), (1, "the table has bad rows (2), and doubled or stale rows (up to 1)"))
     cx.topic(name=topic)
     assert "an earlier topic of this name" in until(cx.broker, topic, state="off")["reason"]
+
+
+@case(**OWN)
+def a_wrong_clock_neither_repeats_nor_hides_a_change_of_keys(cx):
+    topic, event = cx.topic(2, UPSERT | {"chronik.table.unwrap": "debezium"}), '{"op":"c","after":{}}'
+    send(cx, topic, [('{"id":0}', event)], partition=1, timestamp=int(time.time() + 1800) * 1000)
+    until(cx.broker, topic, rows=1)
+    for rows, (column, stops) in enumerate([("no", True), ("no", False), ("id", True), ("id", False)], 2):
+        send(cx, topic, [(json.dumps({column: rows}), event)], partition=0)
+        if stops:
+            until(cx.broker, topic, state="stopped")
+            resume(cx.broker, topic)
+        until(cx.broker, topic, state="running", rows=rows)

@@ -24,6 +24,8 @@ pub struct KeySchema {
     pub partition: usize,
     pub offset: Offset,
     pub timestamp_ms: TimestampMs,
+    /// An earlier key of this turn has changed the known schemas.
+    pub follows_change: bool,
 }
 
 /// Returns whether a fingerprint is that of keys without a schema.
@@ -58,10 +60,11 @@ impl Progress {
             return Err(Stop::OtherKeySchema { partition, offset });
         }
         // A table that catches up meets the same change again in each partition. At equal times, the newer schema is the later.
+        // The first change of a turn always counts, so that no wrong clock repeats a stop.
         let mut others = self.positions.iter().enumerate().filter(|(index, _)| *index != partition);
         let is_outdated = others.any(|(_, position)| (position.batch_ms, !is_new) > (key.timestamp_ms, false));
         let known = if key.is_loose { &mut self.loose_key_schemas } else { &mut self.key_schemas };
-        if !is_outdated {
+        if !is_outdated || !key.follows_change {
             known.push(key.fingerprint);
         } else if is_new {
             known.insert(0, key.fingerprint);

@@ -230,12 +230,12 @@ fn a_second_schema_of_keys_stops_a_table_once() {
     assert_eq!(passed, [true, true, false, true, true, true]);
 }
 
-/// Reads keys of Debezium, each as partition, timestamp and schema, and returns the timestamps of those that need `table resume`.
+/// Reads keys of Debezium in one turn, each as partition, timestamp and schema, and returns the timestamps of those that need `table resume`.
 fn key_stops(keys: &[(usize, i64, u32)]) -> Vec<i64> {
     let mut progress = Progress { mode: Mode::Debezium, positions: vec![Position::UNKNOWN; 2], ..Progress::default() };
     let mut stops = Vec::new();
     for &(partition, timestamp_ms, fingerprint) in keys {
-        let key = KeySchema { fingerprint, partition, timestamp_ms, ..KeySchema::default() };
+        let key = KeySchema { fingerprint, partition, timestamp_ms, follows_change: true, ..KeySchema::default() };
         if progress.pass_key_schema(key, Reading { accepted: Accepted::NONE, now_ms: 0 }).is_err() {
             stops.push(timestamp_ms);
             progress.pass_key_schema(key, Reading { accepted: Accepted::ALL, now_ms: 0 }).unwrap();
