@@ -1,31 +1,27 @@
 //! Turns fetched batches into Parquet files and position deletes. It computes, and so runs beside the event loop.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use chronik_client::consumer::Aborted;
 use chronik_client::records::{Batch, BatchError, Batches, RecordStream, Streamed};
-use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
-use chronik_schema_store::ValueSchemas;
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Accepted, Borrowed, Cause, Gap, KeyOrder, KeySchema, KeyScope, KeyStamp, Kind, LogHistory, Mode, NO_KEY_SCHEMA,
-    NUMBER_KEYS, Position, Progress, Reading, Reason, Unread, is_plain_key,
+    Borrowed, Cause, FilePolicy, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, Position, Progress, Reading,
+    Reason, Unread,
 };
 use chronik_table_rows::{
-    FileError, HEADERS_MAX, ParquetFile, Pushed, Record, Registered, RowPlace, RowWriter, Schemas, Stub, Unavailable,
-    Unchanged, write_deletes,
+    FileError, HEADERS_MAX, ParquetFile, Pushed, Record, RowPlace, RowWriter, Stub, Unchanged, write_deletes,
 };
 use chronik_wire::messages::fetch_response::PartitionData;
-use serde::Deserialize;
-use serde_json::value::RawValue;
 use twox_hash::XxHash32;
 
 use crate::budget::Budget;
 use crate::error::Trouble;
-use crate::key_columns;
+use crate::key_schemas;
 use crate::keys::{Keys, Row};
 use crate::names::{self, FileKind};
+use crate::registry::{CONNECT_JSON, Registry};
 
 /// Each change of the columns ends a file.
 const FILES_PER_COMMIT: usize = 16;
@@ -33,8 +29,6 @@ const FILES_PER_COMMIT: usize = 16;
 const DELETE_BYTES: usize = 32;
 /// The memory of one row with placeholders until it is complete.
 const STUB_BYTES: usize = 256;
-/// The beginning of Connect's JSON with its schema.
-const CONNECT_JSON: &[u8] = b"{\"schema\":{";
 
 /// The rows of the next commit.
 pub(crate) struct Converter {
@@ -49,6 +43,9 @@ pub(crate) struct Converter {
     pub(crate) key_scope: KeyScope,
     /// The ends of the partitions when the turn began, with open transactions if they are known.
     pub(crate) ends: Vec<Offset>,
+    pub(crate) first_added_partition: i32,
+    /// Only in a first copy, whose files would keep the expired rows for as long as their newest one.
+    pub(crate) retention: Option<FilePolicy>,
     pub(crate) registry: Registry,
     pub(crate) rows: RowWriter,
     /// Its positions cover exactly the converted records.
@@ -67,7 +64,8 @@ pub(crate) struct Output {
     dead: Vec<Row>,
     /// The hash of the last record of the current batch, once it is converted.
     last_hash: u32,
-    has_new_key_schema: bool,
+    /// The live rows that are beyond the retention. They fill placeholders until the commit.
+    expired: BTreeSet<Row>,
     /// The live rows with placeholders.
     unchanged: BTreeMap<Row, Vec<Lacked>>,
 }
@@ -79,25 +77,12 @@ struct Lacked {
     search: Borrowed,
 }
 
-pub(crate) struct Registry {
-    pub(crate) schemas: ValueSchemas,
-    /// The reason of the last [`Unavailable`].
-    pub(crate) failure: String,
-    /// A link copies the registry, and may not have all schemas of the records yet.
-    may_be_behind: bool,
-    lacks_schema: bool,
-    /// After a question for the latest schema: whether it is a JSON Schema or absent. Any other makes bad rows.
-    has_json_subject: Option<bool>,
-    /// The last number at the start of a key that was no schema ID, and whether that key could be a plain number.
-    other_key_id: (i32, bool),
-}
-
 impl Converter {
     /// Returns whether the output has to be committed before the next record.
     pub(crate) fn is_full(&self) -> bool {
-        let Output { files, dead, unchanged, .. } = &self.output;
+        let Output { files, dead, expired, unchanged, .. } = &self.output;
         let bytes = files.iter().map(|(_, file)| file.bytes.len()).sum::<usize>()
-            + dead.len() * DELETE_BYTES
+            + (dead.len() + expired.len()) * DELETE_BYTES
             + unchanged.len() * STUB_BYTES;
         files.len() >= FILES_PER_COMMIT || bytes >= self.budget.file_bytes / 2
     }
@@ -151,6 +136,12 @@ impl Converter {
     pub(crate) fn finish(&mut self) -> Result<(), Trouble> {
         self.finish_file()?;
         if let Some(keys) = &mut self.keys {
+            if !self.output.expired.is_empty() {
+                keys.forget_rows(|row| self.output.expired.contains(&row));
+            }
+            for row in std::mem::take(&mut self.output.expired) {
+                self.output.bury(keys, Some(row));
+            }
             for (row, values) in std::mem::take(&mut self.output.unchanged) {
                 keys.count_dead(row);
                 self.output.dead.push(row);
@@ -231,7 +222,13 @@ impl Converter {
         if self.registry.may_be_behind && value.is_some_and(needs_latest_schema) {
             return Err(Trouble::LacksSchemas);
         }
-        self.check_key_schema(&record)?;
+        match &self.keys {
+            Some(Keys { sample, .. }) => {
+                key_schemas::check(&record, sample.as_deref(), &mut self.progress, &mut self.registry, self.reading)?
+            }
+            None if self.has_expired(&record) => return Ok(()),
+            None => {}
+        }
         if !read.is_cut {
             return self.push(&record, |rows, registry| rows.push(&record, registry));
         }
@@ -242,46 +239,8 @@ impl Converter {
         self.push(&record, |rows, _| rows.push_unreadable(&record, &reason))
     }
 
-    /// Stops an upsert table if the same key would have had other bytes in an earlier record.
-    fn check_key_schema(&mut self, record: &Record<'_>) -> Result<(), Trouble> {
-        let Converter { keys, progress, registry, reading, output, .. } = self;
-        let (Some(keys), &Record { partition, offset, timestamp_ms, key: Some(key), .. }) = (keys, record) else {
-            return Ok(());
-        };
-        let (sample, partition) = (keys.sample.as_deref(), partition as usize);
-        let follows_change = output.has_new_key_schema;
-        let schema = |fingerprint, is_loose| KeySchema {
-            fingerprint,
-            is_loose,
-            partition,
-            offset,
-            timestamp_ms,
-            follows_change,
-        };
-        if let Some(sample) = sample.filter(|_| progress.key_schemas.is_empty()) {
-            progress.key_schemas.extend(registry.key_schema(sample, &[])?);
-        }
-        if let Some(fingerprint) = registry.key_schema(key, &progress.key_schemas)? {
-            output.has_new_key_schema |= !progress.expects_key_schema(schema(fingerprint, false));
-            progress.pass_key_schema(schema(fingerprint, false), *reading)?;
-        }
-        let mut loose = loose_key_schema(record);
-        // The check above covers keys with a schema.
-        let are_plain = progress.key_schemas.last().copied().is_some_and(is_plain_key) || key.starts_with(b"{");
-        if loose.is_none() && progress.mode == Mode::Debezium && are_plain && !key.starts_with(CONNECT_JSON) {
-            let known = &mut progress.loose_key_schemas;
-            // A table of an earlier version has not stored the columns of its keys.
-            if let Some(sample) = sample.filter(|_| known.is_empty() && progress.key_schemas.len() == 1) {
-                known.extend(key_columns::fingerprint(sample, &mut []));
-            }
-            loose = key_columns::fingerprint(key, known);
-        }
-        if let Some(loose) = loose.map(|it| schema(it, true)).filter(|it| !progress.expects_key_schema(*it)) {
-            let accepted = if registry.changes_key_bytes(record, sample)? { reading.accepted } else { Accepted::ALL };
-            output.has_new_key_schema = true;
-            progress.pass_key_schema(loose, Reading { accepted, ..*reading })?;
-        }
-        Ok(())
+    fn has_expired(&self, record: &Record<'_>) -> bool {
+        self.retention.is_some_and(|policy| policy.has_expired(Some(record.timestamp_ms), self.reading.now_ms))
     }
 
     /// Gives each record of a damaged batch a bad row without its bytes. Returns the next offset.
@@ -319,7 +278,7 @@ impl Converter {
         let has_one_row = self.key_scope == KeyScope::Topic;
         match keyed.filter(|_| has_one_row).and_then(|(keys, key)| keys.last_recent(key)) {
             _ if order == Some(KeyOrder::Unknown) => self.guess_order(1),
-            Some(last) => self.progress.guess_move(last, stamp),
+            Some(last) => self.progress.guess_move(last, stamp, self.first_added_partition),
             None => {}
         }
         let order = order.map(|order| if has_one_row { self.progress.settle_order(order, stamp) } else { order });
@@ -342,6 +301,8 @@ impl Converter {
             self.lend_values(record, stamp, row);
         } else {
             self.replace_rows(record, stamp, order, row);
+            let expired = self.keys.as_ref().zip(row).filter(|_| self.has_expired(record));
+            self.output.expired.extend(expired.map(|(keys, (position, is_bad))| keys.current_row(position, is_bad)));
         }
         Ok(())
     }
@@ -481,6 +442,7 @@ impl Output {
         let Some(row) = row else { return Vec::new() };
         keys.count_dead(row);
         self.dead.push(row);
+        self.expired.remove(&row);
         self.unchanged.remove(&row).unwrap_or_default()
     }
 }
@@ -491,121 +453,7 @@ pub(crate) fn record_hash(read: &Streamed<'_>) -> u32 {
     if read.is_cut { 0 } else { parts.into_iter().fold(0, XxHash32::oneshot) }
 }
 
-/// Returns the fingerprint for [`Progress::loose_key_schemas`].
-fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
-    #[derive(Deserialize)]
-    struct Envelope<'a> {
-        #[serde(borrow)]
-        schema: &'a RawValue,
-        #[serde(rename = "payload")]
-        _payload: serde::de::IgnoredAny,
-    }
-
-    let key = record.key?;
-    if let Some(id) = key_header(record) {
-        return Some(XxHash32::oneshot(0, id));
-    }
-    let is_other_json = key.trim_ascii_start().starts_with(b"{") && !key.starts_with(CONNECT_JSON);
-    if !is_other_json || !key.windows(b"payload".len()).any(|part| part == b"payload") {
-        return None;
-    }
-    let schema = serde_json::from_slice::<Envelope<'_>>(key).ok()?.schema.get();
-    schema.starts_with('{').then(|| XxHash32::oneshot(0, schema.as_bytes()))
-}
-
-fn key_header<'a>(record: &Record<'a>) -> Option<&'a [u8]> {
-    record.headers.iter().rfind(|(name, _)| *name == KEY_HEADER.as_bytes())?.1
-}
-
 /// Returns whether a value is JSON without a schema of its own, which the latest version of its subject types.
 fn needs_latest_schema(value: &[u8]) -> bool {
     matches!(value.trim_ascii_start().first(), Some(b'{' | b'[')) && !value.starts_with(CONNECT_JSON)
-}
-
-fn unreadable(cause: &str) -> String {
-    format!("the schemas of the records cannot be read: {cause}")
-}
-
-impl Registry {
-    pub(crate) fn new(schemas: ValueSchemas, may_be_behind: bool) -> Registry {
-        Registry {
-            schemas,
-            failure: String::new(),
-            may_be_behind,
-            lacks_schema: false,
-            has_json_subject: None,
-            other_key_id: (0, false),
-        }
-    }
-
-    /// Returns a fingerprint of the schema in a key: its ID, or the hash of the schema in Connect's JSON. `None` if the
-    /// key only seems to have a schema.
-    fn key_schema(&mut self, key: &[u8], known: &[u32]) -> Result<Option<u32>, Trouble> {
-        const PAYLOAD: &[u8] = b",\"payload\":";
-        if key.starts_with(CONNECT_JSON) {
-            let schema = key.windows(PAYLOAD.len()).position(|part| part == PAYLOAD).map(|end| &key[..end]);
-            // FNV-1a, because the table stores the result.
-            let step = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
-            return Ok(schema.map(|schema| schema.iter().fold(0x811c_9dc5, step)));
-        }
-        let Some(framed @ Framed { id: SchemaId::Id(id @ 1..), .. }) = Framed::read(key, None) else {
-            return Ok(Some(NO_KEY_SCHEMA));
-        };
-        let are_plain = known.iter().copied().all(is_plain_key);
-        // A big-endian long looks like an ID too, also with the timestamp and the counter of a window after it.
-        let may_be_number = matches!(key.len(), 8 | 12 | 16 | 20 | 24) && are_plain;
-        let is_number = may_be_number && known.contains(&NUMBER_KEYS);
-        if known.contains(&id.unsigned_abs()) {
-            return Ok(Some(id.unsigned_abs()));
-        }
-        if is_number || self.other_key_id == (id, may_be_number) {
-            return Ok(None);
-        }
-        let schema = self.schemas.of_keys(SchemaId::Id(id), may_be_number);
-        let Some(schema) = schema.map_err(|cause| Trouble::Wait(unreadable(&cause)))? else {
-            self.other_key_id = (id, may_be_number);
-            return Ok(None);
-        };
-        // A serializer writes no key that its schema cannot read.
-        let is_doubtful = may_be_number || (are_plain && !known.is_empty());
-        if is_doubtful && schema.decode(&framed, &mut String::new()).is_err() {
-            return Ok(may_be_number.then_some(NUMBER_KEYS));
-        }
-        Ok(Some(id.unsigned_abs()))
-    }
-
-    /// Returns whether the new schema of a record's key gives keys other bytes. A header is no part of them, so its schema
-    /// counts only if it reads this key, and not the `earlier` one.
-    fn changes_key_bytes(&mut self, record: &Record<'_>, earlier: Option<&[u8]>) -> Result<bool, Trouble> {
-        let Some(header) = key_header(record) else { return Ok(true) };
-        let own = record.key.and_then(|key| Framed::read(key, Some(header)));
-        let earlier = earlier.and_then(|key| Framed::read(key, Some(header)));
-        let Some((own, earlier)) = own.zip(earlier) else { return Ok(false) };
-        let schema = self.schemas.of_keys(own.id, false).map_err(|cause| Trouble::Wait(unreadable(&cause)))?;
-        Ok(schema.is_some_and(|schema| {
-            schema.decode(&own, &mut String::new()).is_ok() && schema.decode(&earlier, &mut String::new()).is_err()
-        }))
-    }
-
-    fn fail(&mut self, cause: &str) -> Unavailable {
-        self.failure = unreadable(cause);
-        Unavailable
-    }
-}
-
-impl Schemas for Registry {
-    fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {
-        let found = self.schemas.by_id(id).map_err(|cause| self.fail(&cause))?;
-        self.lacks_schema = found.is_none() && self.may_be_behind;
-        if self.lacks_schema { Err(Unavailable) } else { Ok(found.map(|(id, schema)| Registered { id, schema })) }
-    }
-
-    fn latest(&mut self) -> Result<Option<Registered>, Unavailable> {
-        let latest = self.schemas.latest().map_err(|cause| self.fail(&cause))?;
-        self.has_json_subject = match &latest {
-            Some((_, schema)) => (schema.format() == Format::Json).then_some(true),
-            None => Some(false),
-        };
-        Ok(latest.map(|(id, schema)| Registered { id, schema }))
-    }
 }

@@ -12,7 +12,7 @@ use chronik_runtime::ids::random_u32;
 use chronik_state::ids::{BrokerId, Offset, TimestampMs};
 use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::metadata::{Image, Partition, Topic};
-use chronik_state::table::{Gap, KeyScope, Mode, Phase, Position, Reading, Report, SetBack};
+use chronik_state::table::{FilePolicy, Gap, KeyScope, Mode, Phase, Position, Reading, Report, SetBack, TableSettings};
 use chronik_table_rows::{Options, RowWriter};
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::messages::fetch_response::PartitionData;
@@ -20,11 +20,12 @@ use chronik_wire::{ErrorCode, message};
 
 use crate::commit::Draft;
 use crate::context::{Context, compute};
-use crate::convert::{Converter, Output, Registry};
+use crate::convert::{Converter, Output};
 use crate::error::Trouble;
 use crate::lost::Logs;
 use crate::names::FileKind;
 use crate::open::OpenTable;
+use crate::registry::Registry;
 use crate::set_back;
 use crate::source::{Offsets, nearest_replica};
 
@@ -215,6 +216,10 @@ impl OpenTable<'_> {
             histories: image.log_histories(topic, set_backs),
             key_scope: if has_partitions { scope_of_partitions(topic) } else { KeyScope::Partition },
             ends: ends.written.clone().unwrap_or_else(stable_ends),
+            first_added_partition: self.progress.first_added_partition(),
+            retention: TableSettings::of(&topic.configs)
+                .filter(|_| self.progress.is_first_copy && self.context.config().upkeep)
+                .map(|table| FilePolicy { file_bytes: budget.file_bytes as u64, retention_ms: table.retention_ms }),
             registry: Registry::new(schemas, !ends.has_schemas),
             rows: RowWriter::new(self.mapping.clone(), options),
             progress: self.progress.clone(),

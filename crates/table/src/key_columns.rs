@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 use twox_hash::XxHash32;
 
-/// The fingerprint of any key that is no JSON object.
+/// The fingerprint of a key that is no JSON object, and was stored without its quoting.
 const NO_OBJECT: u32 = 2;
+const BARE_VALUE: u32 = 3;
+const QUOTED_VALUE: u32 = 4;
 /// Each column doubles or triples the fingerprints that a key could have with other nulls.
 const COMPARED_COLUMNS_MAX: usize = 6;
 
@@ -21,7 +23,7 @@ enum Quoting {
 /// Returns the last `known` fingerprint that differs from that of the key at most by nulls, or else its own. The known one learns
 /// the quoting of columns that were null so far. `None` for a key without a value, or with a null and too many columns.
 pub(crate) fn fingerprint(key: &[u8], known: &mut [u32]) -> Option<u32> {
-    let Some(columns) = columns(key) else { return (!matches!(key, b"" | b"null")).then_some(NO_OBJECT) };
+    let Some(columns) = columns(key) else { return value_fingerprint(key, known) };
     let own = columns.iter().fold(1, |hash, (name, quoting)| quoting.hash(hash, name));
     if known.last() == Some(&own) {
         return Some(own);
@@ -31,8 +33,22 @@ pub(crate) fn fingerprint(key: &[u8], known: &mut [u32]) -> Option<u32> {
     }
     let found = known.iter().rev().find_map(|&earlier| Some((earlier, merge(&columns, earlier, 1, 1)?)));
     let Some((earlier, merged)) = found else { return Some(own) };
-    known.iter_mut().filter(|other| **other == earlier).for_each(|other| *other = merged);
-    Some(merged)
+    Some(refine(known, earlier, merged))
+}
+
+/// The same for a key that is a single value.
+fn value_fingerprint(key: &[u8], known: &mut [u32]) -> Option<u32> {
+    let own = match key {
+        b"" | b"null" => return None,
+        [b'"', .., b'"'] if serde_json::from_slice::<&RawValue>(key).is_ok() => QUOTED_VALUE,
+        _ => BARE_VALUE,
+    };
+    Some(refine(known, NO_OBJECT, own))
+}
+
+fn refine(known: &mut [u32], earlier: u32, refined: u32) -> u32 {
+    known.iter_mut().filter(|other| **other == earlier).for_each(|other| *other = refined);
+    refined
 }
 
 /// Tries the quotings that agree with `columns` until they give the `earlier` fingerprint, and returns the one that has a null only
@@ -83,6 +99,7 @@ mod tests {
             (r#"{"a":1}"#, r#"{"a":1,"b":null}"#, false),
             (r#"{"a":1}"#, "1", false),
             ("{text", "1", true),
+            (r#""1""#, "1", false),
         ] {
             for (first, next) in [(one, other), (other, one)] {
                 let mut known = [fingerprint(first.as_bytes(), &mut []).unwrap()];

@@ -1,7 +1,7 @@
 //! The place of each key's row in an upsert table. It is built from the table's files, and valid for one snapshot.
 
-use std::collections::BTreeMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 
 use chronik_state::table::{Borrowed, KeyOrder, KeyStamp, RecentKeys};
@@ -178,9 +178,15 @@ impl Keys {
 
     /// Removes the keys whose rows were in removed files.
     pub(crate) fn forget_removed_files(&mut self) {
-        self.shards.iter_mut().for_each(|shard| shard.retain(|_, (_, row)| self.files.contains_key(&row.file)));
+        let kept = BTreeSet::from_iter(self.files.keys().copied());
+        self.forget_rows(|row| !kept.contains(&row.file));
+    }
+
+    /// Removes the keys of some rows.
+    pub(crate) fn forget_rows(&mut self, is_gone: impl Fn(Row) -> bool) {
+        self.shards.iter_mut().for_each(|shard| shard.retain(|_, (_, row)| !is_gone(*row)));
         for ((hash, partition), row) in std::mem::take(&mut self.doubles) {
-            if self.files.contains_key(&row.file) {
+            if !is_gone(row) {
                 self.put(hash, partition, row);
             }
         }

@@ -7,8 +7,8 @@
 //!
 //! - `budget`, `catalog`, `key_columns`, `keys`, `progress`, `source`
 //! - `error`, `names`
-//! - `requests`
-//! - `tables`
+//! - `registry`, `requests`
+//! - `key_schemas`, `tables`
 //! - `context`, `drain`, `mirror`, `replaceable`, `status`
 //! - `inherited`, `set_back`
 //! - `convert`, `heartbeat`, `open`, `replaced`
@@ -32,6 +32,7 @@ mod heartbeat;
 mod ingest;
 mod inherited;
 mod key_columns;
+mod key_schemas;
 mod keys;
 mod lost;
 mod mirror;
@@ -39,6 +40,7 @@ mod names;
 mod open;
 mod owner;
 mod progress;
+mod registry;
 mod replaceable;
 mod replaced;
 mod requests;

@@ -179,7 +179,7 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
     };
     let missed = "records were deleted before the table got them";
     let guessed = format!(
-        "the table was built from keys that may be in several partitions, and the topic does not record their order. Some rows \
+        "the table has keys that may be in several partitions, and the topic does not record their order. Some rows \
          (up to {guessed_rows}) may be older than their key's last record or its deletion, if the clocks of the producers \
          differed, the timestamps were equal, or that record was removed. Produce such keys again"
     );

@@ -1040,6 +1040,20 @@ def a_schema_of_keys_counts_in_a_header_and_in_any_spelling(cx):
             tables.until(cx.broker, topic, state="running" if topic == same_bytes else state, rows=1)
 
 
+@case(**OWN)
+def an_older_timestamp_in_an_added_partition_is_a_guess(cx):
+    node, topic = cx.broker, cx.topic(1, UPSERT)
+    send(cx, topic, [(b"first", "value")])
+    tables.until(node, topic, rows=1)
+    switch_off(node, topic)
+    send(cx, topic, [(b"slow clock", "old"), (b"right clock", "old")], timestamp=2000)
+    grow(cx, topic, 2)
+    for key, timestamp in (b"slow clock", 1000), (b"right clock", 3000):
+        send(cx, topic, [(key, "new")], partition=1, timestamp=timestamp)
+    configure(node, topic, UPSERT)
+    equal(tables.until(node, topic, rows=3, behind_offsets=0)["guessed_rows"], 1)
+
+
 @breadth
 @case(**OWN)
 def equal_timestamps_in_two_partitions_are_a_guess(cx):

@@ -73,7 +73,7 @@ def debezium_changes_the_order_or_the_type_of_its_key_or_all_its_columns(cx):
 def debeziums_keys_change_and_return_in_several_partitions(cx):
     ids = [Registry(cx.broker).register(f"{kind}-key", f'"{kind}"') for kind in ("int", "long")]
     framed = [b"\0" + schema_id.to_bytes(4, "big") + b"\2" for schema_id in ids]
-    for old, new in ('{"id":1,"site":null}', '{"no":1,"site":null}'), ("1", '{"id":1}'), framed:
+    for old, new in ('{"id":1,"site":null}', '{"no":1,"site":null}'), ("1", '{"id":1}'), ("1", '"1"'), framed:
         topic = cx.topic(2, UPSERT | {"chronik.table.unwrap": "debezium"})
 
         def insert(key, *partitions, topic=topic):
@@ -116,3 +116,39 @@ def a_wrong_clock_neither_repeats_nor_hides_a_change_of_keys(cx):
             until(cx.broker, topic, state="stopped")
             resume(cx.broker, topic)
         until(cx.broker, topic, state="running", rows=rows)
+
+
+@case(**OWN)
+def keys_that_gain_a_schema_in_a_header_or_in_json_stop_a_table(cx):
+    header = {"__key_schema_id": b"\0" + Registry(cx.broker).register("shop-key", '"long"').to_bytes(4, "big")}
+    wrapped = json.dumps({"payload": 10, "schema": {"type": "int32"}})
+    for old, new, headers in ("10", b"\x14", header), ("10", wrapped, {}), (b"\x14", b"\x14", header):
+        topic = cx.topic(1, UPSERT)
+        send(cx, topic, [(old, "old")])
+        until(cx.broker, topic, rows=1)
+        send(cx, topic, [(new, "new")], headers=headers)
+        until(cx.broker, topic, rows=1, **({"state": "running", "behind_offsets": 0} if old == new else {"state": "stopped"}))
+
+
+@case(**OWN)
+def the_scope_partition_outlasts_its_topic(cx):
+    topic = cx.topic(2, UPSERT | {"chronik.table.key.scope": "partition"})
+    for partition in 0, 1:
+        send(cx, topic, [("key", "value")], partition=partition)
+    until(cx.broker, topic, rows=2)
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    status = until(cx.broker, topic, state="off")
+    equal((status["stale_rows"], status["reason"]), (0, None))
+
+
+@case(**OWN)
+def a_first_copy_has_no_expired_rows(cx):
+    for mode, kept in ("append", [b"aged", b"updated"]), ("upsert", [b"updated"]):
+        topic = cx.topic(1, {"retention.ms": "-1"})
+        send(cx, topic, [("aged", body("new"))])
+        send(cx, topic, [(key, body("old")) for key in ("aged", "updated", "expired")], timestamp=1000)
+        send(cx, topic, [("updated", body(PLACEHOLDER))])
+        commands.run(cx, "topic", "set", topic, f"chronik.table={mode}", "chronik.table.retention.ms=86400000")
+        status = until(cx.broker, topic, state="running", behind_offsets=0)
+        equal((status["rows"], status["reason"]), (len(kept), None))
+        equal(sorted(row["_key"] for row in Readers.of(cx.broker).pyiceberg(topic)), kept)

@@ -58,6 +58,9 @@ pub struct Progress {
     pub key_schemas: Vec<u32>,
     /// The same for the schemas in a header, and in JSON that Connect would spell differently.
     pub loose_key_schemas: Vec<u32>,
+    /// While `is_partial`, by partition and whether they are loose: the index of the schema that it has reached. Without
+    /// an entry, that is the last.
+    pub reached_key_schemas: BTreeMap<(usize, bool), usize>,
     /// The JSON Schema of the topic's subject has typed the last value without a schema ID.
     pub has_json_subject: bool,
     /// The unclean epochs of the partitions that had one at the last commit; `None` until a writer has looked at this topic.
@@ -109,8 +112,9 @@ pub enum Stop {
     )]
     MissedTombstone { partition: usize, offset: Offset },
     #[error(
-        "the key at offset {offset} of partition {partition} has another schema than earlier keys, or has gained or lost one. \
-         Its bytes identify a row, so it would not replace the older row of its key. `table resume` goes on, and keeps such rows"
+        "the key at offset {offset} of partition {partition} has another schema than earlier keys, or other columns, \
+         or has gained or lost a schema. Its bytes identify a row, so it would not replace the older row of its key. \
+         `table resume` goes on, and keeps such rows"
     )]
     OtherKeySchema { partition: usize, offset: Offset },
     #[error(
@@ -176,6 +180,7 @@ impl Found {
                     has_json_subject,
                     unclean_epochs,
                     runs,
+                    reached_key_schemas: BTreeMap::new(),
                     ..progress
                 })
             }

@@ -68,9 +68,14 @@ impl Progress {
         }
     }
 
-    /// Takes a record and the recent one of its key. In different partitions, equal timestamps give no order.
-    pub fn guess_move(&mut self, last: KeyStamp, stamp: KeyStamp) {
-        if last.partition != stamp.partition && (self.is_first_copy || last.timestamp_ms == stamp.timestamp_ms) {
+    /// Takes a record and the recent one of its key. In different partitions, equal timestamps give no order. Nor do those
+    /// by which the key has left an added partition: keys move into these, so the clocks disagree.
+    pub fn guess_move(&mut self, last: KeyStamp, stamp: KeyStamp, first_added: i32) {
+        let (earlier, later) = if last.follows(stamp) { (stamp, last) } else { (last, stamp) };
+        let is_doubtful = self.is_first_copy
+            || earlier.timestamp_ms == later.timestamp_ms
+            || (later.partition < first_added && earlier.partition >= first_added);
+        if earlier.partition != later.partition && is_doubtful {
             let open_rows = if self.has_guessed_order { self.guessed_rows } else { 0 };
             (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(1));
         }

@@ -1,10 +1,13 @@
 //! The bytes of a key identify its row, so an upsert table stops when the schema of its keys changes.
 //!
 //! Several producers may use several schemas on purpose, so an accepted one stays accepted. Debezium has one at a time: its
-//! return to an earlier schema, as after a migration that was rolled back, doubles rows like any other change.
+//! return to an earlier schema, as after a migration that was rolled back, doubles rows like any other change. A table
+//! that catches up meets each change once in every partition, so it notes how far each has come.
+
+use alloc::collections::BTreeSet;
 
 use super::{Cause, Mode, Progress, Reading, Stop};
-use crate::ids::{Offset, TimestampMs};
+use crate::ids::Offset;
 use crate::rule::{Rule, upheld};
 
 /// A topic with so many schemas of keys has them on purpose.
@@ -15,7 +18,7 @@ pub const NO_KEY_SCHEMA: u32 = 0;
 /// The same, for numbers that begin with the ID of a schema, and are no records of it.
 pub const NUMBER_KEYS: u32 = u32::MAX;
 
-/// The fingerprint of a key's schema, with the place and the time of its record.
+/// The fingerprint of a key's schema, with the place of its record.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KeySchema {
     pub fingerprint: u32,
@@ -23,9 +26,6 @@ pub struct KeySchema {
     pub is_loose: bool,
     pub partition: usize,
     pub offset: Offset,
-    pub timestamp_ms: TimestampMs,
-    /// An earlier key of this turn has changed the known schemas.
-    pub follows_change: bool,
 }
 
 /// Returns whether a fingerprint is that of keys without a schema.
@@ -38,38 +38,45 @@ impl Progress {
     /// Debezium routes several tables to one topic.
     pub fn expects_key_schema(&self, key: KeySchema) -> bool {
         let known = self.known_key_schemas(key);
-        match known.iter().filter(|known| **known == key.fingerprint).count() {
-            _ if known.len() >= KEY_SCHEMAS_MAX => true,
+        let is_expected = match known.iter().filter(|known| **known == key.fingerprint).count() {
             0 => false,
             1 if self.mode == Mode::Debezium && upheld(Rule::ReturningKeySchemasStopTables) => {
-                known.last().is_some_and(|last| key.has_bytes_of(*last))
+                self.next_key_schema(key).is_some()
             }
             _ => true,
-        }
+        };
+        is_expected || BTreeSet::from_iter(known).len() >= KEY_SCHEMAS_MAX
     }
 
     /// Notes the schema of a key. The present one is the last of the known ones.
     pub fn pass_key_schema(&mut self, key: KeySchema, reading: Reading) -> Result<(), Stop> {
+        let KeySchema { fingerprint, is_loose, partition, offset } = key;
         if self.expects_key_schema(key) {
+            if let Some(index) = self.next_key_schema(key) {
+                self.reached_key_schemas.entry((partition, is_loose)).and_modify(|reached| *reached = index);
+            }
             return Ok(());
         }
-        let (KeySchema { partition, offset, .. }, known) = (key, self.known_key_schemas(key));
-        let is_new = !known.contains(&key.fingerprint);
-        let is_harmless = known.is_empty() || (is_new && known.iter().any(|known| key.has_bytes_of(*known)));
-        if !is_harmless && !reading.accepted.has(Cause::OtherKeySchema) {
+        let known = if is_loose { &mut self.loose_key_schemas } else { &mut self.key_schemas };
+        let has_same_bytes = !known.contains(&fingerprint) && known.iter().any(|known| key.has_bytes_of(*known));
+        if !known.is_empty() && !has_same_bytes && !reading.accepted.has(Cause::OtherKeySchema) {
             return Err(Stop::OtherKeySchema { partition, offset });
         }
-        // A table that catches up meets the same change again in each partition. At equal times, the newer schema is the later.
-        // The first change of a turn always counts, so that no wrong clock repeats a stop.
-        let mut others = self.positions.iter().enumerate().filter(|(index, _)| *index != partition);
-        let is_outdated = others.any(|(_, position)| (position.batch_ms, !is_new) > (key.timestamp_ms, false));
-        let known = if key.is_loose { &mut self.loose_key_schemas } else { &mut self.key_schemas };
-        if !is_outdated || !key.follows_change {
-            known.push(key.fingerprint);
-        } else if is_new {
-            known.insert(0, key.fingerprint);
+        if let Some(present) = known.len().checked_sub(1).filter(|_| self.mode == Mode::Debezium) {
+            for other in 0..self.positions.len() {
+                self.reached_key_schemas.entry((other, is_loose)).or_insert(present);
+            }
+            self.reached_key_schemas.remove(&(partition, is_loose));
         }
+        known.push(fingerprint);
         Ok(())
+    }
+
+    /// Returns the index of a key's schema among those that its partition has not left behind.
+    fn next_key_schema(&self, key: KeySchema) -> Option<usize> {
+        let known = self.known_key_schemas(key);
+        let reached = self.reached_key_schemas.get(&(key.partition, key.is_loose)).copied();
+        (reached.or(known.len().checked_sub(1))?..known.len()).find(|index| key.has_bytes_of(known[*index]))
     }
 
     fn known_key_schemas(&self, key: KeySchema) -> &[u32] {

@@ -139,6 +139,11 @@ impl Image {
 }
 
 impl Progress {
+    /// Returns the first of the partitions that count as added: the table has no record of it, or of any later one.
+    pub fn first_added_partition(&self) -> i32 {
+        self.positions.iter().rposition(|position| position.offset > 0).unwrap_or(0) as i32 + 1
+    }
+
     /// Notes the time of a record that has changed a table with the key scope `topic`, or of a deletion in any scope.
     pub fn note_recent(&mut self, stamp: KeyStamp, is_deletion: bool) {
         let first = RecentTimes { record_ms: stamp.timestamp_ms, deletion_ms: None };
@@ -177,6 +182,7 @@ impl Progress {
         self.is_partial = !written.is_some_and(|written| have_reached(&self.positions, written));
         if !self.is_partial {
             (self.recent_times, self.lacks_recent_times) = (BTreeMap::new(), false);
+            self.reached_key_schemas.clear();
         }
         self.forget_replaced();
     }

@@ -230,33 +230,40 @@ fn a_second_schema_of_keys_stops_a_table_once() {
     assert_eq!(passed, [true, true, false, true, true, true]);
 }
 
-/// Reads keys of Debezium in one turn, each as partition, timestamp and schema, and returns the timestamps of those that need `table resume`.
-fn key_stops(keys: &[(usize, i64, u32)]) -> Vec<i64> {
+/// Reads keys of Debezium as partition and schema, and catches up after each turn. Returns the numbers of those that stop it.
+fn key_stops(turns: &[&[(usize, u32)]]) -> Vec<usize> {
     let mut progress = Progress { mode: Mode::Debezium, positions: vec![Position::UNKNOWN; 2], ..Progress::default() };
-    let mut stops = Vec::new();
-    for &(partition, timestamp_ms, fingerprint) in keys {
-        let key = KeySchema { fingerprint, partition, timestamp_ms, follows_change: true, ..KeySchema::default() };
-        if progress.pass_key_schema(key, Reading { accepted: Accepted::NONE, now_ms: 0 }).is_err() {
-            stops.push(timestamp_ms);
-            progress.pass_key_schema(key, Reading { accepted: Accepted::ALL, now_ms: 0 }).unwrap();
+    let (mut stops, mut numbers) = (Vec::new(), 0..);
+    for turn in turns {
+        for (&(partition, fingerprint), number) in turn.iter().zip(&mut numbers) {
+            let key = KeySchema { fingerprint, partition, ..KeySchema::default() };
+            if progress.pass_key_schema(key, Reading { accepted: Accepted::NONE, now_ms: 0 }).is_err() {
+                stops.push(number);
+                progress.pass_key_schema(key, Reading { accepted: Accepted::ALL, now_ms: 0 }).unwrap();
+            }
         }
-        progress.positions[partition].batch_ms = timestamp_ms;
+        progress.end_turn(Some(&[0, 0]));
     }
     stops
 }
 
 #[test]
 fn each_schema_of_debeziums_keys_stops_a_table_at_its_first_return() {
-    let alternating = Vec::from_iter((0..).zip([7, 8, 8, 7, 7, 8, 7, 8]).map(|(ms, schema)| (0, ms, schema)));
-    assert_eq!(key_stops(&alternating), [1, 3, 5]);
-    assert_eq!(without(Rule::ReturningKeySchemasStopTables, || key_stops(&alternating)), [1]);
+    let alternating = [7, 8, 8, 7, 7, 8, 7, 8].map(|schema| (0, schema));
+    assert_eq!(key_stops(&[&alternating]), [1, 3, 5]);
+    assert_eq!(without(Rule::ReturningKeySchemasStopTables, || key_stops(&[&alternating])), [1]);
 }
 
 #[test]
-fn an_older_key_in_another_partition_is_no_return() {
-    assert_eq!(key_stops(&[(0, 1, 7), (0, 5, 8), (1, 2, 7), (1, 6, 8), (0, 7, 7)]), [5, 2, 7]);
-    assert_eq!(key_stops(&[(0, 5, 8), (1, 2, 7), (0, 6, 8), (0, 7, 7)]), [2, 7]);
-    assert_eq!(key_stops(&[(0, 5, 7), (0, 5, 8), (1, 5, 7), (1, 5, 8), (0, 7, 7)]), [5, 5, 7]);
+fn an_old_key_is_a_return_once_its_partition_has_had_a_new_one_or_the_table_has_caught_up() {
+    assert_eq!(key_stops(&[&[(0, 7), (0, 8), (1, 7), (1, 8), (1, 7)]]), [1, 4]);
+    assert_eq!(key_stops(&[&[(0, 7), (0, 8), (1, 7)], &[(0, 8), (1, 7)]]), [1, 4]);
+}
+
+#[test]
+fn schemas_that_alternate_hide_no_new_one() {
+    let twice = Vec::from_iter((1..=8).chain(1..=8).map(|schema| (0, schema)));
+    assert_eq!(key_stops(&[&twice, &[(0, 9)]]).last(), Some(&16));
 }
 
 #[test]

@@ -75,14 +75,21 @@ impl Image {
     pub fn add_deletion_of_tables(&self, records: &mut Vec<Record>, ends: &TopicEnds) {
         let change = |record: &Record| {
             let Record::RemoveTopic(removed) = record else { return None };
-            let topic = self.topic_by_id(removed.topic_id).filter(|topic| self.tables().is_enabled(&topic.name))?;
+            let topic = self.topic_by_id(removed.topic_id)?;
             let table = self.tables().table(&topic.name).filter(|table| table.phase != Phase::Deleting)?;
             let mut ends = ends.get(&topic.id).cloned().unwrap_or_default();
             ends.resize(topic.partitions.len(), None);
             let lacked = if table.phase == Phase::Stopped { "was stopped" } else { "had missed offsets" };
             let earlier = || table.has_open_loss().then(|| table.without_topic(lacked));
-            let table = Some(table.after_deletion(topic.id, &ends).or_else(earlier)?.into());
-            Some(Record::Table(TableRecord { name: topic.name[..].into(), table }))
+            let lacking = table.after_deletion(topic.id, &ends).or_else(earlier);
+            let mut kept =
+                lacking.filter(|_| self.tables().is_enabled(&topic.name)).unwrap_or_else(|| Table::clone(table));
+            // The key scope ends with its topic, and the rows that it has accepted stay so.
+            if table.head.topic_id == topic.id {
+                kept.head.totals.stale_rows = table.stale_rows(KeyScope::of(&topic.configs));
+            }
+            (kept != **table)
+                .then(|| Record::Table(TableRecord { name: topic.name[..].into(), table: Some(kept.into()) }))
         };
         let changes = Vec::from_iter(records.iter().filter_map(change));
         records.extend(changes);

@@ -1,0 +1,71 @@
+//! Finds the fingerprints of a record's key, by which an upsert table notices that its keys change their bytes.
+
+use chronik_state::table::{Accepted, KeySchema, Mode, NO_KEY_SCHEMA, Progress, Reading, is_plain_key};
+use chronik_table_rows::Record;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use twox_hash::XxHash32;
+
+use crate::error::Trouble;
+use crate::key_columns;
+use crate::registry::{CONNECT_JSON, Registry, key_header};
+
+/// Stops the table if the same key would have had other bytes in an earlier record. `sample` is the key of one of its rows.
+pub(crate) fn check(
+    record: &Record<'_>,
+    sample: Option<&[u8]>,
+    progress: &mut Progress,
+    registry: &mut Registry,
+    reading: Reading,
+) -> Result<(), Trouble> {
+    let &Record { partition, offset, key: Some(key), .. } = record else { return Ok(()) };
+    let schema = |fingerprint, is_loose| KeySchema { fingerprint, is_loose, partition: partition as usize, offset };
+    if let Some(sample) = sample.filter(|_| progress.key_schemas.is_empty()) {
+        progress.key_schemas.extend(registry.key_schema(sample, &[])?);
+    }
+    if let Some(fingerprint) = registry.key_schema(key, &progress.key_schemas)? {
+        progress.pass_key_schema(schema(fingerprint, false), reading)?;
+    }
+    let mut loose = loose_key_schema(record);
+    // The check above covers keys with a schema.
+    let are_plain = progress.key_schemas.last().copied().is_some_and(is_plain_key) || key.starts_with(b"{");
+    let is_first = progress.loose_key_schemas.is_empty() && progress.key_schemas.len() == 1;
+    if loose.is_none() && progress.mode == Mode::Debezium && are_plain && !key.starts_with(CONNECT_JSON) {
+        let known = &mut progress.loose_key_schemas;
+        // A table of an earlier version has not stored the columns of its keys.
+        if let Some(sample) = sample.filter(|_| is_first) {
+            known.extend(key_columns::fingerprint(sample, &mut []));
+        }
+        loose = key_columns::fingerprint(key, known);
+    } else if let Some(sample) = sample.filter(|_| is_first && loose.is_some()) {
+        // The keys may be gaining this schema. A row does not show whether its key had a header.
+        let earlier = loose_key_schema(&Record { key: Some(sample), ..Record::default() });
+        progress.loose_key_schemas.push(earlier.unwrap_or(NO_KEY_SCHEMA));
+    }
+    let Some(loose) = loose.map(|fingerprint| schema(fingerprint, true)) else { return Ok(()) };
+    let is_harmless = progress.expects_key_schema(loose) || !registry.changes_key_bytes(record, sample)?;
+    let accepted = if is_harmless { Accepted::ALL } else { reading.accepted };
+    Ok(progress.pass_key_schema(loose, Reading { accepted, ..reading })?)
+}
+
+/// Returns the fingerprint for [`Progress::loose_key_schemas`].
+fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
+    #[derive(Deserialize)]
+    struct Envelope<'a> {
+        #[serde(borrow)]
+        schema: &'a RawValue,
+        #[serde(rename = "payload")]
+        _payload: serde::de::IgnoredAny,
+    }
+
+    let key = record.key?;
+    if let Some(id) = key_header(record) {
+        return Some(XxHash32::oneshot(0, id));
+    }
+    let is_other_json = key.trim_ascii_start().starts_with(b"{") && !key.starts_with(CONNECT_JSON);
+    if !is_other_json || !key.windows(b"payload".len()).any(|part| part == b"payload") {
+        return None;
+    }
+    let schema = serde_json::from_slice::<Envelope<'_>>(key).ok()?.schema.get();
+    schema.starts_with('{').then(|| XxHash32::oneshot(0, schema.as_bytes()))
+}

@@ -1,0 +1,116 @@
+//! The schemas of a table's keys and values, from the schema registry.
+
+use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
+use chronik_schema_store::ValueSchemas;
+use chronik_state::table::{NO_KEY_SCHEMA, NUMBER_KEYS, is_plain_key};
+use chronik_table_rows::{Record, Registered, Schemas, Unavailable};
+
+use crate::error::Trouble;
+
+/// The beginning of Connect's JSON with its schema.
+pub(crate) const CONNECT_JSON: &[u8] = b"{\"schema\":{";
+
+pub(crate) struct Registry {
+    pub(crate) schemas: ValueSchemas,
+    /// The reason of the last [`Unavailable`].
+    pub(crate) failure: String,
+    /// A link copies the registry, and may not have all schemas of the records yet.
+    pub(crate) may_be_behind: bool,
+    pub(crate) lacks_schema: bool,
+    /// After a question for the latest schema: whether it is a JSON Schema or absent. Any other makes bad rows.
+    pub(crate) has_json_subject: Option<bool>,
+    /// The last number at the start of a key that was no schema ID, and whether that key could be a plain number.
+    other_key_id: (i32, bool),
+}
+
+pub(crate) fn key_header<'a>(record: &Record<'a>) -> Option<&'a [u8]> {
+    record.headers.iter().rfind(|(name, _)| *name == KEY_HEADER.as_bytes())?.1
+}
+
+fn unreadable(cause: &str) -> String {
+    format!("the schemas of the records cannot be read: {cause}")
+}
+
+impl Registry {
+    pub(crate) fn new(schemas: ValueSchemas, may_be_behind: bool) -> Registry {
+        Registry {
+            schemas,
+            failure: String::new(),
+            may_be_behind,
+            lacks_schema: false,
+            has_json_subject: None,
+            other_key_id: (0, false),
+        }
+    }
+
+    /// Returns a fingerprint of the schema in a key: its ID, or the hash of the schema in Connect's JSON. `None` if the
+    /// key only seems to have a schema.
+    pub(crate) fn key_schema(&mut self, key: &[u8], known: &[u32]) -> Result<Option<u32>, Trouble> {
+        const PAYLOAD: &[u8] = b",\"payload\":";
+        if key.starts_with(CONNECT_JSON) {
+            let schema = key.windows(PAYLOAD.len()).position(|part| part == PAYLOAD).map(|end| &key[..end]);
+            // FNV-1a, because the table stores the result.
+            let step = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
+            return Ok(schema.map(|schema| schema.iter().fold(0x811c_9dc5, step)));
+        }
+        let Some(framed @ Framed { id: SchemaId::Id(id @ 1..), .. }) = Framed::read(key, None) else {
+            return Ok(Some(NO_KEY_SCHEMA));
+        };
+        let are_plain = known.iter().copied().all(is_plain_key);
+        // A big-endian long looks like an ID too, also with the timestamp and the counter of a window after it.
+        let may_be_number = matches!(key.len(), 8 | 12 | 16 | 20 | 24) && are_plain;
+        let is_number = may_be_number && known.contains(&NUMBER_KEYS);
+        if known.contains(&id.unsigned_abs()) {
+            return Ok(Some(id.unsigned_abs()));
+        }
+        if is_number || self.other_key_id == (id, may_be_number) {
+            return Ok(None);
+        }
+        let schema = self.schemas.of_keys(SchemaId::Id(id), may_be_number);
+        let Some(schema) = schema.map_err(|cause| Trouble::Wait(unreadable(&cause)))? else {
+            self.other_key_id = (id, may_be_number);
+            return Ok(None);
+        };
+        // A serializer writes no key that its schema cannot read.
+        let is_doubtful = may_be_number || (are_plain && !known.is_empty());
+        if is_doubtful && schema.decode(&framed, &mut String::new()).is_err() {
+            return Ok(may_be_number.then_some(NUMBER_KEYS));
+        }
+        Ok(Some(id.unsigned_abs()))
+    }
+
+    /// Returns whether the new schema of a record's key gives keys other bytes. A header is no part of them, so its schema
+    /// counts only if it reads this key, and not the `earlier` one.
+    pub(crate) fn changes_key_bytes(&mut self, record: &Record<'_>, earlier: Option<&[u8]>) -> Result<bool, Trouble> {
+        let Some(header) = key_header(record) else { return Ok(true) };
+        let own = record.key.and_then(|key| Framed::read(key, Some(header)));
+        let earlier = earlier.and_then(|key| Framed::read(key, Some(header)));
+        let Some((own, earlier)) = own.zip(earlier) else { return Ok(false) };
+        let schema = self.schemas.of_keys(own.id, false).map_err(|cause| Trouble::Wait(unreadable(&cause)))?;
+        Ok(schema.is_some_and(|schema| {
+            schema.decode(&own, &mut String::new()).is_ok() && schema.decode(&earlier, &mut String::new()).is_err()
+        }))
+    }
+
+    fn fail(&mut self, cause: &str) -> Unavailable {
+        self.failure = unreadable(cause);
+        Unavailable
+    }
+}
+
+impl Schemas for Registry {
+    fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {
+        let found = self.schemas.by_id(id).map_err(|cause| self.fail(&cause))?;
+        self.lacks_schema = found.is_none() && self.may_be_behind;
+        if self.lacks_schema { Err(Unavailable) } else { Ok(found.map(|(id, schema)| Registered { id, schema })) }
+    }
+
+    fn latest(&mut self) -> Result<Option<Registered>, Unavailable> {
+        let latest = self.schemas.latest().map_err(|cause| self.fail(&cause))?;
+        self.has_json_subject = match &latest {
+            Some((_, schema)) => (schema.format() == Format::Json).then_some(true),
+            None => Some(false),
+        };
+        Ok(latest.map(|(id, schema)| Registered { id, schema }))
+    }
+}
