@@ -8,32 +8,36 @@ use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::journal::{Entry, Journal};
 use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
 use chronik_units::text::listed;
+use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, stream};
 
 use crate::error::Error;
 
 /// Ends the line of [`Summary::lacks`] for a topic that is being restored.
-pub(crate) const UNFINISHED: &str = "whose restore is not complete";
+const UNFINISHED: &str = "`, whose restore is not complete";
 
 /// The backups of a store, oldest first.
 #[derive(Default)]
 pub struct Catalogue {
     pub summaries: Vec<Summary>,
-    pub unreadable: Vec<BackupError>,
+    /// With their IDs.
+    pub unreadable: Vec<(String, BackupError)>,
 }
 
 impl Catalogue {
     pub async fn load(repository: &Repository) -> Result<Catalogue, Error> {
         let (ids, mut catalogue) = (repository.ids().await?, Catalogue::default());
-        let mut summaries =
-            stream::iter(&ids).map(|id| repository.summary(id)).buffered(repository.store.concurrency());
-        while let Some(summary) = summaries.next().await {
+        let mut summaries = stream::iter(&ids)
+            .map(|id| repository.summary(id))
+            .buffered(repository.store.concurrency())
+            .zip(stream::iter(&ids));
+        while let Some((summary, id)) = summaries.next().await {
             match summary {
                 Ok(summary) => catalogue.summaries.push(summary),
                 Err(BackupError::Store(error)) => return Err(error.into()),
                 // It was deleted after the listing.
                 Err(BackupError::Missing(_)) => {}
-                Err(error) => catalogue.unreadable.push(error),
+                Err(error) => catalogue.unreadable.push((id.clone(), error)),
             }
         }
         Ok(catalogue)
@@ -53,8 +57,23 @@ impl Catalogue {
 
     /// Returns all summaries, for a choice that an unreadable one could falsify.
     pub(super) fn complete(mut self) -> Result<Vec<Summary>, Error> {
-        self.unreadable.pop().map_or(Ok(self.summaries), |error| Err(Error::UnreadableSummary(error)))
+        self.unreadable.pop().map_or(Ok(self.summaries), |(_, error)| Err(Error::UnreadableSummary(error)))
     }
+}
+
+/// Returns the ID for a backup of this time. IDs sort by their times.
+pub(crate) fn id_at(point_ms: i64) -> String {
+    rfc3339(point_ms).replace(['-', ':'], "")
+}
+
+/// Returns the line of [`Summary::lacks`] for a topic that is being restored.
+pub(crate) fn lacks_unfinished(topic: &str) -> String {
+    format!("topic `{topic}{UNFINISHED}")
+}
+
+/// Returns the topic of such a line.
+pub(crate) fn unfinished_topic(line: &str) -> Option<&str> {
+    line.strip_prefix("topic `")?.strip_suffix(UNFINISHED)
 }
 
 /// Reads the backup `id`, or the newest.

@@ -226,10 +226,19 @@ async fn decide(chain: &Chain<'_>, repository: &Repository, cluster_id: &str) ->
     let read = chain.last().await;
     let start = Start::of(read.as_ref().ok().map(|last| &last.entry.head), cluster_id);
     let last = if start == Start::WaitForStore { read? } else { read.unwrap_or_default() };
-    if last.entry.head.number == 0
-        && let Some(other) =
-            Catalogue::load(repository).await?.summaries.pop().filter(|newest| newest.cluster_id != cluster_id)
-    {
+    let mut backups =
+        if last.entry.head.number == 0 { Catalogue::load(repository).await? } else { Catalogue::default() };
+    if let Some((id, error)) = backups.unreadable.pop().filter(|_| backups.summaries.is_empty()) {
+        let what = harmless(&format!(
+            "{} has no journal, and its backup {id} cannot be read: {error}",
+            repository.store.url()
+        ));
+        return Err(Error::Journal {
+            what,
+            fix: "bring that object back, or start empty without `backup.restore_if_empty`",
+        });
+    }
+    if let Some(other) = backups.summaries.pop().filter(|newest| newest.cluster_id != cluster_id) {
         let what = harmless(&format!(
             "{} has no journal, but backup {} of cluster {}",
             repository.store.url(),

@@ -31,7 +31,9 @@ impl<'a> Patterns<'a> {
     /// Whether the arguments certainly choose every name that `pattern` matches.
     pub fn covers(&self, pattern: &str) -> bool {
         // A `?` would match the `*` of the pattern, which stands for any number of letters.
-        let is_wider = |given: &String| given == pattern || (!given.contains('?') && matches(given, pattern));
+        let is_wider = |given: &String| {
+            given == pattern || (!(given.contains('?') && pattern.contains('*')) && matches(given, pattern))
+        };
         self.0.is_empty() || self.0.iter().any(is_wider)
     }
 
@@ -72,6 +74,7 @@ mod tests {
         let covers = |given: &str| Patterns::new(&[given.to_owned()]).covers("orders.*");
         assert_eq!(["*", "ord*", "orders.*"].map(covers), [true; 3]);
         assert_eq!(["orders.eu", "orders.e*", "orders.?"].map(covers), [false; 3]);
+        assert!(Patterns::new(&["orders.?".to_owned()]).covers("orders.a"));
     }
 
     #[test]

@@ -21,9 +21,8 @@ use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
 use chronik_state::table::TABLE_CONFIG;
 use chronik_tier::backup::{Contents, Manifest, Partition, ServerState, Summary, Topic};
 use chronik_units::time::now_ms;
-use chronik_units::time::rfc3339;
 
-use crate::catalogue::UNFINISHED;
+use crate::catalogue::{id_at, lacks_unfinished};
 use crate::error::Error;
 use crate::options::{CreateOptions, Part, TransferOptions};
 use crate::point::{self, Point, parse_id};
@@ -58,7 +57,7 @@ pub(super) async fn take(
     let sorted = |names: BTreeSet<String>| Vec::from_iter(names);
     let summary = Summary {
         version: Summary::VERSION,
-        id: rfc3339(point_ms).replace(['-', ':'], ""),
+        id: id_at(point_ms),
         point_ms,
         cluster_id: cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
         selection: sorted(options.topics.iter().cloned().collect()),
@@ -150,7 +149,7 @@ async fn contents(create: &CreateOptions, cluster: &Cluster) -> Result<(Contents
     contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| names.contains(&offset.topic)));
     contents.groups.retain(|group| !group.offsets.is_empty());
     let unfinished = chosen.iter().filter(|topic| !names.contains(&topic.name));
-    lacks.extend(unfinished.map(|topic| format!("topic `{}`, {UNFINISHED}", topic.name)));
+    lacks.extend(unfinished.map(|topic| lacks_unfinished(&topic.name)));
     // An exact point has the offsets of all groups but share groups.
     let denied = survey.denied.keys().filter(|name| exact.is_err() || survey.denied_shares.contains(*name));
     lacks.extend(point::denied_offsets(denied));

@@ -29,6 +29,8 @@ pub(super) struct Definitions {
     pub(super) contents: Contents,
     /// The topics and groups that ACLs may hide, in words.
     pub(super) lacks: Vec<String>,
+    /// The topics that are left out, because they are being restored.
+    pub(super) unfinished: Vec<String>,
     /// That of each compacted topic, by its ID.
     pub(super) delete_retention_ms: BTreeMap<u128, i64>,
     /// That of each restored topic, by its ID.
@@ -77,6 +79,7 @@ impl Definitions {
                 new.seen_restoring.insert(id_of(topic));
             }
             if is_restoring {
+                new.unfinished.push(topic.name.clone());
                 continue;
             }
             let limits = [described.effective.get("retention.ms"), described.own.get("retention.bytes")];

@@ -34,6 +34,7 @@ use super::fetch;
 use super::log_copy::LogCopy;
 use super::origin::{self, Restored};
 use super::parts::{Finished, Parts};
+use crate::catalogue::{lacks_unfinished, unfinished_topic};
 use crate::dispute;
 use crate::error::Error;
 use crate::options::Part;
@@ -464,6 +465,7 @@ impl<'a> Rounds<'a> {
         let (options, definitions) = (self.context.options, &self.definitions.contents);
         entry.head.mark(is_exact, time_ms);
         entry.lacks.clone_from(&self.definitions.lacks);
+        entry.lacks.extend(self.definitions.unfinished.iter().map(|topic| lacks_unfinished(topic)));
         if !options.skip.contains(&Part::Groups) {
             entry.lacks.extend(point::denied_offsets(self.denied_groups.union(&self.denied_shares)));
         }
@@ -583,7 +585,8 @@ impl<'a> Rounds<'a> {
             state.is_settled = head.base_id.is_some() && (inexact.is_none() || is_best);
             state.shortfall = inexact.or_else(|| head.base_id.is_none().then(|| "its base is not complete".to_owned()));
             (state.failure, state.is_stopped) = (None, false);
-            state.lacks.clone_from(lacks);
+            // The status has a problem of its own for an unfinished restore.
+            state.lacks = lacks.iter().filter(|line| unfinished_topic(line).is_none()).cloned().collect();
             state.rounds_total += 1;
         });
     }

@@ -3,16 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_log::batch::batches;
+use chronik_operations::patterns::Patterns;
+use chronik_state::link::MIRROR_CONFIG;
 use chronik_tier::backup::{BackupError, Contents, GroupOffset, Manifest, Partition, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
 use super::changes::Changes;
+use super::missing_offsets::{has_gap, has_new_gap};
 use crate::catalogue::Catalogue;
 use crate::error::Error;
 use crate::options::RestoreOptions;
 use crate::progress::Observer;
+use crate::schemas::is_registry;
 
 const BACKUPS_READ_MAX: usize = 8;
 /// The timestamps of producers with good clocks may be so far out of order.
@@ -30,6 +33,10 @@ pub(super) struct Earlier {
     offsets: BTreeMap<(String, Place), GroupOffset>,
     /// By the ID of a topic, a backup that has records beyond the restored end, with timestamps well after its own time.
     ahead: BTreeMap<String, String>,
+    /// The partitions that were neither compacted nor mirrors.
+    uncompacted: BTreeMap<Place, Partition>,
+    /// By the ID of the last backup that has them.
+    deleted_topics: BTreeMap<String, Vec<String>>,
     pub(super) changes: Changes,
 }
 
@@ -52,8 +59,16 @@ impl Earlier {
             places(&contents.topics).map(|(place, saved)| (place, saved.end_offset)).collect();
         let mut summaries = Catalogue::load(repository).await?.summaries;
         summaries.retain(|other| other.cluster_id == later.cluster_id && other.point_ms <= until_ms);
-        let mut earlier = Earlier::default();
-        for summary in summaries.iter().rev().take(BACKUPS_READ_MAX) {
+        let (mut earlier, mut newer_scopes) = (Earlier::default(), Vec::<Patterns>::new());
+        let scopes = [Patterns::new(&later.selection), Patterns::new(&options.transfer.topics)];
+        // A frequent job must not hide the last backup of another.
+        let mut jobs = BTreeSet::new();
+        let read = summaries
+            .iter()
+            .rev()
+            .enumerate()
+            .filter(|(index, other)| jobs.insert(&other.selection) || *index < BACKUPS_READ_MAX);
+        for (_, summary) in read {
             let manifest = match repository.manifest(&summary.id).await {
                 Ok(manifest) => manifest,
                 Err(BackupError::Store(error)) => return Err(error.into()),
@@ -61,7 +76,19 @@ impl Earlier {
                 Err(_) => continue,
             };
             earlier.changes.compare(&manifest, contents, options);
-            if earlier.add(manifest, &ends) {
+            for topic in manifest.contents.topics.iter().filter(|topic| !is_registry(topic)) {
+                let covers = |scope: &Patterns| scope.covers(&topic.name);
+                if !ends.contains_key(&(topic.id.clone(), 0))
+                    && scopes.iter().all(covers)
+                    && !newer_scopes.iter().any(covers)
+                {
+                    earlier.deleted_topics.entry(summary.id.clone()).or_default().push(topic.name.clone());
+                }
+            }
+            newer_scopes.push(Patterns::new(&summary.selection));
+            let has_all_names =
+                summary.selection == later.selection || newer_scopes.iter().any(|scope| scope.covers("*"));
+            if earlier.add(manifest, &ends) && has_all_names {
                 break;
             }
         }
@@ -70,6 +97,13 @@ impl Earlier {
 
     /// Returns whether no older backup is needed.
     fn add(&mut self, Manifest { summary, contents }: Manifest, ends: &BTreeMap<Place, i64>) -> bool {
+        for topic in contents.topics.iter().filter(|topic| !topic.is_compacted() && !is_mirror(topic)) {
+            for (place, saved) in places(std::slice::from_ref(topic)) {
+                if ends.contains_key(&place) && !self.starts.contains_key(&place) {
+                    self.uncompacted.insert(place, saved.clone());
+                }
+            }
+        }
         let (mut found, mut is_restored) = (0, true);
         for (place, saved) in places(&contents.topics) {
             let Some(end_offset) = ends.get(&place) else { continue };
@@ -146,7 +180,9 @@ impl Earlier {
                 let offset = before.as_ref().map_or(0, |before| before.offset).max(partition.start_offset);
                 let restored_offset = saved.offset.min(partition.end_offset);
                 if shortened.is_empty() || offset >= restored_offset {
-                    if before.is_some() && offset != restored_offset.max(partition.start_offset) {
+                    if self.starts.contains_key(&(topic.id.clone(), saved.partition))
+                        && offset != restored_offset.max(partition.start_offset)
+                    {
                         kept.insert(group.name.clone());
                     }
                     continue;
@@ -176,43 +212,50 @@ impl Earlier {
             }
         }
     }
-}
 
-/// Returns a line for the topics in which a record that the partitions in `shortened` have lost may have replaced an earlier one.
-pub(super) async fn compacted(
-    repository: &Repository,
-    topics: &[Topic],
-    shortened: &BTreeSet<Place>,
-    until_ms: i64,
-) -> Result<Option<String>, Error> {
-    let mut names = Vec::new();
-    for topic in topics.iter().filter(|topic| topic.is_compacted()) {
-        for (place, saved) in places(std::slice::from_ref(topic)) {
-            if shortened.contains(&place) && has_gap(repository, &place, saved).await? {
-                names.push(topic.name.as_str());
-                break;
-            }
-        }
-    }
-    Ok((!names.is_empty()).then(|| {
-        let (names, until) = (listed("topic", &names), rfc3339(until_ms));
-        format!("any values of {names} that were compacted away between {until} and the backup: an earlier backup may have them")
-    }))
-}
-
-/// Returns whether an offset of the partition has neither a record nor a marker.
-async fn has_gap(repository: &Repository, (id, index): &Place, saved: &Partition) -> Result<bool, Error> {
-    let mut next_offset = saved.start_offset;
-    for chunk in &saved.chunks {
-        let bytes = repository.read_chunk(&chunk.key(id, *index), chunk).await?;
-        for batch in batches(&bytes).map_while(Result::ok) {
-            if next_offset < saved.end_offset && batch.last_offset() >= next_offset {
-                if batch.base_offset() > next_offset || batch.is_compacted() {
-                    return Ok(true);
+    /// Returns a line for the topics that compaction may have changed since `until_ms`. In a compacted topic, that takes a record
+    /// which the partitions in `shortened` have lost. Any other may have had that policy for a while.
+    pub(super) async fn compacted(
+        &self,
+        repository: &Repository,
+        topics: &[Topic],
+        shortened: &BTreeSet<Place>,
+        until_ms: i64,
+    ) -> Result<Option<String>, Error> {
+        let mut names = Vec::new();
+        for topic in topics {
+            for (place, saved) in places(std::slice::from_ref(topic)) {
+                let may_lack_values = match self.uncompacted.get(&place).filter(|_| !is_mirror(topic)) {
+                    Some(earlier) => has_new_gap(repository, &place, saved, earlier).await?,
+                    None => {
+                        topic.is_compacted() && shortened.contains(&place) && has_gap(repository, &place, saved).await?
+                    }
+                };
+                if may_lack_values {
+                    names.push(topic.name.as_str());
+                    break;
                 }
-                next_offset = batch.last_offset().saturating_add(1);
             }
         }
+        Ok((!names.is_empty()).then(|| {
+            let (names, until) = (listed("topic", &names), rfc3339(until_ms));
+            format!("any values of {names} that were compacted away between {until} and the backup: an earlier backup may have them")
+        }))
     }
-    Ok(next_offset < saved.end_offset)
+
+    /// Names the wanted topics that the backup `later` lacks, or has only as a new topic of their name.
+    pub(super) fn warn_of_deleted_topics(&self, later: &Summary, observer: &dyn Observer) {
+        for (id, names) in &self.deleted_topics {
+            observer.remark(&harmless(&format!(
+                "warning: {}: deleted before backup {}, which lacks the old records; to restore them, add --backup {id}",
+                listed("topic", &Vec::from_iter(names.iter().map(String::as_str))),
+                later.id
+            )));
+        }
+    }
+}
+
+/// A link leaves gaps for the markers of its source.
+fn is_mirror(topic: &Topic) -> bool {
+    topic.link_configs.contains_key(MIRROR_CONFIG)
 }

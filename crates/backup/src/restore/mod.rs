@@ -11,6 +11,7 @@ mod exposure;
 mod gaps;
 mod groups;
 mod later;
+mod missing_offsets;
 mod newer;
 mod omitted;
 mod others;
@@ -66,7 +67,7 @@ pub async fn run(
         crate::dispute::warn(repository, observer).await?;
     }
     let part_bytes = tail.parts.iter().map(|part| part.name.size_bytes).collect();
-    let missing = topics::missing(cluster, &contents.topics).await?;
+    let missing = topics::missing(cluster, &contents.topics, options).await?;
     topics::validate(cluster, &missing).await?;
     state::write(cluster, &contents.state.records, true).await?;
     // Manifests have only the newest timestamp of a chunk, and entries the time of arrival. The copy finds the older batches.

@@ -11,7 +11,7 @@ use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
 use super::tail::{self, Tail};
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
@@ -123,11 +123,14 @@ pub(super) async fn left_out(
     (point, tail): (&Manifest, &Tail),
     options: &RestoreOptions,
     repository: &Repository,
-    observer: &dyn Observer,
 ) -> Result<Vec<String>, Error> {
-    let summaries = Catalogue::load(repository).await?.summaries;
+    let Catalogue { summaries, unreadable } = Catalogue::load(repository).await?;
     let mut search = Search::after(&point.summary.cluster_id, point.summary.point_ms);
     let (mut named_topics, mut named_groups, mut lacks) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    let lacks_unreadable =
+        |id: &str| format!("any further records of the later backup {id}, whose manifest cannot be read");
+    let later = unreadable.iter().filter(|(id, _)| *id > id_at(point.summary.point_ms));
+    lacks.extend(later.map(|(id, _)| lacks_unreadable(id)));
     for summary in summaries.iter().rev() {
         if !search.wants(candidate(summary)) {
             continue;
@@ -135,9 +138,10 @@ pub(super) async fn left_out(
         let id = &summary.id;
         let backup = match repository.manifest(id).await {
             Err(error) if crate::chain::is_damage(&error) => {
-                observer.remark(&harmless(&format!(
-                    "warning: the later backup {id} is damaged, and may have had more records"
-                )));
+                let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
+                if wanted.is_empty() || wanted.iter().any(|name| is_pattern(name) || saved.covers(name)) {
+                    lacks.push(lacks_unreadable(id));
+                }
                 continue;
             }
             read => read?,

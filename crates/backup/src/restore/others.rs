@@ -32,6 +32,10 @@ pub(super) async fn left_out(
     let (mut named, mut lacks) = (BTreeSet::new(), Vec::new());
     for other @ Summary { id, cluster_id, .. } in catalogue.newest_of_jobs() {
         let backup = match repository.manifest(id).await {
+            Err(error) if crate::chain::is_damage(&error) && is_own(other) => {
+                lacks.push(format!("any further topics of backup {id}, whose manifest cannot be read"));
+                continue;
+            }
             Err(error) if crate::chain::is_damage(&error) => {
                 observer
                     .remark(&harmless(&format!("warning: backup {id} is damaged, and may have had further topics")));

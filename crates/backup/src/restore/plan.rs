@@ -10,12 +10,12 @@ use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::{
     BackupError, Contents, Manifest, Partition, Repository, Summary, Topic, first_after, has_earlier, has_marker_at,
 };
-use chronik_units::text::{harmless, listed};
+use chronik_units::text::listed;
 use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::choice::{self, Choice};
-use super::earlier::{self, DISORDER_MS_MAX, Earlier, Place, places};
+use super::earlier::{DISORDER_MS_MAX, Earlier, Place, places};
 use super::tail::Tail;
 use super::{newer, omitted, others, reach, retired, schema_ids, skipped, state};
 use crate::budget::Budget;
@@ -70,7 +70,7 @@ pub(super) async fn make(
         catalogue::note_lost_journal(repository, &mut manifest.summary).await?;
     }
     if wants_last {
-        let lacks = Box::pin(newer::left_out((&manifest, &tail), options, repository, observer)).await?;
+        let lacks = Box::pin(newer::left_out((&manifest, &tail), options, repository)).await?;
         manifest.summary.lacks.extend(lacks);
     }
     if options.backup.is_none() {
@@ -117,6 +117,9 @@ async fn reduce(
     observer: &dyn Observer,
 ) -> Result<Manifest, Error> {
     let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
+    summary
+        .lacks
+        .retain(|line| catalogue::unfinished_topic(line).is_none_or(|name| Patterns::new(wanted).covers(name)));
     let wider = wanted.iter().filter(|name| is_pattern(name) && !saved.covers(name));
     summary.lacks.extend(wider.map(|pattern| format!("any topic `{pattern}` outside of the backup's scope")));
     let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
@@ -144,10 +147,9 @@ async fn reduce(
         summary.lacks.extend(before.cut_off(&contents.topics, until_ms));
         if until_ms < summary.point_ms {
             before.changes.warn(observer);
+            before.warn_of_deleted_topics(&summary, observer);
             summary.lacks.extend(before.deleted(&contents.topics, until_ms));
-            summary
-                .lacks
-                .extend(Box::pin(earlier::compacted(repository, &contents.topics, &shortened, until_ms)).await?);
+            summary.lacks.extend(Box::pin(before.compacted(repository, &contents.topics, &shortened, until_ms)).await?);
         }
         if options.restores(Part::Groups) {
             before.rewind(&mut contents, &shortened, observer);
@@ -228,13 +230,6 @@ async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dy
     for summary in &summaries {
         if let Some(manifest) = select(wanted, repository.manifest(&summary.id).await?) {
             reach::check_backup(summary, None, options.until_ms.unwrap_or(summary.point_ms))?;
-            let before =
-                summaries.iter().find(|other| other.point_ms < until_ms && other.selection == summary.selection);
-            if let Some(before) = before.filter(|_| summary.point_ms >= until_ms)
-                && let Ok(before) = repository.manifest(&before.id).await
-            {
-                warn_of_deleted(wanted, &before, &manifest, observer);
-            }
             if options.until_ms.is_none() {
                 let earlier = summaries.iter().filter(|other| other.point_ms < summary.point_ms);
                 Box::pin(newer::warn_of_earlier(wanted, &manifest, earlier, repository, observer)).await;
@@ -252,22 +247,6 @@ fn select(wanted: &[String], mut manifest: Manifest) -> Option<Manifest> {
     let names = BTreeSet::from_iter(chosen.names);
     manifest.contents.topics.retain(|topic| names.contains(&topic.name) || schemas::is_registry(topic));
     chosen.without_match.is_empty().then_some(manifest)
-}
-
-/// Names the wanted topics that were deleted between the backups `before` and `after` the time of `--until`.
-fn warn_of_deleted(wanted: &[String], before: &Manifest, after: &Manifest, observer: &dyn Observer) {
-    let ids: BTreeSet<_> = after.contents.topics.iter().map(|topic| &topic.id).collect();
-    let deleted = before.contents.topics.iter().filter(|topic| !ids.contains(&topic.id));
-    let chosen = Patterns::new(wanted).choose(deleted.map(|topic| topic.name.clone()), |_| false);
-    let names: Vec<&str> = chosen.names.iter().map(String::as_str).collect();
-    if !names.is_empty() {
-        observer.remark(&harmless(&format!(
-            "warning: {}: deleted before backup {}, which lacks the old records; to restore them, add --backup {}",
-            listed("topic", &names),
-            after.summary.id,
-            before.summary.id
-        )));
-    }
 }
 
 fn has_records(topic: &Topic) -> bool {

@@ -5,24 +5,53 @@ use chronik_client::messages::create_topics_request::{CreatableTopic, CreatableT
 use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_tier::backup::Topic;
+use chronik_units::text::harmless;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::configs::{self, Described, TOPIC};
+use crate::configs::{self, Described, RETENTION, TOPIC};
 use crate::error::Error;
+use crate::options::RestoreOptions;
 use crate::requests::{check, not_yet, patiently};
+use crate::schemas::is_registry;
 
 const PARALLEL_TOPICS: usize = 8;
 /// The limit of one CreateTopics request.
 const PARTITIONS_PER_REQUEST: usize = 10_000;
 
-/// Returns the topics that have to be created.
-pub(super) async fn missing<'a>(cluster: &Cluster, topics: &'a [Topic]) -> Result<Vec<&'a Topic>, Error> {
+/// Returns the topics that have to be created. It fails if one of an earlier run would lose a retention that was set for it.
+pub(super) async fn missing<'a>(
+    cluster: &Cluster,
+    topics: &'a [Topic],
+    options: &RestoreOptions,
+) -> Result<Vec<&'a Topic>, Error> {
     patiently(cluster, async || {
         let known = cluster.metadata(Topics::All).await?.topics;
         let (existing, missing): (Vec<_>, _) = topics.iter().partition(|topic| known.contains_key(&topic.name));
-        describe_own(cluster, &existing).await.map(|_| missing)
+        for (topic, found) in existing.iter().zip(describe_own(cluster, &existing).await?) {
+            if options.automatic_number.is_none() && !is_registry(topic) {
+                check_retention(topic, &found, options)?;
+            }
+        }
+        Ok(missing)
     })
     .await
+}
+
+/// The label of a restore does not have its `--set`.
+fn check_retention(topic: &Topic, found: &Described, options: &RestoreOptions) -> Result<(), Error> {
+    for name in RETENTION.into_iter().filter(|name| options.set.iter().all(|(set, _)| set != name)) {
+        let values = topic.configs.get(name).or(topic.retention.get(name)).zip(found.own.get(name));
+        if let Some((saved, present)) = values.filter(|(saved, present)| saved != present) {
+            return Err(Error::NeedsChoice {
+                what: harmless(&format!(
+                    "the unfinished topic `{}` has {name}={present}, and the backup has {saved}",
+                    topic.name
+                )),
+                fix: format!("repeat the --set options of the first run, or choose with --set {name}=VALUE"),
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Fails if the cluster would refuse the topics. It gets them together, because their sum may exceed a limit, such as that of a team.

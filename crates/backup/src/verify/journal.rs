@@ -6,7 +6,7 @@ use chronik_state::backup::journal::Head;
 use chronik_state::backup::reach::Shortfall;
 use chronik_tier::backup::journal::{Journal, StoredEntry};
 use chronik_tier::backup::{BackupError, Repository, Summary};
-use chronik_units::time::rfc3339;
+use chronik_units::time::{now_ms, rfc3339};
 use futures_util::{StreamExt, stream};
 
 use crate::budget::Budget;
@@ -54,6 +54,7 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
     if last_number == 0 {
         return Ok(None);
     }
+    warn_of_silence(&last, observer);
     let (verdict, backups, chunks) = Default::default();
     let mut verification = Verification { repository, chain, progress, dry_run, verdict, backups, chunks };
     let work = async {
@@ -74,6 +75,17 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
         ));
     }
     Ok(Some(Verdict { backups: verification.backups.len(), ..verification.verdict }))
+}
+
+/// A living writer stores entries also while its cluster is idle. The store cannot tell a stopped cluster from a stalled backup.
+fn warn_of_silence(StoredEntry { entry, .. }: &StoredEntry, observer: &dyn Observer) {
+    if Shortfall::of(now_ms(), entry.head.time_ms, entry.interval_ms) == Shortfall::Long {
+        observer.remark(&format!(
+            "warning: the journal has had no entry since {}. If its cluster runs, the later records may have no backup: \
+             check `chronik-server cluster status`",
+            rfc3339(entry.head.time_ms)
+        ));
+    }
 }
 
 impl Verification<'_> {

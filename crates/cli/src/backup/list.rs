@@ -33,7 +33,7 @@ pub(super) async fn run(arguments: &ListArguments, repository: &Repository) -> R
     let columns = [left("BACKUP"), left("POINT"), left("CLUSTER"), right("TOPICS"), right("SIZE"), left("SCOPE")];
     print_rows(&columns, rows.collect(), output);
     let exit = if unreadable.is_empty() { Exit::Done } else { Exit::Incomplete };
-    unreadable.into_iter().for_each(|error| _ = Failure::from(error).print());
+    unreadable.into_iter().for_each(|(_, error)| _ = Failure::from(error).print());
     if summaries.iter().any(|summary| summary.journal_number.is_some())
         && let Err(error) = super::journal::remark_on_points(repository).await
     {

@@ -111,6 +111,8 @@ impl ErrorKind {
             _ if says(&["InvalidRequest", "InvalidArgument", "KMS.NotFound", "KMS.Disabled"]) => ErrorKind::Invalid,
             // S3 answers 409 to a write that overlaps another one, and asks for a retry.
             _ if says(&["ConditionalRequestConflict", "OperationAborted"]) => ErrorKind::Unavailable,
+            // A directory's answer for the status 416.
+            _ if says(&["Wanted range starting at"]) => ErrorKind::Changed,
             _ if says(&DENIALS) => ErrorKind::Forbidden,
             _ if says(&LASTING) => ErrorKind::Invalid,
             _ if says(&PASSING) => ErrorKind::Unavailable,
