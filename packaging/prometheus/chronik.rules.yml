@@ -249,6 +249,13 @@ groups:
           summary: "{{ $labels.instance }}: less than 10 % of the disk is free"
           description: With less free space than disk_reserve, the node rejects produce requests. Shorten the retention, or free disk space.
 
+      - alert: ChronikRecordsLost
+        expr: chronik_records_lost > 0 or (last_over_time(chronik_records_lost[1d]) > 0 and on (cluster) chronik:cluster_down)
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: partitions without another replica may lack acknowledged records"
+          description: A start has found the end of a write-ahead log missing or unreadable. Read its log, check the disk, and produce the last records again. Then delete the file records-lost in data_dir.
+
       - alert: ChronikDiskOffline
         expr: chronik_data_dir_offline > 0 or (last_over_time(chronik_data_dir_offline[1d]) > 0 and on (cluster) chronik:cluster_down)
         labels: { severity: critical }

@@ -3,6 +3,7 @@
 //! `chronik_state::stores` decides. A node that has never had `data_dirs` has neither a ledger nor a label.
 
 mod codec;
+pub mod lost_records;
 mod open;
 pub mod set_back;
 mod twin;

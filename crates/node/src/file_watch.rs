@@ -4,7 +4,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -36,7 +36,6 @@ struct Watcher {
     disk: Arc<GuardedDisk>,
     stores: Arc<Stores>,
     store: Arc<Store>,
-    is_saving: AtomicBool,
 }
 
 impl FileWatch {
@@ -45,8 +44,7 @@ impl FileWatch {
         let mut watch = FileWatch { threads: Vec::new(), running: Vec::new() };
         for store in stores.iter() {
             let (disk, stores) = (Arc::clone(disk), Arc::clone(stores));
-            let watcher =
-                Arc::new(Watcher { disk, stores, store: Arc::clone(store), is_saving: AtomicBool::new(false) });
+            let watcher = Arc::new(Watcher { disk, stores, store: Arc::clone(store) });
             let ((running, ended), own, noted) = (mpsc::channel(), Arc::clone(&watcher), watcher.note_end(None));
             let run = Box::new(move || own.run(&ended, noted));
             let thread =
@@ -77,12 +75,16 @@ impl Watcher {
                 noted = self.note_end(noted);
                 is_overwritten = self.replace_overwritten(is_overwritten);
             }
+            if self.store.index == FIRST_STORE && self.stores.has_lost_records() {
+                self.stores.check_lost_records();
+            }
             // The first store has the metadata, whose files change until the node has stopped.
             if self.store.index != FIRST_STORE && self.store.shutdown.has_failed() {
                 break;
             }
         }
         self.save();
+        self.store.is_saving_files.store(false, Ordering::Relaxed);
         // After a clean stop the checkpoint and the ledger know the end. Version 0.18 would let the note go stale.
         if !self.has_failed() && self.store.storage.replay_bytes() == 0 {
             let _ = self.stores.directories.forget_wal_end(self.store.index);
@@ -124,7 +126,7 @@ impl Watcher {
     fn save(&self) {
         let (storage, root) = (&self.store.storage, self.store.storage.directory());
         let deadline = Instant::now() + SAVE_WAIT;
-        let on_found = || self.is_saving.store(true, Ordering::Relaxed);
+        let on_found = || self.store.is_saving_files.store(true, Ordering::Relaxed);
         // A store that has failed for another reason was not closed.
         if self.has_failed() && !self.disk.has_left(root) && check_overwritten(storage, storage.has_overwritten_file())
         {
@@ -189,6 +191,6 @@ impl Watcher {
 
     fn patience(&self, is_interrupted: bool) -> Duration {
         let may_hang = is_interrupted || self.has_failed();
-        if may_hang && !self.is_saving.load(Ordering::Relaxed) { FAILED_DISK_WAIT } else { SAVE_WAIT }
+        if may_hang && !self.store.is_saving_files.load(Ordering::Relaxed) { FAILED_DISK_WAIT } else { SAVE_WAIT }
     }
 }

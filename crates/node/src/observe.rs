@@ -215,11 +215,13 @@ impl Observer {
     }
 
     /// Returns whether a service manager should leave the process running: its threads answer within `patience`, or
-    /// wait for a disk, which no restart would mend. False once the node stops, so that a stop that hangs is ended.
+    /// wait for a disk, which no restart would mend. False once the node stops, so that a stop that hangs is ended, unless it
+    /// saves files.
     pub async fn is_alive(&self, patience: Duration) -> bool {
         let answers = self.silent_threads(patience).await.is_empty();
         match self.node() {
-            Some(node) => !node.shutdown.is_stopping() && (answers || node.reporter.disk.waits_for_disk()),
+            Some(node) if node.shutdown.is_stopping() => node.reporter.stores.is_saving_files(),
+            Some(node) => answers || node.reporter.disk.waits_for_disk(),
             None => *self.shared.phase.lock() != Phase::Serving,
         }
     }

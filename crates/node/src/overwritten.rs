@@ -1,9 +1,11 @@
 //! Replaces a write-ahead log or a checkpoint that another program has overwritten, before the process ends (ADR 0120).
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use chronik_log::{Fatal, Storage, UpkeepError};
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::stores::Store;
 use tracing::error;
 
 /// A stop waits so long for files that are being saved. The systemd unit's `TimeoutStopSec` has to be longer.
@@ -11,14 +13,16 @@ pub(crate) const SAVE_WAIT: Duration = Duration::from_secs(300);
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
 /// Closes a storage, after it has replaced a file that was overwritten since the last look.
-pub(crate) fn check_and_close(storage: &Storage) -> Result<(), UpkeepError> {
-    replace_before_exit(storage)?;
-    storage.close(now_ms())
+pub(crate) fn check_and_close(store: &Store) -> Result<(), UpkeepError> {
+    if check_overwritten(&store.storage, store.storage.has_overwritten_file()) {
+        store.is_saving_files.store(true, Ordering::Relaxed);
+        replace_before_exit(&store.storage)?;
+    }
+    store.storage.close(now_ms())
 }
 
 /// Makes the checkpoint for an overwritten file, once the thread `upkeep` has ended. It waits for space, and halts the storage if it fails.
 pub(crate) fn replace_before_exit(storage: &Storage) -> Result<(), Fatal> {
-    check_overwritten(storage, storage.has_overwritten_file());
     let (deadline, mut attempts) = (Instant::now() + SAVE_WAIT, 0);
     while let Some(path) = storage.find_overwritten() {
         if attempts == 1 {

@@ -213,7 +213,7 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     health
 }
 
-/// Returns the faults of the directories of this node, if it has several.
+/// Returns the faults of the directories of this node. Those of the disk count only if it has several.
 fn directory_faults(reporter: &ClusterReporter) -> Vec<(String, DirectoryFault)> {
     let leads = |id: &_| reporter.partitions.partition(*id).is_some_and(|partition| partition.epoch_as_leader().is_some());
     let states = if reporter.stores.directories.has_ledger() { reporter.stores.states() } else { Vec::new() };
@@ -225,7 +225,8 @@ fn directory_faults(reporter: &ClusterReporter) -> Vec<(String, DirectoryFault)>
         }
         Ok(store) => reporter.stores.old_copies(store).map(|(count, example)| (state.name, DirectoryFault::OldCopies { count, example })),
     });
-    faults.collect()
+    let lost = || (reporter.stores.first().path.display().to_string(), DirectoryFault::LostRecords);
+    faults.chain(reporter.stores.has_lost_records().then(lost)).collect()
 }
 
 /// A node knows only its own connections.

@@ -6,6 +6,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use chronik_link::SourceSettings;
+use chronik_log::directories::lost_records;
 use chronik_log::disk::RealDisk;
 use chronik_log::{GuardedDisk, UpkeepError};
 use chronik_runtime::config::Config;
@@ -86,6 +87,7 @@ fn run_node(
     node.spawn_background_tasks(runtime);
     observer.enter(Phase::Joining);
     runtime.block_on(unless_stopped(&node, joined(&node), &mut terminate, &mut interrupt));
+    report_lost_records(&node);
     if let Some(address) = ready.listening.first() {
         node.kafka.socket_server.open_local_connections(*address, &dealt);
     }
@@ -165,6 +167,20 @@ fn run_node(
     }
 }
 
+/// Lets the status show a lost end of a write-ahead log, unless other nodes have all its records. Only a node that has joined
+/// its cluster knows that: its metadata may have lost their end too.
+fn report_lost_records(node: &Node) {
+    let (stores, config) = (&node.runtime.stores, &node.observed.config);
+    stores.check_lost_records();
+    let has_joined = config.cluster.is_some() && !node.runtime.shutdown.is_stopping();
+    if stores.has_lost_records() && has_joined && !node.observed.metadata.image().has_last_copy(config.node_id) {
+        if let Err(error) = lost_records::forget(node.runtime.storage.disk(), &config.data_dir) {
+            warn!("the status reports lost records that other nodes have, because its note cannot be deleted: {error}");
+        }
+        stores.check_lost_records();
+    }
+}
+
 /// What a second signal leaves behind is what a crash does, and the next start puts it right.
 const INTERRUPTED: &str = "the node stopped immediately, because it received a second signal during its shutdown\n\n\
                            No acknowledged record is lost: the next start replays the write-ahead log.\n\n\
@@ -210,7 +226,7 @@ async fn close(
             node.controller.metadata.snapshot_if_due(&node.runtime.metrics.snapshots);
             // Nobody appends any more: what is left goes to segments, so that the next start replays nothing.
             let are_stores_whole = stores.close();
-            let closed = check_and_close(&node.runtime.storage);
+            let closed = check_and_close(node.runtime.stores.first());
             if let Err(error @ (UpkeepError::Full | UpkeepError::NoDescriptor)) = &closed {
                 warn!("{error}: the next start replays the rest of the write-ahead log");
             } else if let Err(error) = closed {

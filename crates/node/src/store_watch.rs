@@ -136,7 +136,7 @@ impl Watched {
         self.background.into_iter().for_each(|thread| drop(thread.join()));
         store.commit.stop_writers();
         self.writers.into_iter().for_each(|thread| drop(thread.join()));
-        match (!store.is_offline()).then(|| check_and_close(&store.storage)) {
+        match (!store.is_offline()).then(|| check_and_close(store)) {
             // No copy that lacks a record has this stamp.
             Some(Ok(())) => return stamp(stores, store),
             Some(Err(UpkeepError::Fatal(fatal))) => store.shutdown.fail(&fatal),

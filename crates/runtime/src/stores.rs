@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use chronik_log::directories::{Directories, Directory};
+use chronik_log::directories::{Directories, Directory, lost_records};
 use chronik_log::disk::DiskSpace;
 use chronik_log::{DamagedSegment, Lsn, Storage};
 use chronik_state::health::Shortage;
@@ -35,6 +35,8 @@ pub struct Store {
     stall: watch::Sender<Option<String>>,
     /// The same without a lock, for the path of a record.
     is_stalled: AtomicBool,
+    /// Its deleted or overwritten files are being saved. The end of the process would lose them.
+    pub is_saving_files: AtomicBool,
     /// The moved or rebuilt replicas whose old copy here may have records that the present one lacks.
     pub needed_copies: parking_lot::Mutex<std::collections::BTreeSet<chronik_state::ids::LogId>>,
 }
@@ -45,6 +47,7 @@ pub struct Stores {
     pub directories: Directories,
     /// The replicas that are to change their store.
     pub moves: DiskMoves,
+    has_lost_records: AtomicBool,
     stores: Vec<Arc<Store>>,
 }
 
@@ -75,10 +78,27 @@ impl Stores {
             commit,
             stall: watch::Sender::new(None),
             is_stalled: AtomicBool::new(false),
+            is_saving_files: AtomicBool::new(false),
             needed_copies: parking_lot::Mutex::default(),
         });
         let stores = stores.map(Arc::new).collect();
-        Arc::new(Stores { directories, moves: DiskMoves::default(), stores })
+        Arc::new(Stores { directories, moves: DiskMoves::default(), has_lost_records: AtomicBool::new(false), stores })
+    }
+
+    /// Returns whether a start has given up records, and no operator has acknowledged that. It calls no disk.
+    pub fn has_lost_records(&self) -> bool {
+        self.has_lost_records.load(Ordering::Relaxed)
+    }
+
+    /// Reads that from `data_dir`.
+    pub fn check_lost_records(&self) {
+        let storage = &self.first().storage;
+        self.has_lost_records.store(lost_records::is_marked(storage.disk(), storage.directory()), Ordering::Relaxed);
+    }
+
+    /// Returns whether the end of the process would lose a file that another program has deleted or overwritten.
+    pub fn is_saving_files(&self) -> bool {
+        self.iter().any(|store| store.is_saving_files.load(Ordering::Relaxed))
     }
 
     /// Describes all directories, the offline ones too. It calls no disk but that of `data_dir`.

@@ -7,7 +7,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `activity`, `api`, `backup`, `build`, `disk_silence`, `error_code`, `members`, `offline_reason`, `old_copies`, `queue`, `reader`, `repeated_space`, `tier_status`, `writer`
+//! - `activity`, `api`, `backup`, `build`, `disk_silence`, `error_code`, `lost_records`, `members`, `offline_reason`, `old_copies`, `queue`, `reader`, `repeated_space`, `tier_status`, `writer`
 //! - `clients`, `telemetry`, `unregister_controller`
 //! - `messages`
 //! - `decode`, `leader_silence`, `links`, `offline_coordinators`, `stored_users`, `transaction_age`
@@ -31,6 +31,7 @@ pub mod fetch;
 mod frame;
 mod leader_silence;
 pub mod links;
+pub mod lost_records;
 pub mod members;
 pub mod messages;
 mod offline_coordinators;

@@ -12,6 +12,7 @@ from harness.disks import give, joined_values, layout, start_with_records, wait_
 from harness.node_log import wait_for_log
 from harness.records import produce_all
 from harness.registry import Skipped, breadth, case
+from harness.service_manager import ServiceManager
 from harness.starts import assert_refused
 from harness.tables import TableTopic
 
@@ -126,6 +127,7 @@ def a_full_disk_gets_its_deleted_files_back(cx):
     delete(newest(node.data_dir / "wal"))
     assert node.wait_until_stopped() != 0
     filler.unlink()
+    manager = ServiceManager()
     node.start()
     equal(partition_values(cx, topic), ["kept"])
     # No space that the node can free is enough for a file of this length.
@@ -133,6 +135,8 @@ def a_full_disk_gets_its_deleted_files_back(cx):
         lock.truncate(64 << 20)
     delete(node.data_dir / "lock")
     wait_for_log(node, "no room to write deleted files back")
+    for _ in range(3):
+        eventually(lambda: b"WATCHDOG=1" in manager.heard(), "the watchdog spares the node")
     frozen.run("mount", "-o", "remount,size=256m", node.data_dir)
     assert node.wait_until_stopped() != 0 and (node.data_dir / "lock").exists()
 

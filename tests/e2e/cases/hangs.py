@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import signal
-import socket
 
 from harness import commands, http, wire
 from harness.cluster import tolerant
@@ -12,6 +11,7 @@ from harness.context import equal, eventually
 from harness.disks import joined_values, write_to_each
 from harness.hangs import UnreadPipe, stopped_threads
 from harness.registry import breadth, case
+from harness.service_manager import ServiceManager
 from harness.status import wait_for_status
 
 OWN = {"fresh": True, "only_chronik": True}
@@ -115,19 +115,7 @@ def a_single_node_tells_of_writers_that_hang(cx):
 @breadth
 @case(**OWN, timeout_s=300)
 def the_watchdog_hears_only_a_node_whose_threads_answer(cx):
-    node, manager = cx.new_broker("node"), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-    name = f"chronik-watchdog-{os.getpid()}"
-    manager.bind(f"\0{name}")
-    manager.setblocking(False)
-    os.environ.update(NOTIFY_SOCKET=f"@{name}", WATCHDOG_USEC="4000000")
-
-    def heard():
-        messages = []
-        with contextlib.suppress(BlockingIOError):
-            while True:
-                messages.append(manager.recv(100))
-        return messages
-
+    node, heard = cx.new_broker("node"), ServiceManager().heard
     node.start()
     eventually(lambda: b"WATCHDOG=1" in heard(), "the node reports to the watchdog")
     with stopped_threads(node, "reactor-0"):

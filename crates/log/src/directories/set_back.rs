@@ -78,6 +78,14 @@ pub fn forget(disk: &dyn Disk, data_dir: &Path, cause: Cause) -> io::Result<()> 
     Ok(())
 }
 
+/// Returns whether a store has lost the end of its log, and no operator has accepted a loss of that store.
+pub(super) fn has_unaccepted_loss(disk: &dyn Disk, data_dir: &Path) -> io::Result<bool> {
+    let accepted = marks(disk, data_dir, Cause::Accepted)?;
+    let is_accepted =
+        |mark: &String| accepted.contains(&mark.replace(Cause::LostEnd.prefix(), Cause::Accepted.prefix()));
+    Ok(!marks(disk, data_dir, Cause::LostEnd)?.iter().all(is_accepted))
+}
+
 fn marks(disk: &dyn Disk, data_dir: &Path, cause: Cause) -> io::Result<Vec<String>> {
     Ok(disk.list(&data_dir.join(DIRECTORY))?.into_iter().filter(|name| name.starts_with(cause.prefix())).collect())
 }

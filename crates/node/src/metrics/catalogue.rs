@@ -795,6 +795,11 @@ pub(crate) const DISK_FULL_ETA: Metric = Metric {
            shrinking.",
     ..gauge("chronik_disk_full_eta_seconds")
 };
+pub(crate) const RECORDS_LOST: Metric = Metric {
+    help: "1 if a start has given up the end of a write-ahead log with the only copy of a partition, until the file \
+           `records-lost` in `data_dir` is deleted.",
+    ..gauge("chronik_records_lost")
+};
 pub(crate) const DATA_DIR_OFFLINE: Metric = Metric {
     labels: &["directory"],
     help: "1 if this directory is offline, else 0; only with `data_dirs`.",
@@ -1073,6 +1078,7 @@ pub static METRICS: &[&Metric] = &[
     &DISK_FULL_ETA,
     &WAL_DISK_FREE,
     &WAL_DISK_TOTAL,
+    &RECORDS_LOST,
     &DATA_DIR_OFFLINE,
     &DATA_DIR_FREE,
     &DATA_DIR_TOTAL,

@@ -5,11 +5,12 @@ use chronik_runtime::stores::{DirectoryState, Stores};
 
 use super::catalogue::{
     DATA_DIR_FREE, DATA_DIR_OFFLINE, DATA_DIR_TOTAL, DISK_COMMIT_DEPTH, DISK_COMMIT_LATENCY, DISK_COMMITS_INLINE,
-    DISK_IO_BYTES, DISK_IO_REQUESTS, DISK_IO_WAIT, DISK_WINDOW, DISK_WRITE_ONCE,
+    DISK_IO_BYTES, DISK_IO_REQUESTS, DISK_IO_WAIT, DISK_WINDOW, DISK_WRITE_ONCE, RECORDS_LOST,
 };
 use super::text::Text;
 
 pub(super) fn write(text: &mut Text, stores: &Stores) {
+    text.one(&RECORDS_LOST, stores.has_lost_records().into());
     directories(text, stores);
     let storage = &stores.first().storage;
     let usages = Vec::from_iter(stores.iter().filter_map(|store| Some(store.storage.disk().scheduler()?.usage())));

@@ -1,7 +1,8 @@
-//! Finds the offline and full directories of a node in its answer to DescribeLogDirs.
+//! Finds the faults of a node's directories in its answer to DescribeLogDirs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_client::lost_records::lost_records;
 use chronik_client::messages::DescribeLogDirsResponse;
 use chronik_client::messages::describe_log_dirs_response::{DescribeLogDirsResult, DescribeLogDirsTopic};
 use chronik_client::offline_reason::offline_reason;
@@ -32,5 +33,11 @@ pub(super) fn faults(
         old_copies(&result.unknown_tagged_fields).map(|(count, example)| DirectoryFault::OldCopies { count, example })
     };
     let first = |result: &DescribeLogDirsResult| fault(result).or_else(|| kept(result));
-    response.results.iter().filter_map(|result| Some((result.log_dir.to_string(), first(result)?))).collect()
+    let lost = lost_records(&response.unknown_tagged_fields).map(|path| (path, DirectoryFault::LostRecords));
+    response
+        .results
+        .iter()
+        .filter_map(|result| Some((result.log_dir.to_string(), first(result)?)))
+        .chain(lost)
+        .collect()
 }

@@ -1,4 +1,4 @@
-//! The problems of single directories, on nodes that have several.
+//! The problems of single directories.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,6 +7,9 @@ use alloc::vec::Vec;
 use super::problems::{bytes_text, some_partitions};
 use super::{Examination, Problem, Severity};
 use crate::ids::BrokerId;
+
+/// The file in `data_dir` whose deletion acknowledges [`DirectoryFault::LostRecords`].
+pub const LOST_RECORDS_FILE: &str = "records-lost";
 
 /// The trouble of one directory of `data_dirs`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +27,8 @@ pub enum DirectoryFault {
         count: usize,
         example: String,
     },
+    /// Only of `data_dir`: a start has cut a write-ahead log that had the only copy of a partition.
+    LostRecords,
 }
 
 impl Examination {
@@ -61,6 +66,17 @@ impl Examination {
                      to get the records of the others back, or to give them up"
                 ),
             ),
+            DirectoryFault::LostRecords => (
+                Severity::Degraded,
+                "RECORDS_LOST",
+                "notes that a start has found the end of a write-ahead log missing or unreadable: partitions without \
+                 another replica may lack acknowledged records"
+                    .into(),
+                format!(
+                    "read the log of that start, check the disk, and produce the last records before it again. Then \
+                     delete the file {LOST_RECORDS_FILE} in that directory"
+                ),
+            ),
         };
         let title = format!("the directory {path} of node {node} {state}").replace(char::is_control, " ");
         let examples = Vec::from([format!("node {node}")]);
@@ -85,6 +101,6 @@ impl Examination {
     }
 
     pub(super) fn has_directory_fault(&self, node: BrokerId) -> bool {
-        self.directories.iter().any(|(id, problem)| *id == node && problem.severity != Severity::Note)
+        self.directories.iter().any(|(id, problem)| *id == node && matches!(problem.code, "DISK_OFFLINE" | "DISK_FULL"))
     }
 }

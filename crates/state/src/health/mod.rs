@@ -34,7 +34,7 @@ use crate::partition::effective_min_in_sync;
 
 pub use dead_letters::HELD_DEAD_LETTERS_CONFIG;
 pub use deleted_jobs::DELETED_JOBS_CONFIG;
-pub use directories::DirectoryFault;
+pub use directories::{DirectoryFault, LOST_RECORDS_FILE};
 pub use hidden::HiddenTopics;
 pub use limits::{Limit, REACHED_LIMITS_CONFIG, REFUSAL_SHOWN_MS};
 pub use members::{RaftRole, Stage};

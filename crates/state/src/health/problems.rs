@@ -50,6 +50,7 @@ pub const CODES: &[&str] = &[
     "DISK_OFFLINE",
     "NODE_CORDONED",
     "OLD_COPIES_KEPT",
+    "RECORDS_LOST",
     "NODE_DOWN",
     "NODE_UNREACHABLE",
     "NODE_WAITING",

@@ -15,6 +15,7 @@ use chronik_runtime::stores::{DirectoryState, StoreIndex, Stores};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Topic;
+use chronik_wire::lost_records::of_lost_records;
 use chronik_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
@@ -60,7 +61,11 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
         }
         results.push(result);
     }
-    request.reply(&message!(DescribeLogDirsResponse { results }))
+    let mut response = message!(DescribeLogDirsResponse { results });
+    if request.version() >= 2 && stores.has_lost_records() {
+        response.unknown_tagged_fields = of_lost_records(stores.first().path.display().to_string());
+    }
+    request.reply(&response)
 }
 
 fn denied(request: &Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {

@@ -1,0 +1,63 @@
+"""A start finds its write-ahead log shorter than it was, and the status says so."""
+
+import os
+import struct
+
+from harness import commands, http
+from harness.context import equal, eventually
+from harness.records import produce_all
+from harness.registry import breadth, case
+from harness.status import problems, wait_for_problem
+
+LOST = b"lost" * 10_000
+
+
+def lose_end(cx, node, topic):
+    """Kills the node, and cuts its log within a record that it has noted as durable."""
+    (note,) = node.data_dir.glob("metadata/wal-end-*")
+
+    def noted():
+        return struct.unpack_from(">Q", note.read_bytes(), 16)[0]
+
+    # The first one keeps the last entry of the metadata out of the lost commit.
+    producer = cx.producer()
+    for _ in range(2):
+        wanted = noted() + len(LOST)
+        produce_all(producer, topic, [(None, LOST)])
+        eventually(lambda wanted=wanted: noted() > wanted, "the end is noted")
+    node.kill()
+    log = max(node.data_dir.glob("wal/0*.wal"))
+    os.truncate(log, log.read_bytes().rindex(LOST) + 100)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def the_loss_is_a_problem_until_an_operator_acknowledges_it(cx):
+    node, topic = cx.broker, cx.topic(partitions=1)
+    lose_end(cx, node, topic)
+    node.start()
+    assert str(node.data_dir) in problems(cx)["RECORDS_LOST"]["title"]
+    node.stop()
+    node.start()
+    equal((list(problems(cx)), http.scrape(node)("chronik_records_lost")), (["RECORDS_LOST"], 1))
+    (node.data_dir / "records-lost").unlink()
+    eventually(lambda: not problems(cx), "the problem ends")
+    lose_end(cx, node, topic)
+    commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
+    node.start()
+    equal(problems(cx), {})
+
+
+@breadth
+@case(nodes=3, fresh=True, only_chronik=True, timeout_s=300)
+def a_cluster_reports_it_only_for_a_last_copy(cx):
+    node, topic = cx.cluster[1], cx.topic(partitions=1)
+    cx.cluster.wait_in_sync(topic, of=node)
+    lose_end(cx, node, topic)
+    node.start()
+    cx.cluster.wait_in_sync(topic, of=node)
+    assert "but was durable up to" in node.log_path.read_text() and "RECORDS_LOST" not in problems(cx)
+    commands.run(cx, "topic", "create", "alone", "--partitions", "3", "--replication-factor", "1")
+    cx.cluster.wait_in_sync("alone", of=node)
+    lose_end(cx, node, topic)
+    node.start()
+    wait_for_problem(cx, "RECORDS_LOST")
