@@ -1,14 +1,13 @@
 //! Turns fetched batches into Parquet files and position deletes. It computes, and so runs beside the event loop.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use chronik_client::consumer::Aborted;
 use chronik_client::records::{Batch, BatchError, Batches, RecordStream, Streamed};
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Borrowed, Cause, FilePolicy, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, Position, Progress, Reading,
-    Reason, Unread,
+    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, Position, Progress, Reading, Reason, Unread,
 };
 use chronik_table_rows::{
     FileError, HEADERS_MAX, ParquetFile, Pushed, Record, RowPlace, RowWriter, Stub, Unchanged, write_deletes,
@@ -43,9 +42,6 @@ pub(crate) struct Converter {
     pub(crate) key_scope: KeyScope,
     /// The ends of the partitions when the turn began, with open transactions if they are known.
     pub(crate) ends: Vec<Offset>,
-    pub(crate) first_added_partition: i32,
-    /// Only in a first copy, whose files would keep the expired rows for as long as their newest one.
-    pub(crate) retention: Option<FilePolicy>,
     pub(crate) registry: Registry,
     pub(crate) rows: RowWriter,
     /// Its positions cover exactly the converted records.
@@ -64,8 +60,6 @@ pub(crate) struct Output {
     dead: Vec<Row>,
     /// The hash of the last record of the current batch, once it is converted.
     last_hash: u32,
-    /// The live rows that are beyond the retention. They fill placeholders until the commit.
-    expired: BTreeSet<Row>,
     /// The live rows with placeholders.
     unchanged: BTreeMap<Row, Vec<Lacked>>,
 }
@@ -80,9 +74,9 @@ struct Lacked {
 impl Converter {
     /// Returns whether the output has to be committed before the next record.
     pub(crate) fn is_full(&self) -> bool {
-        let Output { files, dead, expired, unchanged, .. } = &self.output;
+        let Output { files, dead, unchanged, .. } = &self.output;
         let bytes = files.iter().map(|(_, file)| file.bytes.len()).sum::<usize>()
-            + (dead.len() + expired.len()) * DELETE_BYTES
+            + dead.len() * DELETE_BYTES
             + unchanged.len() * STUB_BYTES;
         files.len() >= FILES_PER_COMMIT || bytes >= self.budget.file_bytes / 2
     }
@@ -136,12 +130,6 @@ impl Converter {
     pub(crate) fn finish(&mut self) -> Result<(), Trouble> {
         self.finish_file()?;
         if let Some(keys) = &mut self.keys {
-            if !self.output.expired.is_empty() {
-                keys.forget_rows(|row| self.output.expired.contains(&row));
-            }
-            for row in std::mem::take(&mut self.output.expired) {
-                self.output.bury(keys, Some(row));
-            }
             for (row, values) in std::mem::take(&mut self.output.unchanged) {
                 keys.count_dead(row);
                 self.output.dead.push(row);
@@ -222,12 +210,8 @@ impl Converter {
         if self.registry.may_be_behind && value.is_some_and(needs_latest_schema) {
             return Err(Trouble::LacksSchemas);
         }
-        match &self.keys {
-            Some(Keys { sample, .. }) => {
-                key_schemas::check(&record, sample.as_deref(), &mut self.progress, &mut self.registry, self.reading)?
-            }
-            None if self.has_expired(&record) => return Ok(()),
-            None => {}
+        if let Some(Keys { sample, .. }) = &mut self.keys {
+            key_schemas::check(&record, sample, &mut self.progress, &mut self.registry, self.reading)?;
         }
         if !read.is_cut {
             return self.push(&record, |rows, registry| rows.push(&record, registry));
@@ -237,10 +221,6 @@ impl Converter {
             self.budget.record_bytes >> 20
         );
         self.push(&record, |rows, _| rows.push_unreadable(&record, &reason))
-    }
-
-    fn has_expired(&self, record: &Record<'_>) -> bool {
-        self.retention.is_some_and(|policy| policy.has_expired(Some(record.timestamp_ms), self.reading.now_ms))
     }
 
     /// Gives each record of a damaged batch a bad row without its bytes. Returns the next offset.
@@ -278,7 +258,7 @@ impl Converter {
         let has_one_row = self.key_scope == KeyScope::Topic;
         match keyed.filter(|_| has_one_row).and_then(|(keys, key)| keys.last_recent(key)) {
             _ if order == Some(KeyOrder::Unknown) => self.guess_order(1),
-            Some(last) => self.progress.guess_move(last, stamp, self.first_added_partition),
+            Some(last) => self.progress.guess_move(last, stamp),
             None => {}
         }
         let order = order.map(|order| if has_one_row { self.progress.settle_order(order, stamp) } else { order });
@@ -301,8 +281,6 @@ impl Converter {
             self.lend_values(record, stamp, row);
         } else {
             self.replace_rows(record, stamp, order, row);
-            let expired = self.keys.as_ref().zip(row).filter(|_| self.has_expired(record));
-            self.output.expired.extend(expired.map(|(keys, (position, is_bad))| keys.current_row(position, is_bad)));
         }
         Ok(())
     }
@@ -442,7 +420,6 @@ impl Output {
         let Some(row) = row else { return Vec::new() };
         keys.count_dead(row);
         self.dead.push(row);
-        self.expired.remove(&row);
         self.unchanged.remove(&row).unwrap_or_default()
     }
 }

@@ -12,7 +12,7 @@ use chronik_runtime::ids::random_u32;
 use chronik_state::ids::{BrokerId, Offset, TimestampMs};
 use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::metadata::{Image, Partition, Topic};
-use chronik_state::table::{FilePolicy, Gap, KeyScope, Mode, Phase, Position, Reading, Report, SetBack, TableSettings};
+use chronik_state::table::{Gap, KeyScope, Mode, Phase, Position, Reading, Report, SetBack};
 use chronik_table_rows::{Options, RowWriter};
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::messages::fetch_response::PartitionData;
@@ -95,6 +95,7 @@ impl OpenTable<'_> {
             .ok_or_else(|| Trouble::Wait("the topic was deleted".to_owned()))?;
         let set_backs = if self.progress.mode.is_upsert() { set_back::load(context).await? } else { Rc::default() };
         let mut converter = self.converter(&image, topic, ends, &set_backs.all);
+        converter.progress.note_growth(ends.offsets.len(), converter.reading.now_ms);
         converter.progress.add_partitions(ends.offsets.len(), &self.record.head);
         if self.progress.sequence == 0 && self.record.head.offsets.iter().any(|start| *start > 0) {
             converter.guess_order(u64::MAX);
@@ -216,10 +217,6 @@ impl OpenTable<'_> {
             histories: image.log_histories(topic, set_backs),
             key_scope: if has_partitions { scope_of_partitions(topic) } else { KeyScope::Partition },
             ends: ends.written.clone().unwrap_or_else(stable_ends),
-            first_added_partition: self.progress.first_added_partition(),
-            retention: TableSettings::of(&topic.configs)
-                .filter(|_| self.progress.is_first_copy && self.context.config().upkeep)
-                .map(|table| FilePolicy { file_bytes: budget.file_bytes as u64, retention_ms: table.retention_ms }),
             registry: Registry::new(schemas, !ends.has_schemas),
             rows: RowWriter::new(self.mapping.clone(), options),
             progress: self.progress.clone(),

@@ -41,9 +41,25 @@ fn value_fingerprint(key: &[u8], known: &mut [u32]) -> Option<u32> {
     let own = match key {
         b"" | b"null" => return None,
         [b'"', .., b'"'] if serde_json::from_slice::<&RawValue>(key).is_ok() => QUOTED_VALUE,
+        // Connect's StringConverter escapes nothing, so only the first name is certain.
+        _ if key.starts_with(b"Struct{") => XxHash32::oneshot(1, key.split(|byte| *byte == b'=').next()?),
         _ => BARE_VALUE,
     };
     Some(refine(known, NO_OBJECT, own))
+}
+
+/// Gives a `known` fingerprint of single values the form of an earlier key, if it has none.
+pub(crate) fn learn_value(earlier: &[u8], known: &mut [u32]) {
+    if known.last() == Some(&NO_OBJECT) {
+        fingerprint(earlier, known);
+    }
+}
+
+/// Returns whether both keys are JSON objects, and have other columns.
+pub(crate) fn differ(one: &[u8], other: &[u8]) -> bool {
+    let Some(first) = columns(one).and(columns(other)).and_then(|_| fingerprint(one, &mut [])) else { return false };
+    let mut known = [first];
+    fingerprint(other, &mut known).is_some_and(|found| found != known[0])
 }
 
 fn refine(known: &mut [u32], earlier: u32, refined: u32) -> u32 {
@@ -99,6 +115,8 @@ mod tests {
             (r#"{"a":1}"#, r#"{"a":1,"b":null}"#, false),
             (r#"{"a":1}"#, "1", false),
             ("{text", "1", true),
+            ("Struct{id=1}", "Struct{id=2}", true),
+            ("Struct{id=1}", "Struct{no=1}", false),
             (r#""1""#, "1", false),
         ] {
             for (first, next) in [(one, other), (other, one)] {
@@ -118,6 +136,13 @@ mod tests {
         let keys = [r#"{"a":1}"#, r#"{"a":null}"#, "null", "", r#"{"a":"1"}"#];
         let are_same = keys.map(|key| fingerprint(key.as_bytes(), &mut known).is_none_or(|found| found == known[0]));
         assert_eq!(are_same, [true, true, true, true, false]);
+    }
+
+    #[test]
+    fn a_row_shows_the_quoting_that_was_not_stored() {
+        let mut known = [NO_OBJECT];
+        learn_value(b"1", &mut known);
+        assert_ne!(fingerprint(br#""1""#, &mut known), Some(known[0]));
     }
 
     #[test]

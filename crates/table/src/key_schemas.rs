@@ -10,16 +10,23 @@ use crate::error::Trouble;
 use crate::key_columns;
 use crate::registry::{CONNECT_JSON, Registry, key_header};
 
-/// Stops the table if the same key would have had other bytes in an earlier record. `sample` is the key of one of its rows.
+/// Stops the table if the same key would have had other bytes in an earlier record. `kept_sample` is the key of one of its rows.
 pub(crate) fn check(
     record: &Record<'_>,
-    sample: Option<&[u8]>,
+    kept_sample: &mut Option<Vec<u8>>,
     progress: &mut Progress,
     registry: &mut Registry,
     reading: Reading,
 ) -> Result<(), Trouble> {
-    let &Record { partition, offset, key: Some(key), .. } = record else { return Ok(()) };
-    let schema = |fingerprint, is_loose| KeySchema { fingerprint, is_loose, partition: partition as usize, offset };
+    let &Record { partition, offset, timestamp_ms, key: Some(key), .. } = record else { return Ok(()) };
+    let schema = |fingerprint, is_loose| KeySchema {
+        fingerprint,
+        is_loose,
+        partition: partition as usize,
+        offset,
+        timestamp_ms,
+    };
+    let sample = kept_sample.as_deref();
     if let Some(sample) = sample.filter(|_| progress.key_schemas.is_empty()) {
         progress.key_schemas.extend(registry.key_schema(sample, &[])?);
     }
@@ -36,6 +43,9 @@ pub(crate) fn check(
         if let Some(sample) = sample.filter(|_| is_first) {
             known.extend(key_columns::fingerprint(sample, &mut []));
         }
+        if let Some(sample) = sample {
+            key_columns::learn_value(sample, known);
+        }
         loose = key_columns::fingerprint(key, known);
     } else if let Some(sample) = sample.filter(|_| is_first && loose.is_some()) {
         // The keys may be gaining this schema. A row does not show whether its key had a header.
@@ -43,9 +53,15 @@ pub(crate) fn check(
         progress.loose_key_schemas.push(earlier.unwrap_or(NO_KEY_SCHEMA));
     }
     let Some(loose) = loose.map(|fingerprint| schema(fingerprint, true)) else { return Ok(()) };
-    let is_harmless = progress.expects_key_schema(loose) || !registry.changes_key_bytes(record, sample)?;
+    let has_other_columns =
+        || progress.mode == Mode::Debezium && sample.is_some_and(|sample| key_columns::differ(sample, key));
+    let is_harmless =
+        progress.expects_key_schema(loose) || !(has_other_columns() || registry.changes_key_bytes(record, sample)?);
     let accepted = if is_harmless { Accepted::ALL } else { reading.accepted };
-    Ok(progress.pass_key_schema(loose, Reading { accepted, ..reading })?)
+    progress.pass_key_schema(loose, Reading { accepted, ..reading })?;
+    // The next schema is compared with a key of this one.
+    kept_sample.take_if(|_| !is_harmless);
+    Ok(())
 }
 
 /// Returns the fingerprint for [`Progress::loose_key_schemas`].

@@ -1,7 +1,7 @@
 //! The place of each key's row in an upsert table. It is built from the table's files, and valid for one snapshot.
 
+use std::collections::BTreeMap;
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 
 use chronik_state::table::{Borrowed, KeyOrder, KeyStamp, RecentKeys};
@@ -32,7 +32,7 @@ pub(crate) struct Keys {
     files: BTreeMap<u32, FileRows>,
     /// The file that gets rows.
     current: u32,
-    /// The first key that was added. Version 0.13 did not note the schema of keys, which this one shows.
+    /// The longest key that was added: a short one fits many schemas. It shows a form of the keys that the table has not noted.
     pub(crate) sample: Option<Vec<u8>>,
     /// A key has had a row in a partition other than 0. That may be one of an earlier topic of this name.
     pub(crate) has_partitions: bool,
@@ -74,8 +74,9 @@ impl Keys {
         let file = self.files.entry(self.current).or_default();
         file.live_rows += 1;
         file.bad_rows += u64::from(is_bad);
-        if self.sample.is_none() {
-            self.sample = key.filter(|key| key.len() <= SAMPLE_BYTES_MAX).map(<[u8]>::to_vec);
+        let longer = self.sample.as_ref().map_or(0, Vec::len) + 1..=SAMPLE_BYTES_MAX;
+        if let Some(key) = key.filter(|key| longer.contains(&key.len())) {
+            self.sample = Some(key.to_vec());
         }
         self.has_partitions |= key.is_some() && partition != 0;
         self.put(self.hash(key?), partition, self.current_row(position, is_bad))
@@ -178,15 +179,9 @@ impl Keys {
 
     /// Removes the keys whose rows were in removed files.
     pub(crate) fn forget_removed_files(&mut self) {
-        let kept = BTreeSet::from_iter(self.files.keys().copied());
-        self.forget_rows(|row| !kept.contains(&row.file));
-    }
-
-    /// Removes the keys of some rows.
-    pub(crate) fn forget_rows(&mut self, is_gone: impl Fn(Row) -> bool) {
-        self.shards.iter_mut().for_each(|shard| shard.retain(|_, (_, row)| !is_gone(*row)));
+        self.shards.iter_mut().for_each(|shard| shard.retain(|_, (_, row)| self.files.contains_key(&row.file)));
         for ((hash, partition), row) in std::mem::take(&mut self.doubles) {
-            if !is_gone(row) {
+            if self.files.contains_key(&row.file) {
                 self.put(hash, partition, row);
             }
         }

@@ -65,6 +65,8 @@ struct Stored {
     loose_key_schemas: Vec<u32>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reached_key_schemas: Vec<((usize, bool), usize)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    growth: Option<(i32, i64)>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -99,6 +101,7 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         key_schemas: progress.key_schemas.clone(),
         loose_key_schemas: progress.loose_key_schemas.clone(),
         reached_key_schemas: Vec::from_iter(progress.reached_key_schemas.clone()),
+        growth: progress.growth,
         first_copy: progress.is_first_copy,
         guessed_order: progress.has_guessed_order,
         unread: progress.unread.iter().map(|(partition, gap)| (*partition, gap.end, gap.replaced_before)).collect(),
@@ -193,6 +196,7 @@ fn parse(json: &str) -> Option<Progress> {
         key_schemas: stored.key_schemas,
         loose_key_schemas: stored.loose_key_schemas,
         reached_key_schemas: stored.reached_key_schemas.into_iter().collect(),
+        growth: stored.growth,
         is_first_copy: stored.first_copy,
         has_guessed_order: stored.guessed_order,
         guessed_rows: stored.guessed_rows,
@@ -258,7 +262,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"reached_key_schemas":[[[1,true],31]]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"reached_key_schemas":[[[1,true],31]],"growth":[1,32]}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

@@ -186,7 +186,9 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
     let old = "version 0.13 has written rows of this table. They may have Debezium's placeholder for a value, a key that was \
                deleted in an added partition, a Protobuf value in another column, or a rounded JSON number. `table rebuild` \
                replaces them by the records that the topic still has";
-    let stale = format!("keys are in several partitions, so rows may be doubled or stale ({stale_rows}). {fix}");
+    let stale = format!(
+        "keys are in several partitions, or the writer has restarted before it had caught up, so rows may be doubled or stale ({stale_rows}). {fix}"
+    );
     let bad = format!("the table has bad rows ({bad_rows}). The column `_error` has the reason for each");
     let flaws = [
         (table.missed_offsets(), missed),

@@ -1045,13 +1045,13 @@ def an_older_timestamp_in_an_added_partition_is_a_guess(cx):
     node, topic = cx.broker, cx.topic(1, UPSERT)
     send(cx, topic, [(b"first", "value")])
     tables.until(node, topic, rows=1)
-    switch_off(node, topic)
-    send(cx, topic, [(b"slow clock", "old"), (b"right clock", "old")], timestamp=2000)
     grow(cx, topic, 2)
-    for key, timestamp in (b"slow clock", 1000), (b"right clock", 3000):
+    for key, timestamp, rows, guessed_rows in (b"right clock", 3000, 2, 0), (b"slow clock", 1000, 3, 3):
+        switch_off(node, topic)
+        send(cx, topic, [(key, "old")], partition=0, timestamp=2000)
         send(cx, topic, [(key, "new")], partition=1, timestamp=timestamp)
-    configure(node, topic, UPSERT)
-    equal(tables.until(node, topic, rows=3, behind_offsets=0)["guessed_rows"], 1)
+        configure(node, topic, UPSERT)
+        equal(tables.until(node, topic, rows=rows, behind_offsets=0)["guessed_rows"], guessed_rows)
 
 
 @breadth

@@ -124,8 +124,8 @@ def keys_that_gain_a_schema_in_a_header_or_in_json_stop_a_table(cx):
     wrapped = json.dumps({"payload": 10, "schema": {"type": "int32"}})
     for old, new, headers in ("10", b"\x14", header), ("10", wrapped, {}), (b"\x14", b"\x14", header):
         topic = cx.topic(1, UPSERT)
-        send(cx, topic, [(old, "old")])
-        until(cx.broker, topic, rows=1)
+        send(cx, topic, [("1", "old"), ("1", None), (old, "old")])
+        until(cx.broker, topic, rows=1, behind_offsets=0)
         send(cx, topic, [(new, "new")], headers=headers)
         until(cx.broker, topic, rows=1, **({"state": "running", "behind_offsets": 0} if old == new else {"state": "stopped"}))
 
@@ -142,13 +142,12 @@ def the_scope_partition_outlasts_its_topic(cx):
 
 
 @case(**OWN)
-def a_first_copy_has_no_expired_rows(cx):
-    for mode, kept in ("append", [b"aged", b"updated"]), ("upsert", [b"updated"]):
-        topic = cx.topic(1, {"retention.ms": "-1"})
-        send(cx, topic, [("aged", body("new"))])
-        send(cx, topic, [(key, body("old")) for key in ("aged", "updated", "expired")], timestamp=1000)
-        send(cx, topic, [("updated", body(PLACEHOLDER))])
-        commands.run(cx, "topic", "set", topic, f"chronik.table={mode}", "chronik.table.retention.ms=86400000")
-        status = until(cx.broker, topic, state="running", behind_offsets=0)
-        equal((status["rows"], status["reason"]), (len(kept), None))
-        equal(sorted(row["_key"] for row in Readers.of(cx.broker).pyiceberg(topic)), kept)
+def a_json_schema_in_a_header_hides_no_renamed_column(cx):
+    topic = cx.topic(1, UPSERT | {"chronik.table.unwrap": "debezium"})
+    for number, (column, rows, stops) in enumerate([("order_id", 1, False), ("id", 2, True), ("id", 2, False)]):
+        schema_id = Registry(cx.broker).register(f"shop{number}-key", json.dumps({"type": "object", "title": f"Key{number}"}), schemaType="JSON")
+        send(cx, topic, [(json.dumps({column: 1}), '{"op":"c","after":{}}')], headers={"__key_schema_id": b"\0" + schema_id.to_bytes(4, "big")})
+        if stops:
+            until(cx.broker, topic, state="stopped")
+            resume(cx.broker, topic)
+        until(cx.broker, topic, state="running", behind_offsets=0, rows=rows)

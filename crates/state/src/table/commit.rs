@@ -61,6 +61,8 @@ pub struct Progress {
     /// While `is_partial`, by partition and whether they are loose: the index of the schema that it has reached. Without
     /// an entry, that is the last.
     pub reached_key_schemas: BTreeMap<(usize, bool), usize>,
+    /// In an upsert table: the first of the last added partitions, and the time at which the writer has found them.
+    pub growth: Option<(i32, TimestampMs)>,
     /// The JSON Schema of the topic's subject has typed the last value without a schema ID.
     pub has_json_subject: bool,
     /// The unclean epochs of the partitions that had one at the last commit; `None` until a writer has looked at this topic.

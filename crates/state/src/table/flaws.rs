@@ -69,16 +69,20 @@ impl Progress {
     }
 
     /// Takes a record and the recent one of its key. In different partitions, equal timestamps give no order. Nor do those
-    /// by which the key has left an added partition: keys move into these, so the clocks disagree.
-    pub fn guess_move(&mut self, last: KeyStamp, stamp: KeyStamp, first_added: i32) {
+    /// by which the key has left an added partition: the clocks may disagree, and then also for all other keys.
+    pub fn guess_move(&mut self, last: KeyStamp, stamp: KeyStamp) {
         let (earlier, later) = if last.follows(stamp) { (stamp, last) } else { (last, stamp) };
-        let is_doubtful = self.is_first_copy
-            || earlier.timestamp_ms == later.timestamp_ms
-            || (later.partition < first_added && earlier.partition >= first_added);
-        if earlier.partition != later.partition && is_doubtful {
-            let open_rows = if self.has_guessed_order { self.guessed_rows } else { 0 };
-            (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(1));
-        }
+        let rows = match self.first_added_partition() {
+            Some(added) if later.partition < added && earlier.partition >= added => u64::MAX,
+            _ if last.partition != stamp.partition
+                && (self.is_first_copy || last.timestamp_ms == stamp.timestamp_ms) =>
+            {
+                1
+            }
+            _ => return,
+        };
+        let open_rows = if self.has_guessed_order { self.guessed_rows } else { 0 };
+        (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(rows));
     }
 
     /// Returns the flaws for the metadata.

@@ -6,8 +6,8 @@
 
 use alloc::collections::BTreeSet;
 
-use super::{Cause, Mode, Progress, Reading, Stop};
-use crate::ids::Offset;
+use super::{Cause, Mode, Position, Progress, Reading, Stop};
+use crate::ids::{Offset, TimestampMs};
 use crate::rule::{Rule, upheld};
 
 /// A topic with so many schemas of keys has them on purpose.
@@ -18,7 +18,7 @@ pub const NO_KEY_SCHEMA: u32 = 0;
 /// The same, for numbers that begin with the ID of a schema, and are no records of it.
 pub const NUMBER_KEYS: u32 = u32::MAX;
 
-/// The fingerprint of a key's schema, with the place of its record.
+/// The fingerprint of a key's schema, with the place and the time of its record.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KeySchema {
     pub fingerprint: u32,
@@ -26,6 +26,7 @@ pub struct KeySchema {
     pub is_loose: bool,
     pub partition: usize,
     pub offset: Offset,
+    pub timestamp_ms: TimestampMs,
 }
 
 /// Returns whether a fingerprint is that of keys without a schema.
@@ -50,7 +51,7 @@ impl Progress {
 
     /// Notes the schema of a key. The present one is the last of the known ones.
     pub fn pass_key_schema(&mut self, key: KeySchema, reading: Reading) -> Result<(), Stop> {
-        let KeySchema { fingerprint, is_loose, partition, offset } = key;
+        let KeySchema { fingerprint, is_loose, partition, offset, timestamp_ms } = key;
         if self.expects_key_schema(key) {
             if let Some(index) = self.next_key_schema(key) {
                 self.reached_key_schemas.entry((partition, is_loose)).and_modify(|reached| *reached = index);
@@ -65,6 +66,13 @@ impl Progress {
         if let Some(present) = known.len().checked_sub(1).filter(|_| self.mode == Mode::Debezium) {
             for other in 0..self.positions.len() {
                 self.reached_key_schemas.entry((other, is_loose)).or_insert(present);
+            }
+            // A first copy may have begun with a partition that has only the later schema.
+            let is_later =
+                |(index, position): (usize, &Position)| index != partition && position.batch_ms > timestamp_ms;
+            if self.is_first_copy && !known.contains(&fingerprint) && self.positions.iter().enumerate().any(is_later) {
+                known.insert(present, fingerprint);
+                return Ok(());
             }
             self.reached_key_schemas.remove(&(partition, is_loose));
         }

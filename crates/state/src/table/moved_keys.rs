@@ -12,6 +12,9 @@ use crate::ids::{Offset, TimestampMs, TopicId};
 use crate::metadata::Image;
 use crate::rule::{Rule, upheld};
 
+/// Producers learn of added partitions within `metadata.max.age.ms`: by default 5 minutes in Java, and 15 in librdkafka.
+const KEYS_MOVE_MS: i64 = 15 * 60_000;
+
 /// The place and the time of a record of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyStamp {
@@ -139,9 +142,17 @@ impl Image {
 }
 
 impl Progress {
-    /// Returns the first of the partitions that count as added: the table has no record of it, or of any later one.
-    pub fn first_added_partition(&self) -> i32 {
-        self.positions.iter().rposition(|position| position.offset > 0).unwrap_or(0) as i32 + 1
+    /// Notes the added ones among `count` partitions, before they get their positions.
+    pub fn note_growth(&mut self, count: usize, now_ms: TimestampMs) {
+        if self.mode.is_upsert() && (1..count).contains(&self.positions.len()) {
+            self.growth = Some((self.first_added_partition().unwrap_or(self.positions.len() as i32), now_ms));
+        }
+    }
+
+    /// Returns the first added partition, while keys may be moving into it.
+    pub(super) fn first_added_partition(&self) -> Option<i32> {
+        let (partition, noted_ms) = self.growth?;
+        (self.complete_ms.saturating_sub(noted_ms) < KEYS_MOVE_MS).then_some(partition)
     }
 
     /// Notes the time of a record that has changed a table with the key scope `topic`, or of a deletion in any scope.

@@ -261,6 +261,20 @@ fn an_old_key_is_a_return_once_its_partition_has_had_a_new_one_or_the_table_has_
 }
 
 #[test]
+fn a_first_copy_orders_the_schemas_whichever_partition_it_reads_first() {
+    for keys in [[(0, 5, 8), (1, 2, 7), (1, 6, 8)], [(1, 2, 7), (0, 5, 8), (1, 3, 7)]] {
+        let positions = vec![Position::UNKNOWN; 2];
+        let mut progress = Progress { mode: Mode::Debezium, is_first_copy: true, positions, ..Progress::default() };
+        for (partition, timestamp_ms, fingerprint) in keys {
+            let key = KeySchema { fingerprint, partition, timestamp_ms, ..KeySchema::default() };
+            progress.pass_key_schema(key, Reading { accepted: Accepted::ALL, now_ms: 0 }).unwrap();
+            progress.positions[partition].batch_ms = timestamp_ms;
+        }
+        assert_eq!(progress.key_schemas, [7, 8]);
+    }
+}
+
+#[test]
 fn schemas_that_alternate_hide_no_new_one() {
     let twice = Vec::from_iter((1..=8).chain(1..=8).map(|schema| (0, schema)));
     assert_eq!(key_stops(&[&twice, &[(0, 9)]]).last(), Some(&16));
