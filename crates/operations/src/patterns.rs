@@ -37,6 +37,21 @@ impl<'a> Patterns<'a> {
         self.0.is_empty() || self.0.iter().any(is_wider)
     }
 
+    /// Returns whether these choose all that `others` do.
+    pub fn covers_all(&self, others: &[String]) -> bool {
+        if others.is_empty() { self.covers("*") } else { others.iter().all(|other| self.covers(other)) }
+    }
+
+    /// Returns whether these and `others` may choose the same name. Two patterns always may.
+    pub fn may_overlap(&self, others: &[String]) -> bool {
+        let overlap = |own: &str, other: &str| {
+            (is_pattern(own) && is_pattern(other)) || matches(own, other) || matches(other, own)
+        };
+        self.0.is_empty()
+            || others.is_empty()
+            || self.0.iter().any(|own| others.iter().any(|other| overlap(own, other)))
+    }
+
     /// Chooses from `names`, in their order: all where no argument was given. `is_hidden` names are chosen only by a
     /// whole name.
     pub fn choose(&self, names: impl Iterator<Item = String>, is_hidden: impl Fn(&str) -> bool) -> Chosen<'a> {
@@ -75,6 +90,8 @@ mod tests {
         assert_eq!(["*", "ord*", "orders.*"].map(covers), [true; 3]);
         assert_eq!(["orders.eu", "orders.e*", "orders.?"].map(covers), [false; 3]);
         assert!(Patterns::new(&["orders.?".to_owned()]).covers("orders.a"));
+        let overlaps = |given: &str| Patterns::new(&[given.to_owned()]).may_overlap(&["orders.*".to_owned()]);
+        assert_eq!(["orders.eu", "*.eu", "logs"].map(overlaps), [true, true, false]);
     }
 
     #[test]

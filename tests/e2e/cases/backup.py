@@ -241,7 +241,7 @@ def a_point_before_a_deletion_names_the_earlier_backup(cx):
     deliver(cx.producer(), cx.topic(name=topic), value="new")
     backups("create")
     restore = ("restore", topic, "--until", until_ms, "--prefix", "old.")
-    assert f"--backup {earlier}" in backups.run(*restore, "--dry-run").error
+    assert f"--backup {earlier}" in backups.run(*restore, "--dry-run", code=commands.INCOMPLETE).error
     backups(*restore, "--backup", earlier)
     equal([record.value for record in records(cx, "old.orders")], [b"old"])
 

@@ -38,6 +38,8 @@ def until_notices_an_undone_compaction(cx):
     restore = ("restore", "--prefix", "old.", "--dry-run", "--until")
     assert "compacted away" in backups(*restore, before_ms, code=INCOMPLETE)["lacks"][0]
     backups(*restore, after_ms)
+    backups.run("delete", "--keep", "2", "--yes")
+    backups(*restore, before_ms, code=INCOMPLETE)
 
 
 @case(**OWN)
@@ -49,7 +51,7 @@ def until_names_the_old_topic_of_another_job_and_a_new_group(cx):
     commands.run(cx, "topic", "delete", "orders", "--yes")
     commit(cx, "billing", "offers", 1)
     backups("create", cx.topic(name="orders"), "offers")
-    warnings = backups.run("restore", "orders", "offers", "--prefix", "old.", "--until", until_ms).error
+    warnings = backups.run("restore", "orders", "offers", "--prefix", "old.", "--until", until_ms, code=INCOMPLETE).error
     assert f"--backup {earlier}" in warnings and "`billing`" in warnings, warnings
 
 

@@ -34,7 +34,7 @@ use super::fetch;
 use super::log_copy::LogCopy;
 use super::origin::{self, Restored};
 use super::parts::{Finished, Parts};
-use crate::catalogue::{lacks_unfinished, unfinished_topic};
+use crate::catalogue::lacks_unfinished;
 use crate::dispute;
 use crate::error::Error;
 use crate::options::Part;
@@ -585,8 +585,7 @@ impl<'a> Rounds<'a> {
             state.is_settled = head.base_id.is_some() && (inexact.is_none() || is_best);
             state.shortfall = inexact.or_else(|| head.base_id.is_none().then(|| "its base is not complete".to_owned()));
             (state.failure, state.is_stopped) = (None, false);
-            // The status has a problem of its own for an unfinished restore.
-            state.lacks = lacks.iter().filter(|line| unfinished_topic(line).is_none()).cloned().collect();
+            state.lacks.clone_from(lacks);
             state.rounds_total += 1;
         });
     }

@@ -10,12 +10,12 @@ use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
 use super::changes::Changes;
+use super::deleted_topics::DeletedTopics;
 use super::missing_offsets::{has_gap, has_new_gap};
 use crate::catalogue::Catalogue;
 use crate::error::Error;
 use crate::options::RestoreOptions;
 use crate::progress::Observer;
-use crate::schemas::is_registry;
 
 const BACKUPS_READ_MAX: usize = 8;
 /// The timestamps of producers with good clocks may be so far out of order.
@@ -33,10 +33,9 @@ pub(super) struct Earlier {
     offsets: BTreeMap<(String, Place), GroupOffset>,
     /// By the ID of a topic, a backup that has records beyond the restored end, with timestamps well after its own time.
     ahead: BTreeMap<String, String>,
-    /// The partitions that were neither compacted nor mirrors.
+    /// The partitions that were not compacted.
     uncompacted: BTreeMap<Place, Partition>,
-    /// By the ID of the last backup that has them.
-    deleted_topics: BTreeMap<String, Vec<String>>,
+    pub(super) deleted_topics: DeletedTopics,
     pub(super) changes: Changes,
 }
 
@@ -54,40 +53,35 @@ impl Earlier {
         (later, contents): (&Summary, &Contents),
         options: &RestoreOptions,
         until_ms: i64,
+        observer: &dyn Observer,
     ) -> Result<Earlier, Error> {
         let ends: BTreeMap<Place, i64> =
             places(&contents.topics).map(|(place, saved)| (place, saved.end_offset)).collect();
         let mut summaries = Catalogue::load(repository).await?.summaries;
-        summaries.retain(|other| other.cluster_id == later.cluster_id && other.point_ms <= until_ms);
-        let (mut earlier, mut newer_scopes) = (Earlier::default(), Vec::<Patterns>::new());
-        let scopes = [Patterns::new(&later.selection), Patterns::new(&options.transfer.topics)];
-        // A frequent job must not hide the last backup of another.
-        let mut jobs = BTreeSet::new();
-        let read = summaries
-            .iter()
-            .rev()
-            .enumerate()
-            .filter(|(index, other)| jobs.insert(&other.selection) || *index < BACKUPS_READ_MAX);
-        for (_, summary) in read {
+        summaries.retain(|other| {
+            other.cluster_id == later.cluster_id && (other.point_ms <= until_ms || other.point_ms < later.point_ms)
+        });
+        let (before, between): (Vec<_>, Vec<_>) = summaries.iter().partition(|other| other.point_ms <= until_ms);
+        let (mut earlier, mut has_all_names) = (Earlier::default(), false);
+        for summary in nearest(between.into_iter()).chain(nearest(before.into_iter().rev())) {
             let manifest = match repository.manifest(&summary.id).await {
                 Ok(manifest) => manifest,
                 Err(BackupError::Store(error)) => return Err(error.into()),
                 // Without its facts, the restore assumes the worst.
-                Err(_) => continue,
-            };
-            earlier.changes.compare(&manifest, contents, options);
-            for topic in manifest.contents.topics.iter().filter(|topic| !is_registry(topic)) {
-                let covers = |scope: &Patterns| scope.covers(&topic.name);
-                if !ends.contains_key(&(topic.id.clone(), 0))
-                    && scopes.iter().all(covers)
-                    && !newer_scopes.iter().any(covers)
-                {
-                    earlier.deleted_topics.entry(summary.id.clone()).or_default().push(topic.name.clone());
+                Err(error) => {
+                    observer.remark(&harmless(&format!(
+                        "warning: backup {} may have topics that existed at --until: {error}",
+                        summary.id
+                    )));
+                    continue;
                 }
+            };
+            earlier.deleted_topics.add(&manifest, (later, &contents.topics), options);
+            if summary.point_ms > until_ms {
+                continue;
             }
-            newer_scopes.push(Patterns::new(&summary.selection));
-            let has_all_names =
-                summary.selection == later.selection || newer_scopes.iter().any(|scope| scope.covers("*"));
+            earlier.changes.compare(&manifest, contents, options);
+            has_all_names |= Patterns::new(&summary.selection).covers_all(&later.selection);
             if earlier.add(manifest, &ends) && has_all_names {
                 break;
             }
@@ -97,7 +91,7 @@ impl Earlier {
 
     /// Returns whether no older backup is needed.
     fn add(&mut self, Manifest { summary, contents }: Manifest, ends: &BTreeMap<Place, i64>) -> bool {
-        for topic in contents.topics.iter().filter(|topic| !topic.is_compacted() && !is_mirror(topic)) {
+        for topic in contents.topics.iter().filter(|topic| !topic.is_compacted()) {
             for (place, saved) in places(std::slice::from_ref(topic)) {
                 if ends.contains_key(&place) && !self.starts.contains_key(&place) {
                     self.uncompacted.insert(place, saved.clone());
@@ -224,12 +218,20 @@ impl Earlier {
     ) -> Result<Option<String>, Error> {
         let mut names = Vec::new();
         for topic in topics {
+            let is_mirror = topic.link_configs.contains_key(MIRROR_CONFIG);
             for (place, saved) in places(std::slice::from_ref(topic)) {
-                let may_lack_values = match self.uncompacted.get(&place).filter(|_| !is_mirror(topic)) {
-                    Some(earlier) => has_new_gap(repository, &place, saved, earlier).await?,
-                    None => {
-                        topic.is_compacted() && shortened.contains(&place) && has_gap(repository, &place, saved).await?
+                let may_lack_values = match self.uncompacted.get(&place) {
+                    // A link leaves gaps for the markers of its source.
+                    Some(earlier) if is_mirror => {
+                        let common =
+                            Partition { end_offset: saved.end_offset.min(earlier.end_offset), ..saved.clone() };
+                        has_new_gap(repository, &place, &common, earlier).await?
                     }
+                    Some(earlier) => has_new_gap(repository, &place, saved, earlier).await?,
+                    None if topic.is_compacted() => {
+                        shortened.contains(&place) && has_gap(repository, &place, saved).await?
+                    }
+                    None => !is_mirror && has_gap(repository, &place, saved).await?,
                 };
                 if may_lack_values {
                     names.push(topic.name.as_str());
@@ -242,20 +244,12 @@ impl Earlier {
             format!("any values of {names} that were compacted away between {until} and the backup: an earlier backup may have them")
         }))
     }
-
-    /// Names the wanted topics that the backup `later` lacks, or has only as a new topic of their name.
-    pub(super) fn warn_of_deleted_topics(&self, later: &Summary, observer: &dyn Observer) {
-        for (id, names) in &self.deleted_topics {
-            observer.remark(&harmless(&format!(
-                "warning: {}: deleted before backup {}, which lacks the old records; to restore them, add --backup {id}",
-                listed("topic", &Vec::from_iter(names.iter().map(String::as_str))),
-                later.id
-            )));
-        }
-    }
 }
 
-/// A link leaves gaps for the markers of its source.
-fn is_mirror(topic: &Topic) -> bool {
-    topic.link_configs.contains_key(MIRROR_CONFIG)
+/// Returns the first few backups, and the first of each job: a frequent one must not hide another.
+fn nearest<'a>(summaries: impl Iterator<Item = &'a Summary>) -> impl Iterator<Item = &'a Summary> {
+    let mut jobs = BTreeSet::new();
+    summaries
+        .enumerate()
+        .filter_map(move |(index, other)| (jobs.insert(&other.selection) || index < BACKUPS_READ_MAX).then_some(other))
 }

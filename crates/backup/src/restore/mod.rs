@@ -5,6 +5,7 @@
 
 mod changes;
 mod choice;
+mod deleted_topics;
 mod deletions;
 mod earlier;
 mod exposure;

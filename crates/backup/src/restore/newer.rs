@@ -138,8 +138,7 @@ pub(super) async fn left_out(
         let id = &summary.id;
         let backup = match repository.manifest(id).await {
             Err(error) if crate::chain::is_damage(&error) => {
-                let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
-                if wanted.is_empty() || wanted.iter().any(|name| is_pattern(name) || saved.covers(name)) {
+                if Patterns::new(&summary.selection).may_overlap(&options.transfer.topics) {
                     lacks.push(lacks_unreadable(id));
                 }
                 continue;
@@ -282,8 +281,7 @@ fn longer_topics<'a>(backup: &'a Manifest, point: &Manifest) -> Vec<&'a Topic> {
 
 /// Returns whether a backup of the journal's cluster is no base, has the wanted topics in its scope, and is not after the wanted time.
 fn is_rival(summary: &Summary, last: &Head, options: &RestoreOptions) -> bool {
-    let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
-    let covers = if wanted.is_empty() { saved.covers("*") } else { wanted.iter().all(|name| saved.covers(name)) };
+    let covers = Patterns::new(&summary.selection).covers_all(&options.transfer.topics);
     let is_in_time = summary.point_ms <= options.until_ms.unwrap_or(i64::MAX);
     covers && is_in_time && summary.journal_number.is_none() && summary.cluster_id == last.cluster_id
 }

@@ -24,7 +24,7 @@ pub(super) async fn left_out(
     let is_own = |other: &Summary| other.cluster_id == point.summary.cluster_id;
     let mut catalogue = Catalogue::load(repository).await?;
     catalogue.summaries.retain(|other| match is_own(other) {
-        true => wanted.is_empty() && !scope.covers("*") && other.selection != point.summary.selection,
+        true => wanted.is_empty() && !scope.covers_all(&other.selection),
         // The journal continues the bases of its earlier writers, and `newer` names the later backups.
         false => other.journal_number.is_none() && other.point_ms <= point.summary.point_ms,
     });

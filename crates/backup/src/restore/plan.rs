@@ -117,9 +117,9 @@ async fn reduce(
     observer: &dyn Observer,
 ) -> Result<Manifest, Error> {
     let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
-    summary
-        .lacks
-        .retain(|line| catalogue::unfinished_topic(line).is_none_or(|name| Patterns::new(wanted).covers(name)));
+    let is_wanted =
+        |name: &str| Patterns::new(wanted).covers(name) || (name == SCHEMAS_TOPIC && options.restores(Part::Schemas));
+    summary.lacks.retain(|line| catalogue::unfinished_topic(line).is_none_or(is_wanted));
     let wider = wanted.iter().filter(|name| is_pattern(name) && !saved.covers(name));
     summary.lacks.extend(wider.map(|pattern| format!("any topic `{pattern}` outside of the backup's scope")));
     let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
@@ -142,12 +142,14 @@ async fn reduce(
         warn_of_emptied(emptied.collect(), observer);
         let shortened = places(&contents.topics).zip(ends).filter(|((_, saved), end)| saved.end_offset < *end);
         let shortened: BTreeSet<Place> = shortened.map(|((place, _), _)| place).collect();
-        let mut before = Box::pin(Earlier::load(repository, (&summary, &contents), options, until_ms)).await?;
+        let mut before =
+            Box::pin(Earlier::load(repository, (&summary, &contents), options, until_ms, observer)).await?;
         ids(End::AtWrongTime).into_iter().for_each(|id| before.note_ahead(id, &summary));
         summary.lacks.extend(before.cut_off(&contents.topics, until_ms));
         if until_ms < summary.point_ms {
             before.changes.warn(observer);
-            before.warn_of_deleted_topics(&summary, observer);
+            let deleted = before.deleted_topics.report((&summary, &contents.topics), observer);
+            summary.lacks.extend(deleted);
             summary.lacks.extend(before.deleted(&contents.topics, until_ms));
             summary.lacks.extend(Box::pin(before.compacted(repository, &contents.topics, &shortened, until_ms)).await?);
         }

@@ -4,11 +4,12 @@ use chronik_client::messages::CreateTopicsRequest;
 use chronik_client::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
 use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::table::SUBJECTS_CONFIG;
 use chronik_tier::backup::Topic;
 use chronik_units::text::harmless;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::configs::{self, Described, RETENTION, TOPIC};
+use crate::configs::{self, Described, TOPIC};
 use crate::error::Error;
 use crate::options::RestoreOptions;
 use crate::requests::{check, not_yet, patiently};
@@ -18,7 +19,7 @@ const PARALLEL_TOPICS: usize = 8;
 /// The limit of one CreateTopics request.
 const PARTITIONS_PER_REQUEST: usize = 10_000;
 
-/// Returns the topics that have to be created. It fails if one of an earlier run would lose a retention that was set for it.
+/// Returns the topics that have to be created. It fails if one of an earlier run would lose a config that was set for it.
 pub(super) async fn missing<'a>(
     cluster: &Cluster,
     topics: &'a [Topic],
@@ -29,7 +30,7 @@ pub(super) async fn missing<'a>(
         let (existing, missing): (Vec<_>, _) = topics.iter().partition(|topic| known.contains_key(&topic.name));
         for (topic, found) in existing.iter().zip(describe_own(cluster, &existing).await?) {
             if options.automatic_number.is_none() && !is_registry(topic) {
-                check_retention(topic, &found, options)?;
+                check_configs(topic, &found, options)?;
             }
         }
         Ok(missing)
@@ -37,11 +38,11 @@ pub(super) async fn missing<'a>(
     .await
 }
 
-/// The label of a restore does not have its `--set`.
-fn check_retention(topic: &Topic, found: &Described, options: &RestoreOptions) -> Result<(), Error> {
-    for name in RETENTION.into_iter().filter(|name| options.set.iter().all(|(set, _)| set != name)) {
-        let values = topic.configs.get(name).or(topic.retention.get(name)).zip(found.own.get(name));
-        if let Some((saved, present)) = values.filter(|(saved, present)| saved != present) {
+/// The label of a restore does not have its `--set`. The restore itself adds to the subjects of a table.
+fn check_configs(topic: &Topic, found: &Described, options: &RestoreOptions) -> Result<(), Error> {
+    let is_chosen = |name: &str| name == SUBJECTS_CONFIG || options.set.iter().any(|(set, _)| set == name);
+    for (name, present) in found.own.iter().filter(|(name, _)| !is_chosen(name)) {
+        if let Some(saved) = topic.configs.get(name).or(topic.retention.get(name)).filter(|saved| *saved != present) {
             return Err(Error::NeedsChoice {
                 what: harmless(&format!(
                     "the unfinished topic `{}` has {name}={present}, and the backup has {saved}",
