@@ -253,8 +253,8 @@ groups:
         expr: chronik_records_lost > 0 or (last_over_time(chronik_records_lost[1d]) > 0 and on (cluster) chronik:cluster_down)
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }}: partitions without another replica may lack acknowledged records"
-          description: A start has found the end of a write-ahead log missing or unreadable. Read its log, check the disk, and produce the last records again. Then delete the file records-lost in data_dir.
+          summary: "{{ $labels.instance }}: a disk has lost synced records"
+          description: A start has found the end of a write-ahead log missing or unreadable. chronik-server cluster status shows whether other nodes had the records, and the file whose deletion ends this alert.
 
       - alert: ChronikDiskOffline
         expr: chronik_data_dir_offline > 0 or (last_over_time(chronik_data_dir_offline[1d]) > 0 and on (cluster) chronik:cluster_down)

@@ -154,7 +154,7 @@ pub(crate) fn explain(error: CompactError, config: &Config) -> (Problem, Exit) {
         }
         CompactError::Failed(_) => {
             let fix = "check the log of the node and the disk (df, dmesg)";
-            (problem(Code::Start).why("no acknowledged record is lost").fix(fix), Exit::Failed)
+            (problem(Code::Start).why("the command has given up no record").fix(fix), Exit::Failed)
         }
         CompactError::Open(error) => (start_failure::explain(&RunError::Start(error), config), Exit::Failed),
     }

@@ -10,7 +10,8 @@ use chronik_controller::metadata;
 use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir, check_new_node, open_first};
 use chronik_log::disk::{Disk, OpenMode, ScheduledDisk};
 use chronik_log::{
-    CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageOptions, WalLoss, WalMove, mark,
+    AcceptedLoss, CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageOptions, WalLoss,
+    WalMove, mark,
 };
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::{Config, KAFKA_VARIABLES_FILE};
@@ -179,6 +180,8 @@ pub(crate) fn storage_options(config: &Config) -> StorageOptions {
         // Appends must not wait for a checkpoint that is not due yet.
         wal_bytes_max: defaults.wal_bytes_max.max(config.checkpoint_distance_bytes.saturating_mul(2)),
         wal_directory: config.wal_dir.clone(),
+        // Read-only followers would delete the records that their leader has lost.
+        accepted_loss: if config.followers().is_empty() { defaults.accepted_loss } else { AcceptedLoss::Nothing },
         writer_threads: config.reactor_count().div_ceil(2 * stores),
         wal_file_bytes: config.wal_file_bytes,
         checkpoint_distance_bytes: config.checkpoint_distance_bytes,

@@ -41,6 +41,7 @@ struct Watcher {
 impl FileWatch {
     /// Starts the threads. The newest file of each log is noted before this returns, and so before it takes a record.
     pub(crate) fn spawn(disk: &Arc<GuardedDisk>, stores: &Arc<Stores>) -> io::Result<Self> {
+        stores.check_lost_records()?;
         let mut watch = FileWatch { threads: Vec::new(), running: Vec::new() };
         for store in stores.iter() {
             let (disk, stores) = (Arc::clone(disk), Arc::clone(stores));
@@ -75,8 +76,9 @@ impl Watcher {
                 noted = self.note_end(noted);
                 is_overwritten = self.replace_overwritten(is_overwritten);
             }
-            if self.store.index == FIRST_STORE && self.stores.has_lost_records() {
-                self.stores.check_lost_records();
+            if self.store.index == FIRST_STORE && self.stores.lost_records().is_some() {
+                // After a failure the report stays.
+                let _ = self.stores.check_lost_records();
             }
             // The first store has the metadata, whose files change until the node has stopped.
             if self.store.index != FIRST_STORE && self.store.shutdown.has_failed() {

@@ -16,7 +16,9 @@ const RETRY_EVERY: Duration = Duration::from_secs(1);
 pub(crate) fn check_and_close(store: &Store) -> Result<(), UpkeepError> {
     if check_overwritten(&store.storage, store.storage.has_overwritten_file()) {
         store.is_saving_files.store(true, Ordering::Relaxed);
-        replace_before_exit(&store.storage)?;
+        let replaced = replace_before_exit(&store.storage);
+        store.is_saving_files.store(false, Ordering::Relaxed);
+        replaced?;
     }
     store.storage.close(now_ms())
 }

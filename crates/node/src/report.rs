@@ -225,8 +225,8 @@ fn directory_faults(reporter: &ClusterReporter) -> Vec<(String, DirectoryFault)>
         }
         Ok(store) => reporter.stores.old_copies(store).map(|(count, example)| (state.name, DirectoryFault::OldCopies { count, example })),
     });
-    let lost = || (reporter.stores.first().path.display().to_string(), DirectoryFault::LostRecords);
-    faults.chain(reporter.stores.has_lost_records().then(lost)).collect()
+    let fault = |lost| (reporter.stores.first().path.display().to_string(), DirectoryFault::LostRecords(lost));
+    faults.chain(reporter.stores.lost_records().map(fault)).collect()
 }
 
 /// A node knows only its own connections.

@@ -12,6 +12,7 @@ use chronik_log::{GuardedDisk, UpkeepError};
 use chronik_runtime::config::Config;
 use chronik_runtime::task::boxed;
 use chronik_runtime::thread::{end_event_loop, event_loop};
+use chronik_state::health::LostRecords;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
@@ -56,6 +57,9 @@ fn run_node(
     observer.enter(Phase::Recovering);
     let disk = Arc::new(GuardedDisk::new(Arc::new(RealDisk)));
     let mut prepared = Prepared::open(Arc::<GuardedDisk>::clone(&disk), config)?;
+    // A read-only follower fetches the records from its leader again.
+    let has_new_loss = !prepared.config.follows()
+        && lost_records::mark(&prepared.directories.open[0].storage).map_err(StartError::Mark)?;
     disk.guard(prepared.directories.open.iter().map(|directory| &*directory.storage));
     observer.enter(if prepared.config.follows() { Phase::AwaitingLeader } else { Phase::Founding });
     let founded = runtime.block_on(async {
@@ -87,7 +91,9 @@ fn run_node(
     node.spawn_background_tasks(runtime);
     observer.enter(Phase::Joining);
     runtime.block_on(unless_stopped(&node, joined(&node), &mut terminate, &mut interrupt));
-    report_lost_records(&node);
+    if has_new_loss && node.runtime.config.cluster.is_some() && !node.runtime.shutdown.is_stopping() {
+        judge_loss(&node);
+    }
     if let Some(address) = ready.listening.first() {
         node.kafka.socket_server.open_local_connections(*address, &dealt);
     }
@@ -167,17 +173,13 @@ fn run_node(
     }
 }
 
-/// Lets the status show a lost end of a write-ahead log, unless other nodes have all its records. Only a node that has joined
-/// its cluster knows that: its metadata may have lost their end too.
-fn report_lost_records(node: &Node) {
-    let (stores, config) = (&node.runtime.stores, &node.observed.config);
-    stores.check_lost_records();
-    let has_joined = config.cluster.is_some() && !node.runtime.shutdown.is_stopping();
-    if stores.has_lost_records() && has_joined && !node.observed.metadata.image().has_last_copy(config.node_id) {
-        if let Err(error) = lost_records::forget(node.runtime.storage.disk(), &config.data_dir) {
-            warn!("the status reports lost records that other nodes have, because its note cannot be deleted: {error}");
-        }
-        stores.check_lost_records();
+/// Lowers the report of a lost end if other nodes have the records. Only a node that has joined its cluster knows that.
+fn judge_loss(node: &Node) {
+    if LostRecords::of(&node.controller.metadata.image(), node.runtime.config.node_id) == LostRecords::Replicated
+        && let Err(error) =
+            lost_records::mark_replicated(&node.runtime.storage).and_then(|()| node.runtime.stores.check_lost_records())
+    {
+        warn!("other nodes have the lost records, but the status cannot show that: {error}");
     }
 }
 

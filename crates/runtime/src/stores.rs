@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use chronik_log::directories::{Directories, Directory, lost_records};
 use chronik_log::disk::DiskSpace;
 use chronik_log::{DamagedSegment, Lsn, Storage};
-use chronik_state::health::Shortage;
+use chronik_state::health::{LostRecords, Shortage};
 use chronik_state::metadata::record::Room;
 use tokio::sync::watch;
 
@@ -47,7 +47,7 @@ pub struct Stores {
     pub directories: Directories,
     /// The replicas that are to change their store.
     pub moves: DiskMoves,
-    has_lost_records: AtomicBool,
+    lost_records: parking_lot::Mutex<Option<LostRecords>>,
     stores: Vec<Arc<Store>>,
 }
 
@@ -82,18 +82,25 @@ impl Stores {
             needed_copies: parking_lot::Mutex::default(),
         });
         let stores = stores.map(Arc::new).collect();
-        Arc::new(Stores { directories, moves: DiskMoves::default(), has_lost_records: AtomicBool::new(false), stores })
+        Arc::new(Stores {
+            directories,
+            moves: DiskMoves::default(),
+            lost_records: parking_lot::Mutex::default(),
+            stores,
+        })
     }
 
-    /// Returns whether a start has given up records, and no operator has acknowledged that. It calls no disk.
-    pub fn has_lost_records(&self) -> bool {
-        self.has_lost_records.load(Ordering::Relaxed)
+    /// Returns the loss that a start has found, until an operator acknowledges it. It calls no disk.
+    pub fn lost_records(&self) -> Option<LostRecords> {
+        *self.lost_records.lock()
     }
 
     /// Reads that from `data_dir`.
-    pub fn check_lost_records(&self) {
-        let storage = &self.first().storage;
-        self.has_lost_records.store(lost_records::is_marked(storage.disk(), storage.directory()), Ordering::Relaxed);
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn check_lost_records(&self) -> std::io::Result<()> {
+        lost_records::find(&self.first().storage).map(|found| *self.lost_records.lock() = found)
     }
 
     /// Returns whether the end of the process would lose a file that another program has deleted or overwritten.

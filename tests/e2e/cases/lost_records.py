@@ -5,8 +5,10 @@ import struct
 
 from harness import commands, http
 from harness.context import equal, eventually
+from harness.followers import leader_and_followers
 from harness.records import produce_all
 from harness.registry import breadth, case
+from harness.starts import assert_refused
 from harness.status import problems, wait_for_problem
 
 LOST = b"lost" * 10_000
@@ -30,12 +32,16 @@ def lose_end(cx, node, topic):
     os.truncate(log, log.read_bytes().rindex(LOST) + 100)
 
 
+def is_loss(cx):
+    return "may lack acknowledged records" in commands.run(cx, "cluster", "status", "-o", "json", code=None).out
+
+
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def the_loss_is_a_problem_until_an_operator_acknowledges_it(cx):
     node, topic = cx.broker, cx.topic(partitions=1)
     lose_end(cx, node, topic)
     node.start()
-    assert str(node.data_dir) in problems(cx)["RECORDS_LOST"]["title"]
+    assert is_loss(cx)
     node.stop()
     node.start()
     equal((list(problems(cx)), http.scrape(node)("chronik_records_lost")), (["RECORDS_LOST"], 1))
@@ -49,15 +55,31 @@ def the_loss_is_a_problem_until_an_operator_acknowledges_it(cx):
 
 @breadth
 @case(nodes=3, fresh=True, only_chronik=True, timeout_s=300)
-def a_cluster_reports_it_only_for_a_last_copy(cx):
-    node, topic = cx.cluster[1], cx.topic(partitions=1)
-    cx.cluster.wait_in_sync(topic, of=node)
-    lose_end(cx, node, topic)
-    node.start()
-    cx.cluster.wait_in_sync(topic, of=node)
-    assert "but was durable up to" in node.log_path.read_text() and "RECORDS_LOST" not in problems(cx)
+def in_a_cluster_it_takes_two_nodes_or_a_last_copy(cx):
+    topic, nodes = cx.topic(partitions=1), [cx.cluster[1], cx.cluster[2]]
+
+    def restart_without_end(node):
+        cx.cluster.wait_in_sync(topic, of=node)
+        lose_end(cx, node, topic)
+        node.start()
+        cx.cluster.wait_in_sync(topic, of=node)
+        wait_for_problem(cx, "RECORDS_LOST")
+        return is_loss(cx)
+
+    equal([restart_without_end(node) for node in nodes], [False, True])
+    for node in nodes:
+        (node.data_dir / "records-lost-here").unlink()
+    eventually(lambda: "RECORDS_LOST" not in problems(cx), "the problem ends")
     commands.run(cx, "topic", "create", "alone", "--partitions", "3", "--replication-factor", "1")
-    cx.cluster.wait_in_sync("alone", of=node)
-    lose_end(cx, node, topic)
-    node.start()
-    wait_for_problem(cx, "RECORDS_LOST")
+    cx.cluster.wait_in_sync("alone", of=nodes[0])
+    assert restart_without_end(nodes[0])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_leader_leaves_the_lost_records_to_its_followers(cx):
+    leader, follower, _, topic = leader_and_followers(cx)
+    lose_end(cx, leader, topic)
+    assert_refused(leader, "make a follower the leader")
+    equal([value for _, _, value in follower.read(topic, count=2)], [LOST] * 2)
+    commands.run(cx, "repair", "-d", leader.data_dir, "--accept-data-loss", bootstrap=False)
+    leader.start()

@@ -10,7 +10,6 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use chronik_consensus::{Membership, Message, SavedSnapshot, Settings as MemberSettings};
-use chronik_log::directories::lost_records;
 use chronik_log::directories::set_back::{self, Cause};
 use chronik_log::disk::Disk;
 use chronik_log::snapshot::{self as snapshot_file, Snapshot, SnapshotError};
@@ -86,7 +85,7 @@ pub enum LoadError {
     #[error("a disk with replicas is offline\n\nA node runs without one of its disks only at chronik.version 11 or later, and neither as a configured leader nor as its follower.\n\nFix: bring back the disk that the lines above name, or replace the node (docs/operate/disks.md)")]
     OfflineDisk,
     /// The marks of disks that lack records cannot be read or removed.
-    #[error("the files records-lost, metadata/set-back-* or metadata/lost-end-* in data_dir cannot be used: {0}\n\nFix: check that disk (df, dmesg)")]
+    #[error("the files metadata/set-back-* or lost-end-* in data_dir cannot be used: {0}\n\nFix: check that disk (df, dmesg)")]
     SetBack(std::io::Error),
     /// The disk failed.
     #[error("{0}")]
@@ -166,9 +165,6 @@ impl Metadata {
         }
         if !alone && identity.founded_alone {
             Identity { founded_alone: false, ..identity.clone() }.join(storage.disk(), &config.data_dir, cluster_id)?;
-        }
-        if !config.follows() {
-            lost_records::mark(storage.disk(), &config.data_dir).map_err(LoadError::SetBack)?;
         }
         let mut broker_epoch = -1;
         if config.follows() {

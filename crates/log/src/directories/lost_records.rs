@@ -1,37 +1,46 @@
-//! The empty file `records-lost` in `data_dir`: a start has given up the end of a write-ahead log without an operator's consent.
-//!
-//! The status reports that until an operator deletes the file. It is empty because the disk may be full.
+//! The files of [`LostRecords`] in `data_dir`. Only an operator deletes them. They are empty because the disk may be full.
 
 use std::io;
-use std::path::Path;
 
-use chronik_state::health::LOST_RECORDS_FILE;
+use chronik_state::health::LostRecords;
 
 use super::set_back;
-use crate::disk::{Disk, OpenMode};
+use crate::disk::{OpenMode, is_full};
+use crate::storage::Storage;
 
-/// Creates the file durably if the marks of [`set_back`] show such a loss. It outlasts them.
+/// Notes the worse kind durably if a store has lost the end of its log without an operator's consent, unless the disk has no
+/// room even for a name. `first` is the storage of `data_dir`. Returns whether the file is new.
 ///
 /// # Errors
-/// The disk has failed.
-pub fn mark(disk: &dyn Disk, data_dir: &Path) -> io::Result<()> {
-    if !set_back::has_unaccepted_loss(disk, data_dir)? {
-        return Ok(());
+/// The disk has failed otherwise.
+pub fn mark(first: &Storage) -> io::Result<bool> {
+    let (disk, data_dir) = (first.disk(), first.directory());
+    if !set_back::has_unaccepted_loss(disk, data_dir)? || find(first)? == Some(LostRecords::LastCopy) {
+        return Ok(false);
     }
-    disk.open(&data_dir.join(LOST_RECORDS_FILE), OpenMode::Write).and_then(|_| disk.sync_directory(data_dir))
+    match disk
+        .open(&data_dir.join(LostRecords::LastCopy.file()), OpenMode::Write)
+        .and_then(|_| disk.sync_directory(data_dir))
+    {
+        Err(error) if is_full(&error) => Ok(false),
+        marked => marked.map(|()| true),
+    }
 }
 
-/// Returns whether the file may exist.
-pub fn is_marked(disk: &dyn Disk, data_dir: &Path) -> bool {
-    !disk
-        .open(&data_dir.join(LOST_RECORDS_FILE), OpenMode::Read)
-        .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
-}
-
-/// Removes the file.
+/// Changes a new file to the lesser kind. A power cut may undo that.
 ///
 /// # Errors
 /// The disk has failed.
-pub fn forget(disk: &dyn Disk, data_dir: &Path) -> io::Result<()> {
-    disk.remove(&data_dir.join(LOST_RECORDS_FILE)).and_then(|()| disk.sync_directory(data_dir))
+pub fn mark_replicated(first: &Storage) -> io::Result<()> {
+    let path = |lost: LostRecords| first.directory().join(lost.file());
+    first.disk().rename(&path(LostRecords::LastCopy), &path(LostRecords::Replicated))
+}
+
+/// Returns the worst loss that has its file.
+///
+/// # Errors
+/// The directory cannot be read.
+pub fn find(first: &Storage) -> io::Result<Option<LostRecords>> {
+    let names = first.disk().list(first.directory())?;
+    Ok(LostRecords::ALL.into_iter().find(|lost| names.iter().any(|name| name == lost.file())))
 }

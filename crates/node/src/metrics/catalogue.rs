@@ -796,8 +796,7 @@ pub(crate) const DISK_FULL_ETA: Metric = Metric {
     ..gauge("chronik_disk_full_eta_seconds")
 };
 pub(crate) const RECORDS_LOST: Metric = Metric {
-    help: "1 if a start has given up the end of a write-ahead log with the only copy of a partition, until the file \
-           `records-lost` in `data_dir` is deleted.",
+    help: "1 if a start has found the end of a write-ahead log missing or unreadable, until an operator acknowledges that.",
     ..gauge("chronik_records_lost")
 };
 pub(crate) const DATA_DIR_OFFLINE: Metric = Metric {

@@ -10,7 +10,7 @@ use super::catalogue::{
 use super::text::Text;
 
 pub(super) fn write(text: &mut Text, stores: &Stores) {
-    text.one(&RECORDS_LOST, stores.has_lost_records().into());
+    text.one(&RECORDS_LOST, stores.lost_records().is_some().into());
     directories(text, stores);
     let storage = &stores.first().storage;
     let usages = Vec::from_iter(stores.iter().filter_map(|store| Some(store.storage.disk().scheduler()?.usage())));

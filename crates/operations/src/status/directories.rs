@@ -7,7 +7,7 @@ use chronik_client::messages::DescribeLogDirsResponse;
 use chronik_client::messages::describe_log_dirs_response::{DescribeLogDirsResult, DescribeLogDirsTopic};
 use chronik_client::offline_reason::offline_reason;
 use chronik_client::old_copies::old_copies;
-use chronik_state::health::DirectoryFault;
+use chronik_state::health::{DirectoryFault, LostRecords};
 
 /// `led` has the partitions that the node leads. The shortage of a node with one directory is that of the node.
 pub(super) fn faults(
@@ -33,7 +33,11 @@ pub(super) fn faults(
         old_copies(&result.unknown_tagged_fields).map(|(count, example)| DirectoryFault::OldCopies { count, example })
     };
     let first = |result: &DescribeLogDirsResult| fault(result).or_else(|| kept(result));
-    let lost = lost_records(&response.unknown_tagged_fields).map(|path| (path, DirectoryFault::LostRecords));
+    let lost = lost_records(&response.unknown_tagged_fields).and_then(|path| {
+        let (data_dir, file) = path.rsplit_once('/')?;
+        let lost = LostRecords::ALL.into_iter().find(|lost| lost.file() == file)?;
+        Some((data_dir.to_owned(), DirectoryFault::LostRecords(lost)))
+    });
     response
         .results
         .iter()

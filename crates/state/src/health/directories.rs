@@ -5,11 +5,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::problems::{bytes_text, some_partitions};
-use super::{Examination, Problem, Severity};
+use super::{Examination, LostRecords, Problem, Severity};
 use crate::ids::BrokerId;
-
-/// The file in `data_dir` whose deletion acknowledges [`DirectoryFault::LostRecords`].
-pub const LOST_RECORDS_FILE: &str = "records-lost";
 
 /// The trouble of one directory of `data_dirs`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,8 +24,8 @@ pub enum DirectoryFault {
         count: usize,
         example: String,
     },
-    /// Only of `data_dir`: a start has cut a write-ahead log that had the only copy of a partition.
-    LostRecords,
+    /// Only of `data_dir`.
+    LostRecords(LostRecords),
 }
 
 impl Examination {
@@ -66,17 +63,7 @@ impl Examination {
                      to get the records of the others back, or to give them up"
                 ),
             ),
-            DirectoryFault::LostRecords => (
-                Severity::Degraded,
-                "RECORDS_LOST",
-                "notes that a start has found the end of a write-ahead log missing or unreadable: partitions without \
-                 another replica may lack acknowledged records"
-                    .into(),
-                format!(
-                    "read the log of that start, check the disk, and produce the last records before it again. Then \
-                     delete the file {LOST_RECORDS_FILE} in that directory"
-                ),
-            ),
+            DirectoryFault::LostRecords(lost) => return self.lost_records(node, *lost),
         };
         let title = format!("the directory {path} of node {node} {state}").replace(char::is_control, " ");
         let examples = Vec::from([format!("node {node}")]);

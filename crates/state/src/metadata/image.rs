@@ -225,11 +225,6 @@ impl Image {
         self.topics.get(&topic_id)?.partitions.get(&partition)
     }
 
-    /// Returns whether a broker has the only copy of a partition or of the metadata.
-    pub fn has_last_copy(&self, broker: BrokerId) -> bool {
-        self.brokers().all(|other| other.id == broker) || self.topics().any(|topic| topic.partitions.values().any(|partition| partition.is_only_on(broker)))
-    }
-
     /// Returns the partitions without a leader, in ascending order.
     pub fn leaderless(&self) -> impl Iterator<Item = (LogId, &Partition)> {
         self.leaderless.iter().filter_map(|(log, ())| Some((*log, self.partition(log.topic, log.partition)?)))

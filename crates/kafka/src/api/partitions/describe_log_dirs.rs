@@ -62,8 +62,8 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
         results.push(result);
     }
     let mut response = message!(DescribeLogDirsResponse { results });
-    if request.version() >= 2 && stores.has_lost_records() {
-        response.unknown_tagged_fields = of_lost_records(stores.first().path.display().to_string());
+    if let Some(lost) = stores.lost_records().filter(|_| request.version() >= 2) {
+        response.unknown_tagged_fields = of_lost_records(stores.first().path.join(lost.file()).display().to_string());
     }
     request.reply(&response)
 }

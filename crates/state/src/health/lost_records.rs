@@ -1,0 +1,66 @@
+//! A start has given up the end of a write-ahead log. The status reports that until an operator deletes a file (ADR 0120).
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::{Examination, Problem, Severity};
+use crate::ids::BrokerId;
+use crate::metadata::Image;
+
+const CODE: &str = "RECORDS_LOST";
+
+/// The other copies of the lost records, as the node knew them at that start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LostRecords {
+    /// No other replica has taken over one of its partitions.
+    LastCopy,
+    Replicated,
+}
+
+impl LostRecords {
+    /// The worse one comes first.
+    pub const ALL: [LostRecords; 2] = [LostRecords::LastCopy, LostRecords::Replicated];
+
+    /// Judges the loss of a broker that has just joined its cluster again. It leads only where no other replica could.
+    pub fn of(image: &Image, broker: BrokerId) -> LostRecords {
+        let mut own = image
+            .topics()
+            .flat_map(|topic| topic.partitions.values())
+            .filter(|partition| partition.replicas.contains(&broker));
+        let has_last_copy = own.any(|partition| partition.leader == broker || partition.leader < 0);
+        if has_last_copy { LostRecords::LastCopy } else { LostRecords::Replicated }
+    }
+
+    /// Returns the name of its file in `data_dir`.
+    pub fn file(self) -> &'static str {
+        match self {
+            LostRecords::LastCopy => "records-lost",
+            LostRecords::Replicated => "records-lost-here",
+        }
+    }
+}
+
+impl Examination {
+    /// A node reports the loss. A second node with one may have had the other copy.
+    pub(super) fn lost_records(&mut self, node: BrokerId, lost: LostRecords) {
+        let is_only_node = self.directories.iter().all(|(_, problem)| problem.code != CODE);
+        let (severity, effect, steps) = if lost == LostRecords::Replicated && is_only_node {
+            (Severity::Note, "other nodes had its records", "")
+        } else {
+            (
+                Severity::Degraded,
+                "partitions may lack acknowledged records",
+                " Reset the groups whose offsets were beyond the new ends, run chronik-server transaction list --hanging, and \
+                 produce the missing records again.",
+            )
+        };
+        let title =
+            format!("a start of node {node} has found the end of a write-ahead log missing or unreadable: {effect}");
+        let fix = format!(
+            "read the log of that start, and check the disk.{steps} Then delete the file {} in the node's data_dir",
+            lost.file()
+        );
+        let examples = Vec::from([format!("node {node}")]);
+        self.directories.push((node, Problem { severity, code: CODE, title, fix, count: 1, examples }));
+    }
+}
