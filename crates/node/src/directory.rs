@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use chronik_controller::control::Contradicted;
 use chronik_controller::metadata;
-use chronik_log::directories::{Directories, Opening, Prepare, check_data_dir, check_new_node, open_first};
+use chronik_log::directories::{
+    Directories, Opening, Prepare, check_data_dir, check_new_node, lost_records, open_first,
+};
 use chronik_log::disk::{Disk, OpenMode, ScheduledDisk};
 use chronik_log::{
     AcceptedLoss, CopyEvent, CopyingDisk, Identity, IdentityError, Recovered, Storage, StorageOptions, WalLoss,
@@ -17,6 +19,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::{Config, KAFKA_VARIABLES_FILE};
 use chronik_runtime::ids::{random_id, readable_id};
 use chronik_state::discovery::UNNUMBERED;
+use chronik_state::health::LostRecords;
 use tracing::{error, info, warn};
 
 use crate::discovery::discovers;
@@ -101,7 +104,16 @@ pub(crate) fn open_stores(
     for (path, reason) in directories.unavailable() {
         error!("the directory {path} is offline until the node restarts: {reason}. See docs/operate/disks.md");
     }
+    lost_records::mark(first, || judge_loss(config, identity, first)).map_err(StartError::Mark)?;
     Ok(directories)
+}
+
+fn judge_loss(config: &Config, identity: &Identity, first: &Storage) -> LostRecords {
+    if config.follows() {
+        return LostRecords::Replicated;
+    }
+    let image = config.cluster.as_ref().and_then(|_| metadata::read_stored(first, &config.data_dir, identity).ok());
+    image.map_or(LostRecords::LastCopy, |image| LostRecords::of(&image, config.node_id))
 }
 
 /// Returns the input for the stores of a stopped node.

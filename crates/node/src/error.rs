@@ -29,8 +29,8 @@ pub enum StartError {
     /// The directories of `data_dirs` do not fit `data_dir`.
     #[error("{0}")]
     Directories(#[from] chronik_log::directories::DirectoryError),
-    /// The clean-shutdown marker could not be read or removed.
-    #[error("the file that records how the last run ended cannot be read or removed: {0}")]
+    /// A marker of the last run's end could not be read, written or removed.
+    #[error("the file that records how the last run ended cannot be read, written or removed: {0}")]
     Mark(io::Error),
     /// `cluster recover` has not finished with this directory.
     #[error(

@@ -6,13 +6,11 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use chronik_link::SourceSettings;
-use chronik_log::directories::lost_records;
 use chronik_log::disk::RealDisk;
 use chronik_log::{GuardedDisk, UpkeepError};
 use chronik_runtime::config::Config;
 use chronik_runtime::task::boxed;
 use chronik_runtime::thread::{end_event_loop, event_loop};
-use chronik_state::health::LostRecords;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
@@ -57,9 +55,6 @@ fn run_node(
     observer.enter(Phase::Recovering);
     let disk = Arc::new(GuardedDisk::new(Arc::new(RealDisk)));
     let mut prepared = Prepared::open(Arc::<GuardedDisk>::clone(&disk), config)?;
-    // A read-only follower fetches the records from its leader again.
-    let has_new_loss = !prepared.config.follows()
-        && lost_records::mark(&prepared.directories.open[0].storage).map_err(StartError::Mark)?;
     disk.guard(prepared.directories.open.iter().map(|directory| &*directory.storage));
     observer.enter(if prepared.config.follows() { Phase::AwaitingLeader } else { Phase::Founding });
     let founded = runtime.block_on(async {
@@ -91,9 +86,6 @@ fn run_node(
     node.spawn_background_tasks(runtime);
     observer.enter(Phase::Joining);
     runtime.block_on(unless_stopped(&node, joined(&node), &mut terminate, &mut interrupt));
-    if has_new_loss && node.runtime.config.cluster.is_some() && !node.runtime.shutdown.is_stopping() {
-        judge_loss(&node);
-    }
     if let Some(address) = ready.listening.first() {
         node.kafka.socket_server.open_local_connections(*address, &dealt);
     }
@@ -170,16 +162,6 @@ fn run_node(
         Some(why) => Err(RunError::Failed(why.to_owned())),
         None if threads_failed => Err(RunError::Failed("a thread of the node panicked; see the log above".to_owned())),
         None => Ok(()),
-    }
-}
-
-/// Lowers the report of a lost end if other nodes have the records. Only a node that has joined its cluster knows that.
-fn judge_loss(node: &Node) {
-    if LostRecords::of(&node.controller.metadata.image(), node.runtime.config.node_id) == LostRecords::Replicated
-        && let Err(error) =
-            lost_records::mark_replicated(&node.runtime.storage).and_then(|()| node.runtime.stores.check_lost_records())
-    {
-        warn!("other nodes have the lost records, but the status cannot show that: {error}");
     }
 }
 

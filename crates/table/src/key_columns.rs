@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 use twox_hash::XxHash32;
 
-/// The fingerprint of a key that is no JSON object, and was stored without its quoting.
+/// The fingerprint of any key that is no JSON object.
 const NO_OBJECT: u32 = 2;
 const BARE_VALUE: u32 = 3;
 const QUOTED_VALUE: u32 = 4;
@@ -23,7 +23,7 @@ enum Quoting {
 /// Returns the last `known` fingerprint that differs from that of the key at most by nulls, or else its own. The known one learns
 /// the quoting of columns that were null so far. `None` for a key without a value, or with a null and too many columns.
 pub(crate) fn fingerprint(key: &[u8], known: &mut [u32]) -> Option<u32> {
-    let Some(columns) = columns(key) else { return value_fingerprint(key, known) };
+    let Some(columns) = columns(key) else { return (!matches!(key, b"" | b"null")).then_some(NO_OBJECT) };
     let own = columns.iter().fold(1, |hash, (name, quoting)| quoting.hash(hash, name));
     if known.last() == Some(&own) {
         return Some(own);
@@ -33,38 +33,26 @@ pub(crate) fn fingerprint(key: &[u8], known: &mut [u32]) -> Option<u32> {
     }
     let found = known.iter().rev().find_map(|&earlier| Some((earlier, merge(&columns, earlier, 1, 1)?)));
     let Some((earlier, merged)) = found else { return Some(own) };
-    Some(refine(known, earlier, merged))
+    known.iter_mut().filter(|other| **other == earlier).for_each(|other| *other = merged);
+    Some(merged)
 }
 
-/// The same for a key that is a single value.
-fn value_fingerprint(key: &[u8], known: &mut [u32]) -> Option<u32> {
-    let own = match key {
-        b"" | b"null" => return None,
-        [b'"', .., b'"'] if serde_json::from_slice::<&RawValue>(key).is_ok() => QUOTED_VALUE,
+/// Returns the form of a key that is a single value.
+pub(crate) fn value_form(key: &[u8]) -> Option<u32> {
+    match key.trim_ascii_start() {
+        b"" | b"null" | [b'{', ..] => None,
+        [b'"', .., b'"'] if serde_json::from_slice::<&RawValue>(key).is_ok() => Some(QUOTED_VALUE),
         // Connect's StringConverter escapes nothing, so only the first name is certain.
-        _ if key.starts_with(b"Struct{") => XxHash32::oneshot(1, key.split(|byte| *byte == b'=').next()?),
-        _ => BARE_VALUE,
-    };
-    Some(refine(known, NO_OBJECT, own))
-}
-
-/// Gives a `known` fingerprint of single values the form of an earlier key, if it has none.
-pub(crate) fn learn_value(earlier: &[u8], known: &mut [u32]) {
-    if known.last() == Some(&NO_OBJECT) {
-        fingerprint(earlier, known);
+        _ if key.starts_with(b"Struct{") => Some(XxHash32::oneshot(1, key.split(|byte| *byte == b'=').next()?)),
+        _ => Some(BARE_VALUE),
     }
 }
 
-/// Returns whether both keys are JSON objects, and have other columns.
-pub(crate) fn differ(one: &[u8], other: &[u8]) -> bool {
-    let Some(first) = columns(one).and(columns(other)).and_then(|_| fingerprint(one, &mut [])) else { return false };
-    let mut known = [first];
-    fingerprint(other, &mut known).is_some_and(|found| found != known[0])
-}
-
-fn refine(known: &mut [u32], earlier: u32, refined: u32) -> u32 {
-    known.iter_mut().filter(|other| **other == earlier).for_each(|other| *other = refined);
-    refined
+/// Returns whether only one of two keys is a JSON object, or with `are_columns` whether their properties differ.
+pub(crate) fn differ(one: &[u8], other: &[u8], are_columns: bool) -> bool {
+    let Some(mut known) = fingerprint(one, &mut []).map(|first| [first]) else { return false };
+    fingerprint(other, &mut known)
+        .is_some_and(|found| found != known[0] && (are_columns || [found, known[0]].contains(&NO_OBJECT)))
 }
 
 /// Tries the quotings that agree with `columns` until they give the `earlier` fingerprint, and returns the one that has a null only
@@ -115,9 +103,6 @@ mod tests {
             (r#"{"a":1}"#, r#"{"a":1,"b":null}"#, false),
             (r#"{"a":1}"#, "1", false),
             ("{text", "1", true),
-            ("Struct{id=1}", "Struct{id=2}", true),
-            ("Struct{id=1}", "Struct{no=1}", false),
-            (r#""1""#, "1", false),
         ] {
             for (first, next) in [(one, other), (other, one)] {
                 let mut known = [fingerprint(first.as_bytes(), &mut []).unwrap()];
@@ -139,10 +124,12 @@ mod tests {
     }
 
     #[test]
-    fn a_row_shows_the_quoting_that_was_not_stored() {
-        let mut known = [NO_OBJECT];
-        learn_value(b"1", &mut known);
-        assert_ne!(fingerprint(br#""1""#, &mut known), Some(known[0]));
+    fn quotes_and_the_first_name_of_a_struct_make_the_form_of_a_value() {
+        let [number, text, quoted, first, second, renamed] =
+            ["1", "a", r#""1""#, "Struct{id=1}", "Struct{id=2}", "Struct{no=1}"]
+                .map(|key| value_form(key.as_bytes()).unwrap());
+        assert!(number == text && number != quoted && first == second && first != renamed);
+        assert!(differ(b"1", br#"{"a":1}"#, false) && !differ(br#"{"b":1}"#, br#"{"a":1}"#, false));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Finds the fingerprints of a record's key, by which an upsert table notices that its keys change their bytes.
 
-use chronik_state::table::{Accepted, KeySchema, Mode, NO_KEY_SCHEMA, Progress, Reading, is_plain_key};
+use chronik_state::table::{Accepted, KeyList, KeySchema, Mode, NO_KEY_SCHEMA, Progress, Reading, is_plain_key};
 use chronik_table_rows::Record;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -19,32 +19,34 @@ pub(crate) fn check(
     reading: Reading,
 ) -> Result<(), Trouble> {
     let &Record { partition, offset, timestamp_ms, key: Some(key), .. } = record else { return Ok(()) };
-    let schema = |fingerprint, is_loose| KeySchema {
-        fingerprint,
-        is_loose,
-        partition: partition as usize,
-        offset,
-        timestamp_ms,
-    };
+    let schema =
+        |fingerprint, list| KeySchema { fingerprint, list, partition: partition as usize, offset, timestamp_ms };
     let sample = kept_sample.as_deref();
     if let Some(sample) = sample.filter(|_| progress.key_schemas.is_empty()) {
         progress.key_schemas.extend(registry.key_schema(sample, &[])?);
     }
     if let Some(fingerprint) = registry.key_schema(key, &progress.key_schemas)? {
-        progress.pass_key_schema(schema(fingerprint, false), reading)?;
+        progress.pass_key_schema(schema(fingerprint, KeyList::Schemas), reading)?;
     }
     let mut loose = loose_key_schema(record);
     // The check above covers keys with a schema.
     let are_plain = progress.key_schemas.last().copied().is_some_and(is_plain_key) || key.starts_with(b"{");
+    let has_columns = progress.mode == Mode::Debezium;
+    if has_columns
+        && are_plain
+        && let Some(form) = key_columns::value_form(key)
+    {
+        if progress.key_values.is_empty() && progress.key_schemas.len() == 1 {
+            progress.key_values.extend(sample.and_then(key_columns::value_form));
+        }
+        progress.pass_key_schema(schema(form, KeyList::Values), reading)?;
+    }
     let is_first = progress.loose_key_schemas.is_empty() && progress.key_schemas.len() == 1;
-    if loose.is_none() && progress.mode == Mode::Debezium && are_plain && !key.starts_with(CONNECT_JSON) {
+    if loose.is_none() && has_columns && are_plain && !key.starts_with(CONNECT_JSON) {
         let known = &mut progress.loose_key_schemas;
         // A table of an earlier version has not stored the columns of its keys.
         if let Some(sample) = sample.filter(|_| is_first) {
             known.extend(key_columns::fingerprint(sample, &mut []));
-        }
-        if let Some(sample) = sample {
-            key_columns::learn_value(sample, known);
         }
         loose = key_columns::fingerprint(key, known);
     } else if let Some(sample) = sample.filter(|_| is_first && loose.is_some()) {
@@ -52,9 +54,8 @@ pub(crate) fn check(
         let earlier = loose_key_schema(&Record { key: Some(sample), ..Record::default() });
         progress.loose_key_schemas.push(earlier.unwrap_or(NO_KEY_SCHEMA));
     }
-    let Some(loose) = loose.map(|fingerprint| schema(fingerprint, true)) else { return Ok(()) };
-    let has_other_columns =
-        || progress.mode == Mode::Debezium && sample.is_some_and(|sample| key_columns::differ(sample, key));
+    let Some(loose) = loose.map(|fingerprint| schema(fingerprint, KeyList::Loose)) else { return Ok(()) };
+    let has_other_columns = || sample.is_some_and(|sample| key_columns::differ(sample, key, has_columns));
     let is_harmless =
         progress.expects_key_schema(loose) || !(has_other_columns() || registry.changes_key_bytes(record, sample)?);
     let accepted = if is_harmless { Accepted::ALL } else { reading.accepted };

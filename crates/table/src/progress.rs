@@ -64,7 +64,9 @@ struct Stored {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     loose_key_schemas: Vec<u32>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    reached_key_schemas: Vec<((usize, bool), usize)>,
+    key_values: Vec<u32>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    reached_key_schemas: Vec<((usize, u8), usize)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     growth: Option<(i32, i64)>,
 }
@@ -100,6 +102,7 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         counted: progress.has_counted_keys,
         key_schemas: progress.key_schemas.clone(),
         loose_key_schemas: progress.loose_key_schemas.clone(),
+        key_values: progress.key_values.clone(),
         reached_key_schemas: Vec::from_iter(progress.reached_key_schemas.clone()),
         growth: progress.growth,
         first_copy: progress.is_first_copy,
@@ -195,6 +198,7 @@ fn parse(json: &str) -> Option<Progress> {
         has_counted_keys: stored.counted,
         key_schemas: stored.key_schemas,
         loose_key_schemas: stored.loose_key_schemas,
+        key_values: stored.key_values,
         reached_key_schemas: stored.reached_key_schemas.into_iter().collect(),
         growth: stored.growth,
         is_first_copy: stored.first_copy,
@@ -262,7 +266,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"reached_key_schemas":[[[1,true],31]],"growth":[1,32]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32]}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

@@ -83,3 +83,12 @@ def a_leader_leaves_the_lost_records_to_its_followers(cx):
     equal([value for _, _, value in follower.read(topic, count=2)], [LOST] * 2)
     commands.run(cx, "repair", "-d", leader.data_dir, "--accept-data-loss", bootstrap=False)
     leader.start()
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_read_only_follower_reports_its_loss(cx):
+    _, follower, _, topic = leader_and_followers(cx)
+    lose_end(cx, follower, topic)
+    follower.start()
+    wait_for_problem(cx, "RECORDS_LOST", bootstrap=follower.bootstrap)

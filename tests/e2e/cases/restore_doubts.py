@@ -74,11 +74,13 @@ def a_continued_restore_keeps_the_retention_of_its_first_run(cx):
 def a_point_names_an_unfinished_topic_and_an_empty_later_manifest(cx):
     journal = Journal(cx, Directory(cx)).start()
     produce_lines(cx, cx.topic(name="orders"), "value")
-    cx.topic(name="closed", configs={UNFINISHED: "closed --backup 20260101T000000.000Z"})
+    for name in "closed", "a.copy":
+        cx.topic(name=name, configs={UNFINISHED: "closed --backup 20260101T000000.000Z"})
     journal.wait()
     restore = ("restore", "--prefix", "old.", "--dry-run")
-    assert "`closed`" in journal.backups(*restore, code=INCOMPLETE)["lacks"][0]
+    equal(journal.backups(*restore, code=INCOMPLETE)["lacks"], ["topic `closed`, whose restore is not complete"])
     journal.backups(*restore, "orders")
+    assert "`closed`" in journal.backups.run("verify").error
     journal.store.write("backups/manifests/20990101T000000.000Z.manifest", b"")
     assert "cannot be read" in journal.backups(*restore, "orders", code=INCOMPLETE)["lacks"][0]
 

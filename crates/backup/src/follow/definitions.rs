@@ -29,7 +29,7 @@ pub(super) struct Definitions {
     pub(super) contents: Contents,
     /// The topics and groups that ACLs may hide, in words.
     pub(super) lacks: Vec<String>,
-    /// The topics that are left out, because they are being restored.
+    /// The topics that are left out, because they are being restored under their own names. Any other is only a copy.
     pub(super) unfinished: Vec<String>,
     /// That of each compacted topic, by its ID.
     pub(super) delete_retention_ms: BTreeMap<u128, i64>,
@@ -79,7 +79,8 @@ impl Definitions {
                 new.seen_restoring.insert(id_of(topic));
             }
             if is_restoring {
-                new.unfinished.push(topic.name.clone());
+                let is_original = described.own[RESTORE_CONFIG].split(' ').next() == Some(&topic.name);
+                new.unfinished.extend(is_original.then(|| topic.name.clone()));
                 continue;
             }
             let limits = [described.effective.get("retention.ms"), described.own.get("retention.bytes")];

@@ -33,8 +33,8 @@ pub(super) struct Earlier {
     offsets: BTreeMap<(String, Place), GroupOffset>,
     /// By the ID of a topic, a backup that has records beyond the restored end, with timestamps well after its own time.
     ahead: BTreeMap<String, String>,
-    /// The partitions that were not compacted.
-    uncompacted: BTreeMap<Place, Partition>,
+    /// The partitions that were not compacted, each with whether it was a mirror.
+    uncompacted: BTreeMap<Place, (Partition, bool)>,
     pub(super) deleted_topics: DeletedTopics,
     pub(super) changes: Changes,
 }
@@ -94,7 +94,7 @@ impl Earlier {
         for topic in contents.topics.iter().filter(|topic| !topic.is_compacted()) {
             for (place, saved) in places(std::slice::from_ref(topic)) {
                 if ends.contains_key(&place) && !self.starts.contains_key(&place) {
-                    self.uncompacted.insert(place, saved.clone());
+                    self.uncompacted.insert(place, (saved.clone(), topic.link_configs.contains_key(MIRROR_CONFIG)));
                 }
             }
         }
@@ -221,17 +221,17 @@ impl Earlier {
             let is_mirror = topic.link_configs.contains_key(MIRROR_CONFIG);
             for (place, saved) in places(std::slice::from_ref(topic)) {
                 let may_lack_values = match self.uncompacted.get(&place) {
+                    _ if topic.is_compacted() && shortened.contains(&place) => {
+                        has_gap(repository, &place, saved).await?
+                    }
                     // A link leaves gaps for the markers of its source.
-                    Some(earlier) if is_mirror => {
+                    Some((earlier, was_mirror)) if is_mirror || *was_mirror => {
                         let common =
                             Partition { end_offset: saved.end_offset.min(earlier.end_offset), ..saved.clone() };
                         has_new_gap(repository, &place, &common, earlier).await?
                     }
-                    Some(earlier) => has_new_gap(repository, &place, saved, earlier).await?,
-                    None if topic.is_compacted() => {
-                        shortened.contains(&place) && has_gap(repository, &place, saved).await?
-                    }
-                    None => !is_mirror && has_gap(repository, &place, saved).await?,
+                    Some((earlier, _)) => has_new_gap(repository, &place, saved, earlier).await?,
+                    None => !topic.is_compacted() && !is_mirror && has_gap(repository, &place, saved).await?,
                 };
                 if may_lack_values {
                     names.push(topic.name.as_str());

@@ -41,7 +41,7 @@ pub(super) async fn missing<'a>(
 /// The label of a restore does not have its `--set`. The restore itself adds to the subjects of a table.
 fn check_configs(topic: &Topic, found: &Described, options: &RestoreOptions) -> Result<(), Error> {
     let is_chosen = |name: &str| name == SUBJECTS_CONFIG || options.set.iter().any(|(set, _)| set == name);
-    for (name, present) in found.own.iter().filter(|(name, _)| !is_chosen(name)) {
+    for (name, present) in found.own.iter().chain(&found.link_configs).filter(|(name, _)| !is_chosen(name)) {
         if let Some(saved) = topic.configs.get(name).or(topic.retention.get(name)).filter(|saved| *saved != present) {
             return Err(Error::NeedsChoice {
                 what: harmless(&format!(

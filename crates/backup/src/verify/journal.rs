@@ -6,11 +6,12 @@ use chronik_state::backup::journal::Head;
 use chronik_state::backup::reach::Shortfall;
 use chronik_tier::backup::journal::{Journal, StoredEntry};
 use chronik_tier::backup::{BackupError, Repository, Summary};
+use chronik_units::text::harmless;
 use chronik_units::time::{now_ms, rfc3339};
 use futures_util::{StreamExt, stream};
 
 use crate::budget::Budget;
-use crate::catalogue::summary_of_point;
+use crate::catalogue::{summary_of_point, unfinished_topic};
 use crate::chain::{Chain, check_link, is_damage};
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
@@ -64,6 +65,12 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
         verification.check_entries(&last.entry.head, last_number).await
     };
     progress.during(observer, Box::pin(work)).await?;
+    // The status reports such a topic, and a scheduled check must not fail for each restore.
+    if let Some(point) = &mut verification.verdict.last_good {
+        for line in point.lacks.extract_if(.., |line| unfinished_topic(line).is_some()) {
+            observer.remark(&harmless(&format!("warning: the last good point lacks {line}")));
+        }
+    }
     let head = &last.entry.head;
     let is_far = Shortfall::of(head.last_change_ms(), head.exact_ms, last.entry.interval_ms) == Shortfall::Long;
     if let Some(point) = verification.verdict.last_good.as_mut().filter(|_| is_far && head.exact_number.is_some()) {

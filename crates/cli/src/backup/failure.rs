@@ -65,9 +65,13 @@ impl From<Error> for Failure {
             Error::TopicExists(_) => {
                 failed(Exit::Refused, "restore it under another name with --prefix or --rename, or delete the topic")
             }
-            Error::OtherRestore { restore, .. } => {
-                failed(Exit::Refused, &format!("continue that restore ({}), or delete the topic", escaped(&restore)))
-            }
+            Error::OtherRestore { restore, .. } => failed(
+                Exit::Refused,
+                &format!(
+                    "continue that restore ({}) with its other options, such as --prefix, or delete the topic",
+                    escaped(&restore)
+                ),
+            ),
             Error::RegistryExists => failed(
                 Exit::Refused,
                 "to replace it by that of the backup, delete the topic `__schemas` first\n\

@@ -8,32 +8,20 @@ use super::set_back;
 use crate::disk::{OpenMode, is_full};
 use crate::storage::Storage;
 
-/// Notes the worse kind durably if a store has lost the end of its log without an operator's consent, unless the disk has no
-/// room even for a name. `first` is the storage of `data_dir`. Returns whether the file is new.
+/// Creates a file durably if a store has lost the end of its log without an operator's consent, unless the disk has no room
+/// even for its name. `first` is the storage of `data_dir`.
 ///
 /// # Errors
 /// The disk has failed otherwise.
-pub fn mark(first: &Storage) -> io::Result<bool> {
+pub fn mark(first: &Storage, judge: impl FnOnce() -> LostRecords) -> io::Result<()> {
     let (disk, data_dir) = (first.disk(), first.directory());
-    if !set_back::has_unaccepted_loss(disk, data_dir)? || find(first)? == Some(LostRecords::LastCopy) {
-        return Ok(false);
+    if !set_back::has_unaccepted_loss(disk, data_dir)? {
+        return Ok(());
     }
-    match disk
-        .open(&data_dir.join(LostRecords::LastCopy.file()), OpenMode::Write)
-        .and_then(|_| disk.sync_directory(data_dir))
-    {
-        Err(error) if is_full(&error) => Ok(false),
-        marked => marked.map(|()| true),
+    match disk.open(&data_dir.join(judge().file()), OpenMode::Write).and_then(|_| disk.sync_directory(data_dir)) {
+        Err(error) if is_full(&error) => Ok(()),
+        marked => marked,
     }
-}
-
-/// Changes a new file to the lesser kind. A power cut may undo that.
-///
-/// # Errors
-/// The disk has failed.
-pub fn mark_replicated(first: &Storage) -> io::Result<()> {
-    let path = |lost: LostRecords| first.directory().join(lost.file());
-    first.disk().rename(&path(LostRecords::LastCopy), &path(LostRecords::Replicated))
 }
 
 /// Returns the worst loss that has its file.

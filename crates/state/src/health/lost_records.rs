@@ -12,7 +12,7 @@ const CODE: &str = "RECORDS_LOST";
 /// The other copies of the lost records, as the node knew them at that start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LostRecords {
-    /// No other replica has taken over one of its partitions.
+    /// A partition had no other replica in sync.
     LastCopy,
     Replicated,
 }
@@ -21,13 +21,13 @@ impl LostRecords {
     /// The worse one comes first.
     pub const ALL: [LostRecords; 2] = [LostRecords::LastCopy, LostRecords::Replicated];
 
-    /// Judges the loss of a broker that has just joined its cluster again. It leads only where no other replica could.
+    /// Judges the loss of a broker by the metadata that it had before its start.
     pub fn of(image: &Image, broker: BrokerId) -> LostRecords {
         let mut own = image
             .topics()
             .flat_map(|topic| topic.partitions.values())
             .filter(|partition| partition.replicas.contains(&broker));
-        let has_last_copy = own.any(|partition| partition.leader == broker || partition.leader < 0);
+        let has_last_copy = own.any(|partition| partition.in_sync.iter().all(|id| *id == broker));
         if has_last_copy { LostRecords::LastCopy } else { LostRecords::Replicated }
     }
 
@@ -45,7 +45,7 @@ impl Examination {
     pub(super) fn lost_records(&mut self, node: BrokerId, lost: LostRecords) {
         let is_only_node = self.directories.iter().all(|(_, problem)| problem.code != CODE);
         let (severity, effect, steps) = if lost == LostRecords::Replicated && is_only_node {
-            (Severity::Note, "other nodes had its records", "")
+            (Severity::Note, "it depends on other nodes for the committed records of that end", "")
         } else {
             (
                 Severity::Degraded,

@@ -58,9 +58,11 @@ pub struct Progress {
     pub key_schemas: Vec<u32>,
     /// The same for the schemas in a header, and in JSON that Connect would spell differently.
     pub loose_key_schemas: Vec<u32>,
-    /// While `is_partial`, by partition and whether they are loose: the index of the schema that it has reached. Without
+    /// The same for the forms of Debezium's keys that are single values.
+    pub key_values: Vec<u32>,
+    /// While `is_partial`, by partition and [list](super::KeyList): the index of the schema that it has reached. Without
     /// an entry, that is the last.
-    pub reached_key_schemas: BTreeMap<(usize, bool), usize>,
+    pub reached_key_schemas: BTreeMap<(usize, u8), usize>,
     /// In an upsert table: the first of the last added partitions, and the time at which the writer has found them.
     pub growth: Option<(i32, TimestampMs)>,
     /// The JSON Schema of the topic's subject has typed the last value without a schema ID.

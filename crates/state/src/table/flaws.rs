@@ -69,11 +69,11 @@ impl Progress {
     }
 
     /// Takes a record and the recent one of its key. In different partitions, equal timestamps give no order. Nor do those
-    /// by which the key has left an added partition: the clocks may disagree, and then also for all other keys.
+    /// by which the key has left an added partition for a lower one: the clocks may disagree, and then also for all other keys.
     pub fn guess_move(&mut self, last: KeyStamp, stamp: KeyStamp) {
         let (earlier, later) = if last.follows(stamp) { (stamp, last) } else { (last, stamp) };
         let rows = match self.first_added_partition() {
-            Some(added) if later.partition < added && earlier.partition >= added => u64::MAX,
+            Some(added) if later.partition < earlier.partition && earlier.partition >= added => u64::MAX,
             _ if last.partition != stamp.partition
                 && (self.is_first_copy || last.timestamp_ms == stamp.timestamp_ms) =>
             {

@@ -18,12 +18,21 @@ pub const NO_KEY_SCHEMA: u32 = 0;
 /// The same, for numbers that begin with the ID of a schema, and are no records of it.
 pub const NUMBER_KEYS: u32 = u32::MAX;
 
+/// A list of fingerprints in [`Progress`]. A finer comparison gets a list of its own, so that earlier versions can use theirs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum KeyList {
+    #[default]
+    Schemas = 0,
+    /// Such keys also count as having no schema.
+    Loose = 1,
+    Values = 2,
+}
+
 /// The fingerprint of a key's schema, with the place and the time of its record.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KeySchema {
     pub fingerprint: u32,
-    /// It belongs to [`Progress::loose_key_schemas`]. Such keys also count as having no schema, as before version 0.19.
-    pub is_loose: bool,
+    pub list: KeyList,
     pub partition: usize,
     pub offset: Offset,
     pub timestamp_ms: TimestampMs,
@@ -51,21 +60,25 @@ impl Progress {
 
     /// Notes the schema of a key. The present one is the last of the known ones.
     pub fn pass_key_schema(&mut self, key: KeySchema, reading: Reading) -> Result<(), Stop> {
-        let KeySchema { fingerprint, is_loose, partition, offset, timestamp_ms } = key;
+        let KeySchema { fingerprint, list, partition, offset, timestamp_ms } = key;
         if self.expects_key_schema(key) {
             if let Some(index) = self.next_key_schema(key) {
-                self.reached_key_schemas.entry((partition, is_loose)).and_modify(|reached| *reached = index);
+                self.reached_key_schemas.entry((partition, list as u8)).and_modify(|reached| *reached = index);
             }
             return Ok(());
         }
-        let known = if is_loose { &mut self.loose_key_schemas } else { &mut self.key_schemas };
+        let known = match list {
+            KeyList::Schemas => &mut self.key_schemas,
+            KeyList::Loose => &mut self.loose_key_schemas,
+            KeyList::Values => &mut self.key_values,
+        };
         let has_same_bytes = !known.contains(&fingerprint) && known.iter().any(|known| key.has_bytes_of(*known));
         if !known.is_empty() && !has_same_bytes && !reading.accepted.has(Cause::OtherKeySchema) {
             return Err(Stop::OtherKeySchema { partition, offset });
         }
         if let Some(present) = known.len().checked_sub(1).filter(|_| self.mode == Mode::Debezium) {
             for other in 0..self.positions.len() {
-                self.reached_key_schemas.entry((other, is_loose)).or_insert(present);
+                self.reached_key_schemas.entry((other, list as u8)).or_insert(present);
             }
             // A first copy may have begun with a partition that has only the later schema.
             let is_later =
@@ -74,7 +87,7 @@ impl Progress {
                 known.insert(present, fingerprint);
                 return Ok(());
             }
-            self.reached_key_schemas.remove(&(partition, is_loose));
+            self.reached_key_schemas.remove(&(partition, list as u8));
         }
         known.push(fingerprint);
         Ok(())
@@ -83,12 +96,16 @@ impl Progress {
     /// Returns the index of a key's schema among those that its partition has not left behind.
     fn next_key_schema(&self, key: KeySchema) -> Option<usize> {
         let known = self.known_key_schemas(key);
-        let reached = self.reached_key_schemas.get(&(key.partition, key.is_loose)).copied();
+        let reached = self.reached_key_schemas.get(&(key.partition, key.list as u8)).copied();
         (reached.or(known.len().checked_sub(1))?..known.len()).find(|index| key.has_bytes_of(known[*index]))
     }
 
     fn known_key_schemas(&self, key: KeySchema) -> &[u32] {
-        if key.is_loose { &self.loose_key_schemas } else { &self.key_schemas }
+        match key.list {
+            KeyList::Schemas => &self.key_schemas,
+            KeyList::Loose => &self.loose_key_schemas,
+            KeyList::Values => &self.key_values,
+        }
     }
 }
 

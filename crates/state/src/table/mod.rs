@@ -45,7 +45,7 @@ pub(crate) use heartbeat::CLONE_HAS_RUN;
 pub use heartbeat::{Beat, Heartbeat, Standing, is_appended_by_copy};
 pub use hold::{HOLD_MS, Hold};
 pub use inherited::{FileHold, LastMachine};
-pub use key_schemas::{KeySchema, NO_KEY_SCHEMA, NUMBER_KEYS, is_plain_key};
+pub use key_schemas::{KeyList, KeySchema, NO_KEY_SCHEMA, NUMBER_KEYS, is_plain_key};
 pub use losses::{LogHistory, Runs, SetBack};
 pub use moved_keys::{KeyOrder, KeyStamp, RecentKeys, RecentTimes, have_reached};
 pub use placeholders::{Borrowed, Doubt, Unread};
