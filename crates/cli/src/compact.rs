@@ -175,7 +175,7 @@ mod tests {
             ),
             (
                 CompactError::Failed("the disk is full".to_owned()),
-                "error[CHK0401]: the disk is full\nwhy   no acknowledged record is lost",
+                "error[CHK0401]: the disk is full\nwhy   the command has given up no record",
                 "check the log of the node and the disk (df, dmesg)",
                 Exit::Failed,
             ),
