@@ -5,7 +5,7 @@ import struct
 
 from harness import commands, http
 from harness.context import equal, eventually
-from harness.followers import leader_and_followers
+from harness.followers import leader_and_followers, wait_in_sync
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.starts import assert_refused
@@ -92,3 +92,17 @@ def a_read_only_follower_reports_its_loss(cx):
     lose_end(cx, follower, topic)
     follower.start()
     wait_for_problem(cx, "RECORDS_LOST", bootstrap=follower.bootstrap)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def after_a_failover_the_old_leader_gets_its_records_back(cx):
+    old, new, other, topic = leader_and_followers(cx)
+    lose_end(cx, old, topic)
+    new.stop()
+    old.follows().launch()
+    new.leads(old, other).start()
+    old.wait_until_ready()
+    wait_in_sync(new, topic, 3)
+    for node in new, old:
+        equal([value for _, _, value in node.read(topic, count=2)], [LOST] * 2)

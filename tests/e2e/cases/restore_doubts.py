@@ -11,6 +11,7 @@ from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
 from harness.records import produce_all
 from harness.registry import breadth, case
+from harness.starts import refuses_to_start
 from harness.store import Directory
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
@@ -92,3 +93,12 @@ def verify_warns_of_a_silent_journal(cx):
     journal.wait()
     destroy(cx, [cx.broker])
     eventually(lambda: "has had no entry since" in journal.backups.run("verify").error, "verify warns", timeout_s=60)
+
+
+@breadth
+@case(**OWN)
+def an_unreadable_backup_does_not_pass_for_an_empty_store(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True)
+    (journal.store.path / "backups/manifests").mkdir(parents=True)
+    journal.store.write("backups/manifests/20260101T000000.000Z.manifest", b"damaged")
+    refuses_to_start(cx.broker, "has no journal, and its backup")
