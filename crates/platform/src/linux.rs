@@ -34,7 +34,8 @@ impl Platform for Linux {
     }
 
     fn socket_path(&self, directory: &Path, name: &str) -> io::Result<SocketPath> {
-        Ok(SocketPath::direct(directory, name))
+        // Without a writable /tmp the direct path may still fit, because Linux allows four more bytes.
+        SocketPath::shortened(directory, name).or_else(|_| Ok(SocketPath::direct(directory, name)))
     }
 
     fn abstract_socket(&self, name: &[u8]) -> io::Result<SocketAddr> {

@@ -330,3 +330,10 @@ def metric(node, name, **labels):
 
 def read_with_command(cx, topic):
     return commands.run(cx, "consume", topic, "--exit").out.splitlines()
+
+
+@case(fresh=True, only_chronik=True)
+def compact_reaches_a_node_with_a_long_path(cx):
+    node = cx.new_broker("long" * 30).start()
+    compact(cx, node)
+    assert (node.data_dir / "node.sock").exists()

@@ -9,7 +9,7 @@ from confluent_kafka import TopicPartition
 from harness import commands, wire
 from harness.context import OwnProcess, equal, eventually
 from harness.held_calls import held_calls
-from harness.registry import Skipped, case
+from harness.registry import case
 
 SEGMENT_MS = 60_000
 
@@ -37,8 +37,6 @@ def no_request_waits_for_a_file_call_of_upkeep(cx):
     with wire.Connection(node.port) as connection:
         for segment in range(3):
             produce(connection, rolled, began_ms + 2 * segment * SEGMENT_MS)
-    if not (node.data_dir / "node.sock").exists():
-        raise Skipped("the path of the data directory is too long for a socket")
     commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
     node.stop()
     node.start()
@@ -75,8 +73,6 @@ def no_request_waits_for_a_file_call_of_upkeep(cx):
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def no_large_batch_waits_for_a_checkpoint(cx):
     node = cx.use(cx.new_broker("node", limits={"threads": 1}).start())
-    if not (node.data_dir / "node.sock").exists():
-        raise Skipped("the path of the data directory is too long for a socket")
     with wire.Connection(node.port, timeout_s=60) as connection:
         streams = Streams(node, connection, [cx.topic(), cx.topic()])
         with held_calls(node, "upkeep") as calls_until:

@@ -37,9 +37,8 @@ def single_node(cx, store):
 
 
 def seal(cx, node):
-    """Moves records to their segments now. If the path is too long for a socket, the next checkpoint does it."""
-    if (node.data_dir / "node.sock").exists():
-        commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
+    """Moves records to their segments now."""
+    commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
 
 
 def problem(node, code):
