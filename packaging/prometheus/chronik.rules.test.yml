@@ -73,3 +73,23 @@ tests:
       - expr: count(ALERTS{alertname="ChronikUncleanElection"})
         eval_time: 80m
         exp_samples: []
+
+  - name: lost records have an alert that outlasts their node, until an operator ends it
+    interval: 1m
+    input_series:
+      - series: up{job="chronik", instance="1"}
+        values: 1x9 0x19 1x9
+      - series: chronik_records_lost{job="chronik", instance="1"}
+        values: 1x9 stale _x19 0x9
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikRecordsLost"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: "{}", value: 1 }
+      - expr: count(ALERTS{alertname="ChronikRecordsLost"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: "{}", value: 1 }
+      - expr: count(ALERTS{alertname="ChronikRecordsLost"})
+        eval_time: 35m
+        exp_samples: []

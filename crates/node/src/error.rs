@@ -39,6 +39,15 @@ pub enum StartError {
          Fix: run chronik-server cluster recover again, with the same directories"
     )]
     InterruptedRecovery,
+    /// The lost end of a write-ahead log had the creation of partitions that lie on other disks.
+    #[error(
+        "the write-ahead log of data_dir has lost its end, and with it the creation of partitions whose records are intact \
+         in these directories:\n\n{directories}\n\n\
+         A start would delete them.\n\n\
+         Fix: to save the records, run chronik-server compact with this configuration, and copy the directories. Kafka's \
+         kafka-dump-log.sh --print-data-log reads their files. Then delete {file}, and start the node again"
+    )]
+    LostPartitions { directories: String, file: String },
     /// An earlier run has stopped for this reason.
     #[error("{0}")]
     Contradicted(chronik_controller::control::Contradicted),

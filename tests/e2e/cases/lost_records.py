@@ -3,7 +3,7 @@
 import os
 import struct
 
-from harness import commands, http
+from harness import commands, disks, http
 from harness.context import equal, eventually
 from harness.followers import leader_and_followers, wait_in_sync
 from harness.records import produce_all
@@ -106,3 +106,28 @@ def after_a_failover_the_old_leader_gets_its_records_back(cx):
     wait_in_sync(new, topic, 3)
     for node in new, old:
         equal([value for _, _, value in node.read(topic, count=2)], [LOST] * 2)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_lost_creation_deletes_no_records_of_another_disk(cx):
+    node = cx.use(cx.new_broker("node"))
+    (other,) = disks.give(node, "other")
+    node.start()
+    note = eventually(lambda: next(node.data_dir.glob(f"metadata/wal-end-{0:032x}"), None), "the end is noted")
+    produce_all(cx.producer(), cx.topic(name="forgotten"), [(None, LOST)])
+    noted = note.read_bytes()
+    cx.topic()
+    eventually(lambda: note.read_bytes() != noted, "a later end is noted")
+    node.kill()
+    log = max(node.data_dir.glob("wal/0*.wal"))
+    os.truncate(log, log.read_bytes().index(b"forgotten"))
+    away = other.rename(other.with_name("away"))
+    assert_refused(node, "mount it first")
+    away.rename(other)
+    for _ in range(2):
+        assert_refused(node, "A start would delete them", str(other))
+        commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
+        assert any(LOST in segment.read_bytes() for segment in other.glob("topics/*/*/*.log"))
+    (node.data_dir / "records-lost").unlink()
+    node.start()
+    equal(problems(cx), {})
