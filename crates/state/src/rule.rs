@@ -570,6 +570,12 @@ rules! {
         SupersededClustersStop,
     }
 
+    /// The rules for the expiry of a journal during a restore.
+    RESTORE_SOURCES {
+        /// The source of an unfinished restore does not expire. Else the last copy of a deleted topic goes while it is restored.
+        RestoresHoldTheirSources,
+    }
+
     /// The rules of links.
     LINKS {
         /// A mirror commits the source epoch of a batch before it appends it. Else a later check asks for the wrong epoch.

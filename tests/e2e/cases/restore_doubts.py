@@ -8,7 +8,7 @@ from harness.commands import INCOMPLETE, REFUSED
 from harness.compaction import COMPACT, compact
 from harness.configs import config_values
 from harness.context import equal, eventually
-from harness.journal import Journal, produce_lines
+from harness.journal import Journal, produce_lines, start_with_base, topic_values
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.starts import refuses_to_start
@@ -54,6 +54,70 @@ def until_names_the_old_topic_of_another_job_and_a_new_group(cx):
     backups("create", cx.topic(name="orders"), "offers")
     warnings = backups.run("restore", "orders", "offers", "--prefix", "old.", "--until", until_ms, code=INCOMPLETE).error
     assert f"--backup {earlier}" in warnings and "`billing`" in warnings, warnings
+
+
+@case(**OWN)
+def until_notices_expired_tombstones(cx):
+    backups, table, log = Backups(cx, Directory(cx)), cx.topic(configs=COMPACT), cx.topic()
+    for topic in table, log:
+        produce_all(cx.producer(), topic, [(key, "value") for key in "ab"])
+    backups("create")
+    restore = ("restore", "--prefix", "old.", "--dry-run", "--until")
+    before_ms = passed_ms()
+    produce_all(cx.producer(), table, [("a", None)])
+    eventually(lambda: (compact(cx, cx.broker), len(records(cx, table)))[1] == 1, "the tombstone expires")
+    commands.run(cx, "topic", "set", log, "cleanup.policy=compact")
+    harmless = [cx.topic(configs=COMPACT), cx.topic()]
+    backups("create")
+    produce_all(cx.producer(linger_ms=100), harmless[0], [(key, "value") for key in "aab"])
+    after_ms = passed_ms()
+    eventually(lambda: (compact(cx, cx.broker), len(records(cx, harmless[0])))[1] == 2, "the old value is gone")
+    commands.run(cx, "topic", "set", harmless[1], "cleanup.policy=delete")
+    backups("create")
+    assert "compacted away" in backups(*restore, before_ms, table, code=INCOMPLETE)["lacks"][0]
+    assert "later cleanup.policy" in backups(*restore, before_ms, log, code=INCOMPLETE)["lacks"][0]
+    backups(*restore, before_ms, log, "--set", "cleanup.policy=delete")
+    backups(*restore, after_ms)
+
+
+@case(**OWN)
+def until_takes_no_namesake_for_the_topic_of_that_time(cx):
+    backups = Backups(cx, Directory(cx))
+    for topic in "restored", "recreated":
+        produce_lines(cx, cx.topic(name=topic), "first")
+    passed_ms()
+    earlier = backups("create")["backup"]
+    commands.run(cx, "topic", "delete", "recreated", "--yes")
+    for topic in "restored", cx.topic(name="young"), cx.topic(name="recreated"):
+        produce_lines(cx, topic, "second")
+    restore = ("restore", "--prefix", "old.", "--dry-run", "--until", passed_ms())
+    commands.run(cx, "topic", "delete", "restored", "young", "--yes")
+    backups("restore", "restored")
+    produce_lines(cx, cx.topic(name="young"), "third")
+    backups("create")
+    assert f"--backup {earlier}" in backups(*restore, "restored", code=INCOMPLETE)["lacks"][0]
+    assert "deleted namesake" in backups(*restore, "young", code=INCOMPLETE)["lacks"][0]
+    backups(*restore, "recreated")
+
+
+@case(**OWN)
+def the_point_of_an_unfinished_restore_does_not_expire(cx):
+    journal = start_with_base(cx)
+    store, (chunk,) = journal.store, journal.backups.chunks()
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    with journal.switched_off():
+        whole = store.read(chunk)
+        store.write(chunk, b"damaged")
+        assert "stay closed" in journal.backups.run("restore", "orders", code=None).error
+        store.write(chunk, whole)
+    first, bases = set(store.keys("backups/manifests/")), set()
+    cx.broker.stop()
+    journal.attach(cx.broker, base_interval="1s", keep="1s").start()
+    busy = cx.topic()
+    eventually(lambda: produce_lines(cx, busy, "a") or bases.update(store.keys("backups/manifests/")) or len(bases) > 8, "bases follow", 90)
+    journal.backups("restore", "orders")
+    equal(topic_values(cx, "orders"), ["base", "journal"])
+    eventually(lambda: produce_lines(cx, busy, "a") or not first & set(store.keys()), "the first base expires", 90)
 
 
 @case(**OWN)

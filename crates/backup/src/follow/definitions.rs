@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use chronik_operations::quotas::read_quotas;
 use chronik_state::backup::copy::is_repartition_topic;
+use chronik_state::backup::sources::RestoreSources;
 use chronik_state::backup::{Lineage, RESTORE_CONFIG};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::Contents;
@@ -31,6 +32,7 @@ pub(super) struct Definitions {
     pub(super) lacks: Vec<String>,
     /// The topics that are left out, because they are being restored under their own names. Any other is only a copy.
     pub(super) unfinished: Vec<String>,
+    pub(super) restore_sources: RestoreSources,
     /// That of each compacted topic, by its ID.
     pub(super) delete_retention_ms: BTreeMap<u128, i64>,
     /// That of each restored topic, by its ID.
@@ -79,6 +81,7 @@ impl Definitions {
                 new.seen_restoring.insert(id_of(topic));
             }
             if is_restoring {
+                new.restore_sources.add(&described.own[RESTORE_CONFIG]);
                 let is_original = described.own[RESTORE_CONFIG].split(' ').next() == Some(&topic.name);
                 new.unfinished.extend(is_original.then(|| topic.name.clone()));
                 continue;

@@ -448,8 +448,12 @@ impl<'a> Rounds<'a> {
         }
         entry.head.adopt(&base.id, base.number);
         entry.damage.take_if(|damage| damage.number <= base.number);
-        base.oldest_point.iter().for_each(|oldest| entry.head.expire(oldest));
         (entry.oldest_base_ms, entry.newest_base_ms) = (Some(base.oldest_ms), Some(base.time_ms));
+        if self.definitions.restore_sources.hold_expiry(&entry.head, base.oldest_point.as_ref(), &base.expired_ids) {
+            entry.oldest_base_ms = self.last.entry.oldest_base_ms.or(entry.oldest_base_ms);
+            return Some(Vec::new());
+        }
+        base.oldest_point.iter().for_each(|oldest| entry.head.expire(oldest));
         Some(base.expired_ids.clone())
     }
 

@@ -9,6 +9,7 @@ use chronik_units::text::{harmless, listed};
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
 
+const POLICY: &str = "cleanup.policy";
 const PARTS: [Part; 4] = [Part::Settings, Part::Users, Part::Acls, Part::Quotas];
 
 /// The differences from the newest earlier backup that has each topic or part.
@@ -17,6 +18,7 @@ pub(super) struct Changes {
     topic_ids: BTreeSet<String>,
     parts: Vec<Part>,
     warnings: Vec<String>,
+    lacks: Vec<String>,
 }
 
 impl Changes {
@@ -40,6 +42,11 @@ impl Changes {
         }
         for (name, topics) in changed.iter().filter(|(name, _)| options.set.iter().all(|(given, _)| given != *name)) {
             warn(format!("the config {name} of {} has", listed("topic", topics)), "choose its value with --set");
+            // Either policy removes records that the other keeps.
+            self.lacks.extend((name == POLICY).then(|| {
+                let topics = listed("topic", topics);
+                format!("any records of {topics} that the later cleanup.policy removes: choose it with --set")
+            }));
         }
         for part in PARTS.into_iter().filter(|part| options.restores(*part)) {
             if !self.parts.contains(&part) && !earlier.summary.skipped.iter().any(|skipped| skipped == part.name()) {
@@ -52,10 +59,12 @@ impl Changes {
         }
     }
 
-    pub(super) fn warn(&self, observer: &dyn Observer) {
+    /// Warns of all, and returns the lines for `Summary::lacks`.
+    pub(super) fn report(&self, observer: &dyn Observer) -> Vec<String> {
         observer
             .remark("note: without a journal, --until cuts only records; partitions, schemas, configs and access are those of the backup");
         self.warnings.iter().for_each(|warning| observer.remark(&harmless(warning)));
+        self.lacks.clone()
     }
 }
 
@@ -64,7 +73,9 @@ fn changed_configs(before: &Topic, after: &Topic) -> BTreeSet<String> {
     let own = own.filter(|name| before.configs.get(*name) != after.configs.get(*name));
     // A backup of an earlier version has fewer of the values in effect.
     let inherited = before.retention.keys().filter(|name| before.retention.get(*name) != after.retention.get(*name));
-    own.chain(inherited).cloned().collect()
+    let policy =
+        |topic: &Topic| topic.retention.get(POLICY).map(|value| ["compact", "delete"].map(|word| value.contains(word)));
+    own.chain(inherited).filter(|name| *name != POLICY || policy(before) != policy(after)).cloned().collect()
 }
 
 fn changed_part(part: Part, before: &Contents, after: &Contents) -> Option<String> {

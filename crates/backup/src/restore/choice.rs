@@ -7,6 +7,7 @@ use chronik_client::{Cluster, Topics};
 use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::patterns::Patterns;
 use chronik_state::backup::journal::Head;
+use chronik_state::backup::sources::ENTRY_MARK;
 use chronik_state::backup::{AUTOMATIC, RESTORE_CONFIG};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::pattern::matches;
@@ -27,9 +28,7 @@ use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
 
-/// In the value of [`RESTORE_CONFIG`], the number of the entry and the name of the command follow this.
-const ENTRY_MARK: &str = " # entry ";
-/// Follows that name if the choice of the point has found something lacking. A later run cannot repeat the choice.
+/// Follows the name of the command in a label if the choice of the point has found something lacking. A later run cannot repeat the choice.
 const INCOMPLETE_MARK: &str = " incomplete";
 
 pub(super) enum Choice {

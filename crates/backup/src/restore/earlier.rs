@@ -11,7 +11,7 @@ use chronik_units::time::rfc3339;
 
 use super::changes::Changes;
 use super::deleted_topics::DeletedTopics;
-use super::missing_offsets::{has_gap, has_new_gap};
+use super::missing_offsets::{ends_in_gap, has_gap, has_new_gap};
 use crate::catalogue::Catalogue;
 use crate::error::Error;
 use crate::options::RestoreOptions;
@@ -29,6 +29,8 @@ pub(super) type Place = (String, i32);
 pub(super) struct Earlier {
     /// The ID of the backup, and the start offset in it.
     starts: BTreeMap<Place, (String, i64)>,
+    /// The end offset in that backup.
+    ends: BTreeMap<Place, i64>,
     /// By the name of the group. The restore has the output of all records before these offsets.
     offsets: BTreeMap<(String, Place), GroupOffset>,
     /// By the ID of a topic, a backup that has records beyond the restored end, with timestamps well after its own time.
@@ -107,6 +109,7 @@ impl Earlier {
             if saved.end_offset > *end_offset && newest_ms > Some(summary.point_ms.saturating_add(DISORDER_MS_MAX)) {
                 self.note_ahead(place.0.clone(), &summary);
             }
+            self.ends.entry(place.clone()).or_insert(saved.end_offset);
             self.starts.entry(place).or_insert_with(|| (summary.id.clone(), saved.start_offset));
         }
         // A backup reads the offsets a moment after its point, and before the ends of the logs.
@@ -154,6 +157,16 @@ impl Earlier {
         (!names.is_empty()).then(|| {
             let (names, until) = (listed("topic", &Vec::from_iter(names)), rfc3339(until_ms));
             format!("any records of {names} that were deleted between {until} and the backup{hint}")
+        })
+    }
+
+    /// Returns a line for the topics among the `empty` ones that no backup has from before `until_ms`.
+    pub(super) fn unseen(&self, empty: &[&Topic], until_ms: i64) -> Option<String> {
+        let unseen = empty.iter().filter(|topic| !self.starts.contains_key(&(topic.id.clone(), 0)));
+        let names = Vec::from_iter(unseen.map(|topic| topic.name.as_str()));
+        (!names.is_empty()).then(|| {
+            let (names, until) = (listed("topic", &names), rfc3339(until_ms));
+            format!("any records of a deleted namesake of {names}: neither a record nor a backup shows that the saved one existed at {until}")
         })
     }
 
@@ -208,7 +221,7 @@ impl Earlier {
     }
 
     /// Returns a line for the topics that compaction may have changed since `until_ms`. In a compacted topic, that takes a record
-    /// which the partitions in `shortened` have lost. Any other may have had that policy for a while.
+    /// which the partitions in `shortened` have lost, or an expired tombstone at the end. Any other may have had that policy for a while.
     pub(super) async fn compacted(
         &self,
         repository: &Repository,
@@ -221,6 +234,10 @@ impl Earlier {
             let is_mirror = topic.link_configs.contains_key(MIRROR_CONFIG);
             for (place, saved) in places(std::slice::from_ref(topic)) {
                 let may_lack_values = match self.uncompacted.get(&place) {
+                    None if topic.is_compacted() && !shortened.contains(&place) => {
+                        self.ends.get(&place) < Some(&saved.end_offset)
+                            && ends_in_gap(repository, &place, saved).await?
+                    }
                     _ if topic.is_compacted() && shortened.contains(&place) => {
                         has_gap(repository, &place, saved).await?
                     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use chronik_log::batch::batches;
-use chronik_tier::backup::{BackupError, Chunk, Partition, Repository};
+use chronik_tier::backup::{BackupError, Chunk, Partition, Repository, first_after};
 
 use crate::chain::is_damage;
 
@@ -19,6 +19,19 @@ pub(super) async fn has_gap(
         }
     }
     Ok(saved.chunks.last().map_or(saved.start_offset, |last| last.end_offset) < saved.end_offset)
+}
+
+/// Returns whether the last offset is one.
+pub(super) async fn ends_in_gap(
+    repository: &Repository,
+    (id, index): &(String, i32),
+    saved: &Partition,
+) -> Result<bool, BackupError> {
+    let Some(last) = (saved.start_offset..saved.end_offset).next_back() else { return Ok(false) };
+    let Some(chunk) = saved.chunks.last() else { return Ok(true) };
+    let key = chunk.key(id, *index);
+    let found = first_after(&repository.read_chunk(&key, chunk).await?, i64::MIN, last);
+    Ok(found.map_err(|error| BackupError::damaged(&key, error))? != Some(last))
 }
 
 /// Returns whether there are more than in an `earlier` backup, as a restored topic has some from its beginning. It reads only the

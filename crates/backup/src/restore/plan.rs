@@ -147,8 +147,11 @@ async fn reduce(
         ids(End::AtWrongTime).into_iter().for_each(|id| before.note_ahead(id, &summary));
         summary.lacks.extend(before.cut_off(&contents.topics, until_ms));
         if until_ms < summary.point_ms {
-            before.changes.warn(observer);
-            let deleted = before.deleted_topics.report((&summary, &contents.topics), observer);
+            summary.lacks.extend(before.changes.report(observer));
+            let deleted = before.deleted_topics.report(repository, (&summary, &contents.topics), observer);
+            let deleted = Box::pin(deleted).await?;
+            let empty = contents.topics.iter().filter(|topic| wanted.contains(&topic.name) && !has_records(topic));
+            summary.lacks.extend(before.unseen(&Vec::from_iter(empty), until_ms).filter(|_| deleted.is_empty()));
             summary.lacks.extend(deleted);
             summary.lacks.extend(before.deleted(&contents.topics, until_ms));
             summary.lacks.extend(Box::pin(before.compacted(repository, &contents.topics, &shortened, until_ms)).await?);

@@ -16,6 +16,7 @@ pub mod order;
 pub mod point;
 pub mod reach;
 pub mod readers;
+pub mod sources;
 #[cfg(test)]
 mod tests;
 mod users;

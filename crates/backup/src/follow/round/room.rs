@@ -55,8 +55,9 @@ impl Rounds<'_> {
         let running_ms = self.writer.next(&stored, now_ms(), context.monotonic_ms()).running_ms;
         let Expiry { oldest_point, expired_ids, oldest_ms } =
             bases::find_expiry(context, Head { running_ms, ..stored.clone() }).await?;
+        let is_held = self.definitions.restore_sources.hold_expiry(&stored, oldest_point.as_ref(), &expired_ids);
         // A later entry may be a seal.
-        if context.chain.journal.has(stored.number + 1).await? {
+        if is_held || context.chain.journal.has(stored.number + 1).await? {
             return Ok(());
         }
         if let (Stage::Ready(base), Some(oldest_ms)) = (&mut *self.bases.stage.borrow_mut(), oldest_ms) {
