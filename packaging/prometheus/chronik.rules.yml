@@ -315,7 +315,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: tiering fails for {{ $value }} partitions"
-          description: Old records may be unreadable, and segments stay on the disk. chronik-server cluster status shows the answer of the object store.
+          description: Old records may be unreadable, segments stay on the disk, or a clone of the cluster uses the store. chronik-server cluster status shows the cause.
 
       - alert: ChronikTierBehind
         expr: max by (cluster, instance) (chronik_tier_upload_lag_seconds) > 1800

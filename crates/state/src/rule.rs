@@ -576,6 +576,16 @@ rules! {
         RestoresHoldTheirSources,
     }
 
+    /// The rules for two copies of a disk on one tiered store.
+    TIER_COPIES {
+        /// A beat that the node's disk lacks holds its deletions. Else a clone deletes the later uploads of its original.
+        UnknownBeatsHoldCollectors,
+        /// The mark holds the deletions of every node. Else the copy that has written the last beat goes on.
+        MarksHoldAllCollectors,
+        /// A start gives a running copy time to mark the store. Else a fresh clone passes for a restart.
+        CollectorsAwaitAnAnswer,
+    }
+
     /// The rules of links.
     LINKS {
         /// A mirror commits the source epoch of a batch before it appends it. Else a later check asks for the wrong epoch.

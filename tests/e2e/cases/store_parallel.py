@@ -64,7 +64,7 @@ def tiering_on_one_node(cx):
 
     with store.overlapping(WRITES, methods=("POST",)):
         commands.run(cx, "topic", "delete", topic, "--yes")
-        eventually(lambda: len(store.keys()) == 1, "only the owner is left", 90)
+        eventually(lambda: len(store.keys()) == 2, "only the owner and the heartbeat are left", 90)
     equal(store.in_flight_max, CONCURRENCY)
 
 

@@ -93,7 +93,7 @@ def reads_lookups_and_retention(cx):
     equal(topic.offset(EARLIEST), 800)
     topic.delete()
     root = store.path / partition.rsplit("/", 2)[0]
-    eventually(lambda: os.listdir(root) == ["owner"], "the topic leaves no directory behind")
+    eventually(lambda: [name[:5] for name in sorted(os.listdir(root))] == ["node-", "owner"], "the topic leaves no directory behind")
 
 
 @tiering_case
@@ -124,7 +124,8 @@ def aborted_records_are_skipped(cx):
 
 @tiering_case
 def a_dry_run_estimates_the_requests_of_the_store(cx):
-    node, _, topic = in_directory(cx, {"remote.storage.enable": "false", "segment.bytes": str(6 << 20)})
+    node = single_node(cx, store := S3(cx))
+    topic = TieredTopic(cx, store, {"remote.storage.enable": "false", "segment.bytes": str(6 << 20)})
     topic.write(5000)
     dry_run = ("topic", "set", topic.name, "remote.storage.enable=true", "--dry-run")
     [estimate] = commands.document(cx, *dry_run)
@@ -132,18 +133,20 @@ def a_dry_run_estimates_the_requests_of_the_store(cx):
     def counted(name, kind):
         return http.scrape(node)(f"chronik_store_{name}_total", type=kind)
 
-    def gets():
-        """Leaves out the collector, which reads the owner and lists a directory after every 12 retention checks."""
-        metrics = http.scrape(node)
-        return metrics("chronik_store_requests_total", type="get") - metrics("chronik_store_requests_total", type="list")
+    def requests():
+        """Leaves out the collector and the heartbeat, which read the owner before each listing and each beat."""
+        sent = [(method, path) for method, path in store.requests if not path.endswith("/deletions-held")]
+        own = [method for method, path in sent if "/node-" not in path and "list-type" not in path]
+        periodic = sum("list-type" in path or (method == "PUT" and "/node-" in path) for method, path in sent)
+        return own.count("PUT"), own.count("GET") - periodic
 
     equal(counted("bytes", "put"), 0)
     topic.alter({"remote.storage.enable": "true"})
     topic.until_tiered()
-    uploaded = {"upload_bytes": counted("bytes", "put"), "upload_puts": counted("requests", "put")}
-    uploaded["upload_gets"] = gets()
+    puts, gets = requests()
     topic.check()
-    measured = {**uploaded, "read_gets": gets() - uploaded["upload_gets"]}
+    measured = {"upload_bytes": counted("bytes", "put"), "upload_puts": puts, "upload_gets": gets, "read_gets": requests()[1] - gets}
+    assert counted("requests", "put") >= puts and counted("requests", "get") >= gets
     assert all(0.7 < estimate[key] / measured[key] < 1.3 for key in measured), (estimate, measured)
     equal(commands.document(cx, *dry_run)[0]["upload_bytes"], None)
 
@@ -220,7 +223,8 @@ def damage_and_wrong_stores(cx):
     seal(cx, neighbour)
     eventually(lambda: metric(neighbour, "segments") == 1, "the neighbour uploads")
     commands.run(cx, "topic", "delete", topic.name, "--yes", bootstrap=neighbour.bootstrap)
-    eventually(lambda: len(store.keys()) == len(topic.keys()) + 2, "the neighbour deletes its segment")
+    # Each cluster has an owner and a heartbeat.
+    eventually(lambda: len(store.keys()) == len(topic.keys()) + 4, "the neighbour deletes its segment")
     neighbour.stop()
 
     other, local = store.path.with_name("other"), topic.offset(EARLIEST_LOCAL)

@@ -68,6 +68,7 @@ impl ReplicaLayer {
             cluster_client: Arc::clone(&controller.cluster_client),
             partitions: Arc::clone(&partitions),
             cluster_id: controller.cluster_id.clone(),
+            directory_id: controller.directory_id,
         }));
         let replicas = Arc::new(ReplicaManager::new(
             Arc::clone(&runtime.config),

@@ -120,6 +120,7 @@ impl ReplicaFixture {
             cluster_client: Arc::clone(&cluster_client),
             partitions: Arc::clone(&partitions),
             cluster_id: base.cluster_id.clone(),
+            directory_id: [0; 16],
         }));
         let replicas = Arc::new(ReplicaManager::new(
             Arc::clone(&base.config),

@@ -1,7 +1,7 @@
 //! Deletes the objects that the metadata no longer refers to. The leader of a partition sweeps its directory, and the
 //! metadata leader removes the directories of topics. A sweep also fails while the store lacks a segment that it should have.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::rc::Rc;
@@ -11,14 +11,14 @@ use chronik_state::ids::LogId;
 use chronik_state::tier::TieredLog;
 use chronik_state::tier::collect::{is_dead_segment, is_dead_topic};
 use chronik_tier::ErrorKind;
-use chronik_tier::segment::{TierError, claim, names};
+use chronik_tier::segment::{TierError, names};
 use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use tokio::sync::Semaphore;
 
 use super::status::{ROOT, TierWork};
 use super::thread::Worker;
-use super::{TierManager, random};
+use super::{TierManager, copies};
 
 /// After this many retention checks all directories are listed again, for objects that arrived or were listed late.
 const CHECKS_PER_SWEEP: u32 = 12;
@@ -27,15 +27,18 @@ struct Collector<'a> {
     worker: &'a Worker,
     /// Bounds the listings of segments that are in memory.
     deletions: Semaphore,
+    /// A sweep has left its garbage, because another copy of a disk may need it.
+    has_spared: Cell<bool>,
 }
 
 pub(super) async fn run(worker: Rc<Worker>) {
     let interval = worker.manager.settings.retention_check_interval.saturating_mul(CHECKS_PER_SWEEP);
     let (mut swept, mut last_full_sweep, mut failures) = (BTreeMap::new(), Instant::now(), 0);
-    let collector = Collector { worker: &worker, deletions: Semaphore::new(worker.tier.concurrency) };
+    let collector =
+        Collector { worker: &worker, deletions: Semaphore::new(worker.tier.concurrency), has_spared: Cell::new(false) };
     loop {
         worker.pause(failures).await;
-        if last_full_sweep.elapsed() >= interval {
+        if last_full_sweep.elapsed() >= interval || (worker.copies.was_alone() && collector.has_spared.take()) {
             (swept, last_full_sweep) = (BTreeMap::new(), Instant::now());
         }
         let before = std::mem::take(&mut swept);
@@ -75,7 +78,7 @@ impl Collector<'_> {
         let (store, image) = (&self.worker.store, self.worker.manager.metadata.image());
         let parent = if log == ROOT { names::root(image.tier()) } else { names::partition(image.tier(), log) };
         let Some(parent) = parent else { return Ok(()) };
-        claim(store, image.tier(), random()).await?;
+        copies::claim(self.worker, image.tier()).await?;
         let listed = store.directories(&parent).await?;
         let dead = listed.iter().filter_map(|name| match log == ROOT {
             true => names::parse_topic(name)
@@ -85,7 +88,12 @@ impl Collector<'_> {
                 .filter(|id| is_dead_segment(&image, log, *id))
                 .map(|id| names::segment(&parent, id)),
         });
-        self.delete_all(dead.collect(), if log == ROOT { 2 } else { 0 }).await?;
+        let dead: Vec<String> = dead.collect();
+        if dead.is_empty() || copies::may_delete(self.worker, image.tier()).await? {
+            self.delete_all(dead, if log == ROOT { 2 } else { 0 }).await?;
+        } else {
+            self.has_spared.set(true);
+        }
         match image.tier().log(log) {
             Some(tiered) => self.find_lost(log, tiered, &parent, &listed).await,
             None => Ok(()),
@@ -149,6 +157,10 @@ impl Collector<'_> {
             self.delete_all(names.iter().map(|name| format!("{directory}/{name}")).collect(), depth - 1).await?;
         }
         let _turn = self.deletions.acquire().await;
+        if !self.worker.copies.was_alone() {
+            self.has_spared.set(true);
+            return Ok(());
+        }
         Box::pin(store.delete_directory(&directory)).await?;
         tracing::debug!(directory, "unreferenced objects deleted");
         Ok(())

@@ -5,6 +5,7 @@
 
 mod catch_up;
 mod collect;
+mod copies;
 mod load;
 mod lookup;
 mod retain;
@@ -55,6 +56,7 @@ pub struct TierManager {
     cluster_client: Arc<ClusterClient>,
     partitions: Arc<PartitionRegistry>,
     cluster_id: String,
+    directory_id: [u8; 16],
     /// `None` on a node without a store.
     tier: Option<Arc<Tier>>,
 }
@@ -74,6 +76,7 @@ pub struct TierHandles {
     pub cluster_client: Arc<ClusterClient>,
     pub partitions: Arc<PartitionRegistry>,
     pub cluster_id: String,
+    pub directory_id: [u8; 16],
 }
 
 /// The state of a node with a store.
@@ -103,6 +106,7 @@ impl TierManager {
             cluster_client,
             partitions,
             cluster_id,
+            directory_id,
         } = handles;
         let tier = config.tier.store.as_ref().map(|store| {
             Arc::new(Tier {
@@ -127,6 +131,7 @@ impl TierManager {
             cluster_client,
             partitions,
             cluster_id,
+            directory_id,
             tier,
         }
     }

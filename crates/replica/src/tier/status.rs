@@ -46,6 +46,8 @@ pub(super) struct Board {
     /// The ranges that wait for their upload, each with the time at which it became due.
     due: Mutex<BTreeMap<LogId, VecDeque<(Span, i64)>>>,
     failures: Mutex<BTreeMap<(LogId, TierWork), Failure>>,
+    /// The reason why the node deletes nothing, if an operator has to act.
+    hold: Mutex<Option<String>>,
     logged_ms: Mutex<[Option<i64>; TierWork::ALL.len()]>,
     failure_counts: [Counter; TierWork::ALL.len()],
 }
@@ -83,6 +85,14 @@ impl Board {
         }
         let is_owner_missing = matches!(error, TierError::OwnerMissing { .. });
         self.failures.lock().insert((log, work), Failure { text, at_ms: now_ms, is_owner_missing });
+    }
+
+    /// Replaces the reason why the node deletes nothing.
+    pub(super) fn set_hold(&self, reason: Option<String>) {
+        let before = std::mem::replace(&mut *self.hold.lock(), reason.clone());
+        if let (None, Some(reason)) = (before, reason) {
+            tracing::warn!("{reason}. See docs/operate/tiering.md");
+        }
     }
 
     /// Returns whether an upload or a deletion has not found the object `owner`, and has not succeeded since.
@@ -149,10 +159,11 @@ impl TierManager {
         Some(status)
     }
 
-    /// Returns the failure to delete the objects of deleted topics, which belongs to no partition.
+    /// Returns the hold of all deletions, or the failure to delete the objects of deleted topics. Neither belongs to a partition.
     pub fn topic_deletion_failure(&self) -> Option<String> {
-        let failures = self.tier.as_ref()?.board.failures.lock();
-        failures.get(&(ROOT, TierWork::Delete)).map(|failure| self.on_node(&failure.text))
+        let board = &self.tier.as_ref()?.board;
+        let failure = board.failures.lock().get(&(ROOT, TierWork::Delete)).map(|failure| failure.text.clone());
+        board.hold.lock().clone().or(failure).map(|text| self.on_node(&text))
     }
 
     fn on_node(&self, text: &str) -> String {

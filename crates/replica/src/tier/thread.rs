@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::{Tier, TierManager, catch_up, collect, load, retain, upload};
+use super::{Tier, TierManager, catch_up, collect, copies, load, retain, upload};
 use crate::partition::appender::{self, Appender};
 
 /// Uploads get about a tenth of a core that they share with a busy reactor.
@@ -31,6 +31,7 @@ pub(super) struct Worker {
     pub(super) store: Store,
     pub(super) uploader: Client,
     pub(super) upload_wanted: Notify,
+    pub(super) copies: copies::Copies,
 }
 
 /// A store, and the runtime that drives its connections.
@@ -121,12 +122,21 @@ async fn run(
         Client { store: store.open_another(config).map_err(|error| error.to_string())?, runtime: upload_runtime };
     tier.client.get_or_init(|| Client { store: store.clone(), runtime: Handle::current() });
     let appender = appender::start(&manager.stores, reactor_index);
-    let worker = Rc::new(Worker { appender, manager, tier, store, uploader, upload_wanted: Notify::new() });
+    let worker = Rc::new(Worker {
+        appender,
+        manager,
+        tier,
+        store,
+        uploader,
+        upload_wanted: Notify::new(),
+        copies: Default::default(),
+    });
     let mut tasks = JoinSet::new();
     tasks.spawn_local(boxed(load::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(retain::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(upload::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(collect::run(Rc::clone(&worker))));
+    tasks.spawn_local(boxed(copies::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(catch_up::run(Rc::clone(&worker))));
     let mut stopping = worker.manager.shutdown.stopping();
     let ended = tokio::select! {

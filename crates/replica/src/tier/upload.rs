@@ -10,9 +10,10 @@ use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::configs::{BrokerConfig, known_broker_config};
 use chronik_state::tier::owner::NotOwner;
 use chronik_state::tier::{Action, Change, Outcome, SegmentId, next_upload};
-use chronik_tier::segment::{Retry, SegmentUpload, TierError, UploadBudget, Uploaded, claim, names};
+use chronik_tier::segment::{Retry, SegmentUpload, TierError, UploadBudget, Uploaded, names};
 use futures_util::FutureExt;
 
+use super::copies::claim;
 use super::status::TierWork;
 use super::thread::Worker;
 use super::work_queue::WorkQueue;
@@ -58,6 +59,7 @@ async fn attempt(worker: &Worker, budget: &Arc<UploadBudget>, log: LogId, failur
     let Some(partition) = worker.manager.partitions.partition(log) else { return Ended::Idle };
     match upload_next(worker, budget, &partition).await {
         Ok(Outcome::Committed) => {
+            worker.copies.has_uploaded.set(true);
             worker.tier.board.note(log, TierWork::Upload, None);
             Ended::Advanced
         }
@@ -92,7 +94,7 @@ async fn upload_next(
             .alter_tier(&worker.appender, &Change { log, leader_epoch, action: Action::Open })
             .await);
     };
-    let store_id = claim(&worker.store, image.tier(), random()).await?;
+    let store_id = claim(worker, image.tier()).await?;
     let retry = retry(worker, partition, leader_epoch, offset);
     let upload = SegmentUpload {
         log: Arc::clone(&partition.log),
@@ -108,7 +110,7 @@ async fn upload_next(
     let result = async {
         let Uploaded { segment, epochs } = worker.uploader.run(|store| async move { upload.run(&store).await }).await?;
         // A directory may have been unmounted meanwhile.
-        if retry.run(|| claim(&worker.store, image.tier(), random())).await? != store_id {
+        if retry.run(|| claim(worker, image.tier())).await? != store_id {
             return Err(NotOwner::OtherStore.into());
         }
         let action = Action::Append { generation, store_id, segment, epochs: epochs.entries().to_vec() };

@@ -260,6 +260,7 @@ pub struct Examination {
     moving: Moving,
     /// Tiered partitions that lag or fail.
     tiered: BTreeMap<String, TierStatus>,
+    tier_copy: Option<String>,
     /// Partitions with damaged records, and the nodes on whose disks these are.
     damaged: BTreeMap<String, BTreeSet<BrokerId>>,
     /// Partitions by the age of their oldest open transaction.
@@ -415,6 +416,7 @@ impl Examination {
             behind: Behind::default(),
             moving: Moving::default(),
             tiered: BTreeMap::new(),
+            tier_copy: None,
             damaged: BTreeMap::new(),
             open_transactions: BTreeSet::new(),
             network: network::Network::default(),

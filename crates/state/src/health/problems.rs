@@ -86,6 +86,7 @@ pub const CODES: &[&str] = &[
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
+    "TIER_SHARED",
     "TIER_FAILING",
     "TIER_BEHIND",
     "OPEN_TRANSACTIONS",
@@ -131,6 +132,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(not_preferred(examination));
     problems.extend(moving(examination));
     problems.extend(members::peers_note(examination));
+    problems.extend(super::tier::shared(examination));
     problems.extend(super::tier::problem(examination));
     problems.extend(super::schemas::problem(examination));
     problems.extend(super::tables::problem(examination));

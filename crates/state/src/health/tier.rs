@@ -5,6 +5,7 @@ use alloc::string::String;
 
 use super::problems::{EXAMPLES_MAX, bytes_text, time_text};
 use super::{Examination, Problem, Severity};
+use crate::tier::copies::COPY_HAS_RUN;
 
 /// A shorter wait for an upload is ordinary work.
 const REPORTED_LAG_MS: u64 = 60_000;
@@ -32,8 +33,18 @@ impl Examination {
 
     /// A node cannot delete the objects of topics that are deleted or no longer tiered.
     pub fn tier_deletion_fails(&mut self, error: &str) {
-        self.tiered.entry("deleted topics".into()).or_default().error = Some(error.into());
+        match error.find(COPY_HAS_RUN) {
+            Some(start) => self.tier_copy = Some(error[start..].into()),
+            None => self.tiered.entry("deleted topics".into()).or_default().error = Some(error.into()),
+        }
     }
+}
+
+pub(super) fn shared(examination: &Examination) -> Option<Problem> {
+    let fix = "stop the clone for good, or give it a copy of the store. Then delete that object: the cluster that remains deletes \
+               the segments that its metadata lacks. A disk that was set back to a snapshot counts as a copy too";
+    let (title, examples) = (examination.tier_copy.clone()?, Default::default());
+    Some(Problem { severity: Severity::Degraded, code: "TIER_SHARED", title, fix: fix.into(), count: 1, examples })
 }
 
 pub(super) fn problem(examination: &Examination) -> Option<Problem> {

@@ -11,6 +11,7 @@
 pub mod cache;
 mod catalog;
 pub mod collect;
+pub mod copies;
 mod decide;
 mod log;
 pub mod owner;

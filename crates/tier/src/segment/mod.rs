@@ -1,5 +1,6 @@
 //! Tiered segments in the object store: their names and bytes (docs/format.md), and how they are written and read.
 
+pub mod beats;
 mod cost;
 mod format;
 pub mod names;
@@ -43,6 +44,10 @@ pub enum TierError {
          same [tier] url. Or the object was deleted: write it again with the contents {contents:?}"
     )]
     OwnerMissing { key: String, contents: String },
+    #[error("this cluster does not take the segments over while another copy of a node's data directory may use them")]
+    TakeoverHeld,
+    #[error("the file {file} in data_dir cannot be read or written: {0}", file = beats::FILE)]
+    BeatsFile(std::io::Error),
     #[error("the local log cannot be read: {0}")]
     Log(#[from] ReadError),
     #[error("the local log has changed during the upload")]

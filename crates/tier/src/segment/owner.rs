@@ -13,7 +13,8 @@ const HEADER: &str = "chronik-tier 1\nstore ";
 static WRITING: Mutex<()> = Mutex::const_new(());
 
 /// Checks that this cluster may change the store, and writes the marker if necessary. Returns the id of the store.
-pub async fn claim(store: &Store, catalog: &Catalog, random: u64) -> Result<u64, TierError> {
+/// Only with `may_take_over` does it supersede another owner.
+pub async fn claim(store: &Store, catalog: &Catalog, random: u64, may_take_over: bool) -> Result<u64, TierError> {
     let key = format!("{}/owner", names::root(catalog).ok_or(NotOwner::OtherStore)?);
     let mut has_lost = false;
     loop {
@@ -30,6 +31,9 @@ pub async fn claim(store: &Store, catalog: &Catalog, random: u64) -> Result<u64,
         };
         if found == Some(wanted) {
             return Ok(wanted.store_id);
+        }
+        if found.is_some() && !may_take_over {
+            return Err(TierError::TakeoverHeld);
         }
         let Ok(_writing) = WRITING.try_lock() else {
             drop(WRITING.lock().await);

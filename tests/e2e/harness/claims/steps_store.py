@@ -91,6 +91,19 @@ def start_clone(world, _draw):
     world.write_to_each_partition(world.model.topics[PROBE])
     check_backup.wait_until_covered(world)
     visit(world, stranger)
+    release_tiered_store(world, node)
+
+
+def release_tiered_store(world, node):
+    """Follows the advice of TIER_SHARED, once the node has replaced the last heartbeat of its clone."""
+    store, noted = world.store, node.data_dir / "tier-beats"
+    beats = [key for key in store.keys("tiered/") if "/node-" in key and "#" not in key]
+    within(60, lambda: all(noted.exists() and noted.read_bytes().startswith(store.read(key)) for key in beats))
+    for key in store.keys("tiered/"):
+        if key.endswith("/deletions-held"):
+            if not within(60, lambda: world.status().about("TIER_SHARED")):
+                raise FalseClaim("held deletions are not reported", f"the status is {world.status()}", f"the store has {key}")
+            store.delete(key)
 
 
 def visit(world, stranger):

@@ -16,7 +16,7 @@ def lasting_topics(world):
 
 
 def stored_segments(world):
-    return {key for key in world.store.keys("") if not key.startswith(("backups/", "tables/"))}
+    return {key for key in world.store.keys("") if key.startswith("tiered/") and key.endswith(".part")}
 
 
 @step("backup", 1.5, lambda world: world.setup.tiering and is_calm(world) and lasting_topics(world), mixed=True)

@@ -1,0 +1,178 @@
+//! Looks for other copies of this node's disk in the store, and shows this one to them. [`CopyWatch`] has the rules.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::io;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use chronik_log::disk::{Disk, RealDisk, is_full};
+use chronik_runtime::blocking::on_another_thread;
+use chronik_runtime::clock::now_ms;
+use chronik_state::tier::Catalog;
+use chronik_state::tier::copies::{Beat, COPY_HAS_RUN, CopyWatch, Verdict};
+use chronik_state::tier::owner::NotOwner;
+use chronik_tier::segment::beats::{self, Keys};
+use chronik_tier::segment::{self, TierError, names};
+use chronik_tier::{ErrorKind, directory_birth, read_local, replace_local};
+use tokio::sync::{Mutex, OnceCell};
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::random;
+use super::thread::Worker;
+
+const DIRECTORY_PERIOD: Duration = Duration::from_secs(1);
+/// A bucket charges for each request.
+const BUCKET_PERIOD: Duration = Duration::from_secs(5);
+
+/// The state that the tasks of the thread `tier` share about copies.
+#[derive(Default)]
+pub(super) struct Copies {
+    watch: OnceCell<RefCell<CopyWatch>>,
+    one_round: Mutex<()>,
+    /// That of the last complete round.
+    verdict: Cell<Option<Verdict>>,
+    /// The next round beats, so that a snapshot from before an upload lacks a beat.
+    pub(super) has_uploaded: Cell<bool>,
+    has_warned_of_silence: Cell<bool>,
+}
+
+impl Copies {
+    /// Returns whether the last round has allowed deletions.
+    pub(super) fn was_alone(&self) -> bool {
+        self.verdict.get() == Some(Verdict::Alone)
+    }
+}
+
+/// Runs until the thread ends.
+pub(super) async fn run(worker: Rc<Worker>) {
+    let mut has_answered = false;
+    loop {
+        let image = worker.manager.metadata.image();
+        if image.tier().root().is_some() {
+            let _one_round = worker.copies.one_round.lock().await;
+            // The uploads and deletions report a store that fails.
+            has_answered = round(&worker, image.tier(), has_answered).await.is_ok();
+        }
+        drop(image);
+        sleep(if worker.store.url().starts_with("file:") { DIRECTORY_PERIOD } else { BUCKET_PERIOD }).await;
+    }
+}
+
+/// Checks that this cluster may change the store, and returns the id of that. A copy has marked the store by then.
+pub(super) async fn claim(worker: &Worker, catalog: &Catalog) -> Result<u64, TierError> {
+    let copies = &worker.copies;
+    if copies.verdict.get().is_none() {
+        // All partitions learn of an outage at once, and not one after another.
+        check_store(worker, catalog).await?;
+        let _one_round = copies.one_round.lock().await;
+        if copies.verdict.get().is_none() {
+            round(worker, catalog, false).await?;
+        }
+    }
+    loop {
+        let verdict = copies.verdict.get();
+        match segment::claim(&worker.store, catalog, random(), verdict.is_some_and(Verdict::allows_takeover)).await {
+            Err(TierError::TakeoverHeld) if verdict == Some(Verdict::Watching) => sleep(DIRECTORY_PERIOD).await,
+            claimed => return claimed,
+        }
+    }
+}
+
+/// Returns whether this node may delete objects that it has listed before the call.
+pub(super) async fn may_delete(worker: &Worker, catalog: &Catalog) -> Result<bool, TierError> {
+    if !worker.copies.was_alone() {
+        return Ok(false);
+    }
+    let (found, is_marked) = keys(worker, catalog)?.read(&worker.store).await?;
+    Ok(watch(worker).await?.observe(found, is_marked, now_ms()) == Verdict::Alone)
+}
+
+async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), TierError> {
+    let (copies, keys) = (&worker.copies, keys(worker, catalog)?);
+    let (found, is_marked) = keys.read(&worker.store).await?;
+    let (verdict, needs_mark, is_current) = {
+        let mut watch = watch(worker).await?;
+        if counts {
+            watch.count_round();
+        }
+        (watch.observe(found, is_marked, now_ms()), watch.is_foreign(found) && !is_marked, watch.is_current(found))
+    };
+    let held_by = |key: &str| format!("{COPY_HAS_RUN}, so segments are not deleted while the object {key} exists");
+    if needs_mark {
+        // The other copy's beat stays as the evidence.
+        keys.mark(&worker.store).await.inspect_err(|_| worker.tier.board.set_hold(Some(held_by(&keys.beat))))?;
+    }
+    let mut hold = (verdict == Verdict::Copied).then(|| held_by(&keys.mark));
+    if copies.has_uploaded.get() || !is_current {
+        check_store(worker, catalog).await?;
+        copies.has_uploaded.set(false);
+        if let Err(error) = announce(worker, &keys, found).await {
+            let text = format!("deletions wait until the node can write its heartbeat: {error}");
+            hold = hold.or((verdict == Verdict::Watching).then_some(text));
+        }
+    } else {
+        watch(worker).await?.note_announced();
+    }
+    worker.tier.board.set_hold(hold);
+    if copies.verdict.replace(Some(verdict)) != Some(verdict) && verdict == Verdict::Moved {
+        warn!(
+            "the node deletes no tiered segments for a day: its data directory has another host name, device or time of \
+             creation than at its last start, so it may be a clone. If it is, give this cluster a copy of the store. If it \
+             has only moved, you can end the wait by deleting the object {}",
+            keys.beat
+        );
+    }
+    Ok(())
+}
+
+/// Writes the next beat. It is no failure if the disk or the store is full or refuses that.
+async fn announce(worker: &Worker, keys: &Keys, found: Option<Beat>) -> Result<(), TierError> {
+    let (beat, known) = watch(worker).await?.next_beat(found, now_ms());
+    let path = worker.manager.config.data_dir.clone();
+    let written =
+        match on_another_thread(move || replace_local(&path, beats::FILE, beats::text(&known).as_bytes())).await {
+            Ok(()) => worker.store.put(&keys.beat, beats::text(&[beat]).into()).await.map_err(TierError::from),
+            Err(error) => Err(TierError::BeatsFile(error)),
+        };
+    let has_warned = worker.copies.has_warned_of_silence.replace(written.is_err());
+    if let Some(error) = written.as_ref().err().filter(|_| !has_warned) {
+        warn!(
+            "the node cannot write its heartbeat, by which it finds a clone of its disk in the tiered store: {error}"
+        );
+    }
+    match written {
+        Err(TierError::BeatsFile(error)) if is_full(&error) => {}
+        Err(TierError::Store(error)) if matches!(error.kind, ErrorKind::Full | ErrorKind::Forbidden) => {}
+        written => written?,
+    }
+    watch(worker).await?.note_announced();
+    Ok(())
+}
+
+/// Fails unless the store has this cluster's segments, whichever cluster owns them now.
+async fn check_store(worker: &Worker, catalog: &Catalog) -> Result<(), TierError> {
+    match segment::claim(&worker.store, catalog, random(), false).await {
+        Ok(_) | Err(TierError::TakeoverHeld | TierError::NotOwner(NotOwner::Superseded)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+fn keys(worker: &Worker, catalog: &Catalog) -> Result<Keys, TierError> {
+    Ok(Keys::new(&names::root(catalog).ok_or(NotOwner::OtherStore)?, worker.manager.directory_id))
+}
+
+async fn watch(worker: &Worker) -> Result<RefMut<'_, CopyWatch>, TierError> {
+    let load = || {
+        let path = worker.manager.config.data_dir.clone();
+        on_another_thread(move || load(&path).map(RefCell::new))
+    };
+    Ok(worker.copies.watch.get_or_try_init(load).await.map_err(TierError::BeatsFile)?.borrow_mut())
+}
+
+fn load(data_dir: &Path) -> io::Result<CopyWatch> {
+    let (host, device) = (chronik_platform::platform().host_name(), RealDisk.space(data_dir)?.device.unwrap_or(0));
+    let machine = crc32c::crc32c(format!("{host} {device} {}", directory_birth(data_dir)?).as_bytes());
+    Ok(CopyWatch::new(random(), machine, beats::parse(&read_local(data_dir, beats::FILE)?)))
+}
