@@ -298,6 +298,11 @@ impl Storage {
         self.shared.disk.space(self.wal_directory()?).ok()
     }
 
+    /// Sets [`PartitionLog::has_open_loss`] for all logs.
+    pub fn set_open_loss(&self, is_open: bool) {
+        self.shared.has_open_loss.store(is_open, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// Whether appends are refused because either disk has less than `disk_reserve_bytes` free, or a write found no room.
     pub fn is_full(&self) -> bool {
         self.shared.is_full()

@@ -20,8 +20,6 @@ use chronik_runtime::config::{Config, KAFKA_VARIABLES_FILE};
 use chronik_runtime::ids::{random_id, readable_id};
 use chronik_state::discovery::UNNUMBERED;
 use chronik_state::health::LostRecords;
-use chronik_state::ids::LogId;
-use chronik_state::metadata::Image;
 use tracing::{error, info, warn};
 
 use crate::discovery::discovers;
@@ -116,27 +114,6 @@ fn judge_loss(config: &Config, identity: &Identity, first: &Storage) -> LostReco
     }
     let image = config.cluster.as_ref().and_then(|_| metadata::read_stored(first, &config.data_dir, identity).ok());
     image.map_or(LostRecords::LastCopy, |image| LostRecords::of(&image, config.node_id))
-}
-
-/// Fails if a single node would delete records only because its metadata has lost their partitions. The ledger has forgotten a
-/// partition that was deleted on purpose.
-pub(crate) fn check_lost_partitions(directories: &Directories, image: &Image) -> Result<(), StartError> {
-    let is_unknown = |id: &LogId| image.partition(id.topic, id.partition).is_none();
-    let offline = directories.missing().into_iter().filter(|(_, logs)| logs.iter().any(is_unknown));
-    let mut paths = Vec::from_iter(offline.map(|(path, _)| format!("{} (offline: mount it first)", path.display())));
-    for (directory, index) in directories.open.iter().zip(0..).skip(1) {
-        let lost = directory.storage.log_ids().into_iter().filter(|id| is_unknown(id) && directories.keeps(index, *id));
-        let logs = lost.filter_map(|id| directory.storage.log(id));
-        let filled = logs.filter(|log| log.log_start_offset() < log.log_end_offset());
-        paths.extend(filled.map(|log| log.directory().display().to_string()));
-    }
-    let first = &directories.open[0];
-    if paths.is_empty() || lost_records::find(&first.storage).map_err(StartError::Mark)? != Some(LostRecords::LastCopy)
-    {
-        return Ok(());
-    }
-    let file = first.path.join(LostRecords::LastCopy.file()).display().to_string();
-    Err(StartError::LostPartitions { directories: paths.join("\n"), file })
 }
 
 /// Returns the input for the stores of a stopped node.

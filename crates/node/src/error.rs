@@ -45,7 +45,7 @@ pub enum StartError {
          in these directories:\n\n{directories}\n\n\
          A start would delete them.\n\n\
          Fix: to save the records, run chronik-server compact with this configuration, and copy the directories. Kafka's \
-         kafka-dump-log.sh --print-data-log reads their files. Then delete {file}, and start the node again"
+         kafka-dump-log.sh --print-data-log reads their files. Then create the file {file}, and start the node again"
     )]
     LostPartitions { directories: String, file: String },
     /// An earlier run has stopped for this reason.

@@ -100,7 +100,10 @@ impl Stores {
     /// # Errors
     /// The directory cannot be read.
     pub fn check_lost_records(&self) -> std::io::Result<()> {
-        lost_records::find(&self.first().storage).map(|found| *self.lost_records.lock() = found)
+        let found = lost_records::find(&self.first().storage)?;
+        self.iter().for_each(|store| store.storage.set_open_loss(found == Some(LostRecords::LastCopy)));
+        *self.lost_records.lock() = found;
+        Ok(())
     }
 
     /// Returns whether the end of the process would lose a file that another program has deleted or overwritten.

@@ -4,6 +4,8 @@ import os
 import struct
 
 from harness import commands, disks, http
+from harness.backups import records
+from harness.compaction import COMPACT, compact
 from harness.context import equal, eventually
 from harness.followers import leader_and_followers, wait_in_sync
 from harness.records import produce_all
@@ -108,19 +110,30 @@ def after_a_failover_the_old_leader_gets_its_records_back(cx):
         equal([value for _, _, value in node.read(topic, count=2)], [LOST] * 2)
 
 
-@case(fresh=True, only_chronik=True, timeout_s=200)
-def a_lost_creation_deletes_no_records_of_another_disk(cx):
+def with_other_disk(cx):
     node = cx.use(cx.new_broker("node"))
     (other,) = disks.give(node, "other")
-    node.start()
-    note = eventually(lambda: next(node.data_dir.glob(f"metadata/wal-end-{0:032x}"), None), "the end is noted")
-    produce_all(cx.producer(), cx.topic(name="forgotten"), [(None, LOST)])
-    noted = note.read_bytes()
-    cx.topic()
-    eventually(lambda: note.read_bytes() != noted, "a later end is noted")
+    return node.start(), other
+
+
+def lose_metadata(cx, node, text):
+    """Kills the node, and cuts the log of `data_dir` at the first `text`."""
+    note = node.data_dir / f"metadata/wal-end-{0:032x}"
+    # The first change may be a note from before the text.
+    for _ in range(2):
+        noted = note.read_bytes()
+        cx.topic()
+        eventually(lambda noted=noted: note.read_bytes() != noted, "a later end is noted")
     node.kill()
     log = max(node.data_dir.glob("wal/0*.wal"))
-    os.truncate(log, log.read_bytes().index(b"forgotten"))
+    os.truncate(log, log.read_bytes().index(text))
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_lost_creation_deletes_no_records_of_another_disk(cx):
+    node, other = with_other_disk(cx)
+    produce_all(cx.producer(), cx.topic(name="forgotten"), [(None, LOST)])
+    lose_metadata(cx, node, b"forgotten")
     away = other.rename(other.with_name("away"))
     assert_refused(node, "mount it first")
     away.rename(other)
@@ -128,6 +141,34 @@ def a_lost_creation_deletes_no_records_of_another_disk(cx):
         assert_refused(node, "A start would delete them", str(other))
         commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
         assert any(LOST in segment.read_bytes() for segment in other.glob("topics/*/*/*.log"))
-    (node.data_dir / "records-lost").unlink()
+    (consent := node.data_dir / "accept-data-loss").touch()
     node.start()
-    equal(problems(cx), {})
+    equal((list(problems(cx)), consent.exists()), (["RECORDS_LOST"], False))
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_repair_gives_up_no_records_of_another_disk(cx):
+    node, other = with_other_disk(cx)
+    produce_all(cx.producer(), cx.topic(name="forgotten"), [(None, LOST)])
+    lose_metadata(cx, node, b"forgotten")
+    commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
+    assert_refused(node, "A start would delete them", str(other))
+
+
+@case({"log.retention.check.interval.ms": "50"}, fresh=True, only_chronik=True, timeout_s=200)
+def lost_configs_delete_no_records(cx):
+    node, _ = with_other_disk(cx)
+    topics = [cx.topic(configs={"retention.ms": "1"}), cx.topic(configs=COMPACT)]
+    for topic in topics:
+        commands.run(cx, "topic", "set", topic, "retention.ms=987654321", "cleanup.policy=delete")
+        produce_all(cx.producer(), topic, [("key", "value")] * 3)
+    lose_metadata(cx, node, b"987654321")
+    node.start()
+
+    def counts():
+        compact(cx, node)
+        return [len(records(cx, topic)) for topic in topics]
+
+    equal(counts(), [3, 3])
+    (node.data_dir / "records-lost").unlink()
+    eventually(lambda: counts() == [0, 1], lambda: f"retention and compaction go on: {counts()}", timeout_s=90)

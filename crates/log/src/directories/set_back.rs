@@ -65,6 +65,15 @@ pub fn logs(first: &Storage, data_dir: &Path, cause: Cause) -> io::Result<Option
     Ok(Some(marked.map(|(log, _)| *log).collect()))
 }
 
+/// Returns whether `data_dir` itself has a mark, so that its metadata may lack entries.
+///
+/// # Errors
+/// The marks cannot be read.
+pub fn is_first_marked(disk: &dyn Disk, data_dir: &Path) -> io::Result<bool> {
+    let names = disk.list(&data_dir.join(DIRECTORY))?;
+    Ok([Cause::Accepted, Cause::LostEnd].iter().any(|cause| names.contains(&name(cause.prefix(), FIRST_STORE_ID))))
+}
+
 /// Removes all marks of this cause.
 ///
 /// # Errors

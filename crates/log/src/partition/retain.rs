@@ -61,6 +61,11 @@ impl PartitionLog {
         self.shared.filling.load(std::sync::atomic::Ordering::Relaxed)
     }
 
+    /// Returns whether the node has lost the last copy of records, and no operator has acknowledged that.
+    pub fn has_open_loss(&self) -> bool {
+        self.shared.has_open_loss.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Returns where the log should start. It releases the lock while it looks at the segments.
     fn retention_offset(&self, state: &mut MutexGuard<'_, State>, limit: Offset, now_ms: TimestampMs) -> Result<Offset, ReadError> {
         self.ensure_open(state, now_ms)?;

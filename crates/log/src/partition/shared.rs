@@ -94,6 +94,8 @@ pub(crate) struct Shared {
     pub(crate) scarce: AtomicBool,
     /// See `PartitionLog::disk_is_filling`.
     pub(crate) filling: AtomicBool,
+    /// See `PartitionLog::has_open_loss`.
+    pub(crate) has_open_loss: AtomicBool,
 }
 
 impl Shared {

@@ -124,6 +124,7 @@ impl Storage {
             full: AtomicBool::new(false),
             scarce: AtomicBool::new(false),
             filling: AtomicBool::new(false),
+            has_open_loss: AtomicBool::new(false),
             damages: Damages::default(),
             departing: Mutex::default(),
             disk,

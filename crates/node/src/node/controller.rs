@@ -18,8 +18,8 @@ use chronik_state::metadata::LastRun;
 use tokio::sync::mpsc;
 
 use super::runtime::RuntimeLayer;
-use crate::directory::check_lost_partitions;
 use crate::error::StartError;
+use crate::lost_partitions;
 
 /// The metadata, and the connections to the other nodes about it.
 pub(crate) struct ControllerLayer {
@@ -53,11 +53,11 @@ impl ControllerLayer {
             None => (identity.cluster_id.clone(), BTreeMap::new()),
         };
         let directory_id = directory_id(&identity.directory_id);
+        if config.cluster.is_none() && !config.follows() {
+            lost_partitions::check(&runtime.stores.directories, identity)?;
+        }
         let handles = MetadataHandles { config, settings, storage, shutdown, metrics, maintenance };
         let metadata = Metadata::load(handles, identity, &cluster_id, outbox)?;
-        if config.cluster.is_none() && !config.follows() {
-            check_lost_partitions(&runtime.stores.directories, &metadata.image())?;
-        }
         let addresses = config.cluster.iter().flat_map(|cluster| &cluster.peers);
         let addresses = addresses.map(|peer| (peer.id, peer.raft.clone())).collect();
         let cluster = match raft_listener {

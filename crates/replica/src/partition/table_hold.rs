@@ -1,4 +1,4 @@
-//! Makes retention and compaction wait for the table of a topic.
+//! Makes retention and compaction wait for the table of a topic, and for an operator after a loss.
 
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::metadata::Image;
@@ -7,8 +7,12 @@ use chronik_state::table::Hold;
 use super::Partition;
 
 impl Partition {
-    /// Returns the offset from which records have to stay because the table lacks them; `Offset::MAX` if none have to.
+    /// Returns the offset from which records have to stay; `Offset::MAX` if none have to.
     pub(crate) fn held_from(&self, image: &Image, now_ms: TimestampMs) -> Offset {
+        // A single node may also have lost the config that has kept these records.
+        if self.log.has_open_loss() && image.brokers().count() == 1 && !self.log.disk_is_filling() {
+            return 0;
+        }
         let Some(table_offset) = image.table_offset(self.id) else {
             if let Some(used) = self.used.get() {
                 *used.table_hold.lock() = Hold::default();

@@ -51,7 +51,8 @@ impl Examination {
                 Severity::Degraded,
                 "partitions may lack acknowledged records",
                 " Reset the groups whose offsets were beyond the new ends, run chronik-server transaction list --hanging, and \
-                 produce the missing records again.",
+                 produce the missing records again. On a single node, also repeat the last changes of configs, users and ACLs: \
+                 its retention and compaction wait for that.",
             )
         };
         let title =
