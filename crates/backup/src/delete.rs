@@ -1,13 +1,13 @@
 //! Deletes backups: their manifests, and then the chunks that no other manifest names.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::expired_backups;
 use chronik_tier::backup::{Inventory, Purpose, Repository, Summary, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 
-use crate::catalogue::{Catalogue, no_backup};
+use crate::catalogue::{Catalogue, no_backup, unfinished_topic};
 use crate::chain::Chain;
 use crate::error::Error;
 use crate::lease::with_lease;
@@ -55,10 +55,25 @@ pub async fn expired(
     summaries.retain(|summary| summary.point_ms <= latest_ms);
     let backups: Vec<_> = summaries.iter().map(|summary| (summary.series(), summary.point_ms)).collect();
     let mut expired = BTreeSet::from_iter(expired_backups(&backups, keep, before_ms));
+    spare_sources(&summaries, &mut expired, observer);
     if !expired.is_empty() {
         spare_last_whole(repository, &summaries, &mut expired, observer).await?;
     }
     Ok(expired.into_iter().map(|index| summaries[index].id.clone()).collect())
+}
+
+/// Takes the backups out of the `expired` indexes that precede a restore which the newest one of their job has found unfinished.
+fn spare_sources(summaries: &[Summary], expired: &mut BTreeSet<usize>, observer: &dyn Observer) {
+    let newest =
+        BTreeMap::from_iter(summaries.iter().map(|summary| ((&summary.cluster_id, &summary.selection), summary)));
+    expired.retain(|index| {
+        let Summary { id, cluster_id, selection, lacks, .. } = &summaries[*index];
+        let further = newest[&(cluster_id, selection)].lacks.iter().filter(|line| !lacks.contains(line));
+        let Some(topic) = further.map(String::as_str).find_map(unfinished_topic) else { return true };
+        observer
+            .remark(&harmless(&format!("note: backup {id} stays, because the restore of topic `{topic}` may need it")));
+        false
+    });
 }
 
 /// Takes the newest backup of each series that has all its chunks out of the `expired` indexes.

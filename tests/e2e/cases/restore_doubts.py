@@ -121,6 +121,32 @@ def the_point_of_an_unfinished_restore_does_not_expire(cx):
 
 
 @case(**OWN)
+def scheduled_backups_leave_an_unfinished_restore_its_source(cx):
+    backups, topics = Backups(cx, Directory(cx)), [cx.topic(), cx.topic()]
+    produce_lines(cx, topics[0], "value")
+    source, (chunk,) = backups("create")["backup"], backups.chunks()
+    whole, restore = backups.store.read(chunk), ("restore", "--prefix", "old.")
+    backups("create")
+    backups.store.write(chunk, b"damaged")
+    assert "stay closed" in backups.run(*restore, "--backup", source, code=None).error
+    backups.store.write(chunk, whole)
+    last = [backups("create", code=INCOMPLETE)["backup"] for _ in range(2)][-1]
+    backups.run("delete", "--keep", "1", "--yes")
+    kept = sorted(backup["id"] for backup in backups("list"))
+    equal((len(kept), kept[0], kept[-1]), (3, source, last))
+    assert f"choose its source with --backup {source}" in " ".join(backups.run(*restore, code=REFUSED).error.split())
+    backups(*restore, "--backup", source)
+    equal([topic_values(cx, f"old.{topic}") for topic in topics], [["value"], []])
+
+
+@case(**OWN)
+def until_before_the_oldest_base_may_lack_topics(cx):
+    until_ms = passed_ms()
+    [lacks] = start_with_base(cx).backups("restore", "--prefix", "old.", "--until", until_ms, code=INCOMPLETE)["lacks"]
+    assert "any topics that were deleted" in lacks, lacks
+
+
+@case(**OWN)
 def a_continued_restore_keeps_the_retention_of_its_first_run(cx):
     backups, topic = Backups(cx, Directory(cx)), cx.topic()
     produce_lines(cx, topic, "value")

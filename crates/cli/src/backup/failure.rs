@@ -65,13 +65,16 @@ impl From<Error> for Failure {
             Error::TopicExists(_) => {
                 failed(Exit::Refused, "restore it under another name with --prefix or --rename, or delete the topic")
             }
-            Error::OtherRestore { restore, .. } => failed(
-                Exit::Refused,
-                &format!(
-                    "continue that restore ({}) with its other options, such as --prefix, or delete the topic",
-                    escaped(&restore)
-                ),
-            ),
+            Error::OtherRestore { restore, .. } => {
+                // The label begins with one topic, and the restore may have had all.
+                let source = restore.split_once(' ').map_or(&*restore, |(_, source)| source);
+                let fix = format!(
+                    "repeat the command of that restore with the same topics and options, and choose its source with {}\n\
+                     or delete its topics and begin again, as you must if `backup list` shows that this source has expired",
+                    escaped(source.split(" #").next().unwrap_or(source))
+                );
+                failed(Exit::Refused, &fix)
+            }
             Error::RegistryExists => failed(
                 Exit::Refused,
                 "to replace it by that of the backup, delete the topic `__schemas` first\n\
