@@ -38,7 +38,7 @@ const ALIASES_MAX: usize = 16;
 #[derive(Clone, Copy)]
 pub(crate) struct Scope<'a> {
     pub(crate) schema_id: i32,
-    /// The name of the Protobuf message, if its numbers are recorded.
+    /// The name of the Protobuf message or the Avro record, if the columns note it.
     pub(crate) message: Option<&'a str>,
     /// Only the name identifies a field of the message.
     pub(crate) is_renumbered: bool,
@@ -115,11 +115,15 @@ impl Scope<'_> {
         if let Some(has_number) = has_number {
             return has_number.then_some(Evidence::Number);
         }
+        // An alias speaks only for its own record, and other types of event in the topic may have a field of that name.
+        let record = self.record(field).filter(|_| !origin.records.is_empty());
+        let is_shared = record.is_some() && origin.records.len() > 1;
         match former {
             _ if origin.name == field.name => Some(Evidence::Name),
+            _ if record.is_some_and(|record| !origin.records.contains(record)) => None,
             Some(until) if self.schema_id < until => Some(Evidence::NameAtTheTime(until)),
             Some(until) if rivals.follow(&field.name, until) => None,
-            _ if aliases(field).any(|alias| *alias == origin.name) => Some(Evidence::Alias),
+            _ if !is_shared && aliases(field).any(|alias| *alias == origin.name) => Some(Evidence::Alias),
             _ => former.map(|_| Evidence::FormerName),
         }
     }
@@ -140,6 +144,11 @@ impl Scope<'_> {
             };
             origin.is_renumbered || (!origin.numbers.is_empty() && fields.iter().any(has_moved))
         })
+    }
+
+    /// Returns the simple name of the record that has a field without a number.
+    fn record(&self, field: &Field) -> Option<&str> {
+        self.message?.rsplit('.').next().filter(|name| !name.is_empty() && field.number.is_none())
     }
 
     /// Returns `None` unless the column has a number in this message.
@@ -183,6 +192,9 @@ impl Scope<'_> {
         if let (Some(message), Some(number)) = (self.message, field.number) {
             origin.numbers.insert(message.to_owned(), number);
             origin.is_renumbered |= self.is_renumbered;
+        }
+        if evidence.is_none() || !origin.records.is_empty() {
+            origin.records.extend(self.record(field).map(str::to_owned));
         }
         origin.schema = origin.schema.max(self.schema_id);
         let needs_name = renames || evidence.is_none();

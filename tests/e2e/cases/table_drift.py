@@ -5,7 +5,7 @@ import time
 
 from harness import commands
 from harness.commands import REFUSED
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.registry import case
 from harness.schema_registry import Registry
 from harness.table_readers import Readers
@@ -151,3 +151,20 @@ def a_json_schema_in_a_header_hides_no_renamed_column(cx):
             until(cx.broker, topic, state="stopped")
             resume(cx.broker, topic)
         until(cx.broker, topic, state="running", behind_offsets=0, rows=rows)
+
+
+@case(**OWN)
+def an_outdated_hint_is_replaced_and_a_rebuild_warns_of_placeholders(cx):
+    topic = cx.topic(1, UPSERT | {"cleanup.policy": "compact"})
+    for rows, key in enumerate("ab", 1):
+        send(cx, topic, [(key, "value")])
+        until(cx.broker, topic, rows=rows)
+    (hint,) = cx.broker.data_dir.glob("tables/*/metadata/version-hint.text")
+
+    def is_current():
+        return int(hint.read_text()) == len(list(hint.parent.glob("v*.metadata.json")))
+
+    eventually(is_current, "the commit is published")
+    hint.write_text("1")
+    eventually(is_current, "the hint is replaced", timeout_s=90)
+    assert "placeholder" in commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"127.0.0.1:{cx.broker.http_port}").error

@@ -43,8 +43,14 @@ impl Change {
         let before = description(client, &arguments.topic).await?;
         let counts = if self == Change::Rebuild { offset_counts(client, &arguments.topic).await } else { None };
         let mut question = self.question(&before, counts);
-        if self == Change::Rebuild && before["mode"] == "append" && is_compacted(client, &arguments.topic).await {
+        let is_compacted = self == Change::Rebuild && is_compacted(client, &arguments.topic).await;
+        if is_compacted && before["mode"] == "append" {
             question.push_str(", and lose the history that compaction has removed, which these numbers do not show");
+        } else if before["mode"] != "append" && (is_compacted || counts.is_some_and(|(deleted, _)| deleted > 0)) {
+            question.push_str(
+                ", and lose any large value for which the topic now has only Debezium's placeholder, until a snapshot of \
+                 Debezium sends it again",
+            );
         }
         if !is_confirmed {
             confirm_in(&format!("the cluster at {}", client.url()), &question)?;

@@ -37,6 +37,28 @@ fn an_older_record_neither_narrows_nor_renames() {
 }
 
 #[test]
+fn an_alias_moves_no_field_of_another_record() {
+    let versions = [("Payment", "amount", ""), ("Refund", "amount", ""), ("Refund", "refunded", "'amount'")];
+    let schemas = versions.map(|(record, field, alias)| {
+        format!(
+            "{{'type':'record','name':'{record}','fields':[{{'name':'{field}','type':'int','aliases':[{alias}]}}]}}"
+        )
+    });
+    for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+        let mut table = Table::of(Format::Avro, &schemas);
+        for version in order.repeat(2) {
+            table.send(version as i32 + 1, json!({versions[version].1: version}));
+            table.commit();
+        }
+        let values = table.values();
+        for (index, version) in order.into_iter().enumerate() {
+            assert_eq!(values[index], values[index + 3], "{order:?}");
+            assert!(version == 1 || values[index] == json!({versions[version].1: version}), "{order:?}: {values}");
+        }
+    }
+}
+
+#[test]
 fn a_protobuf_field_is_known_by_its_number() {
     check_both_orders(
         Format::Protobuf,

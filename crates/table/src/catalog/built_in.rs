@@ -58,8 +58,20 @@ pub(super) async fn write(
 }
 
 pub(super) async fn write_hint(warehouse: &Warehouse, address: &TableAddress) -> Result<(), CatalogError> {
-    let key = format!("{}/metadata/version-hint.text", address.directory);
-    Ok(warehouse.store().put(&key, Bytes::from(address.version.to_string())).await?)
+    Ok(warehouse.store().put(&hint_key(address), Bytes::from(address.version.to_string())).await?)
+}
+
+/// Another program may have committed a later version, whose hint stays.
+pub(super) async fn repair_hint(warehouse: &Warehouse, address: &TableAddress) -> Result<(), CatalogError> {
+    let hinted = match warehouse.store().read(&hint_key(address)).await {
+        Err(error) if error.kind == ErrorKind::NotFound => None,
+        bytes => String::from_utf8_lossy(&bytes?).trim().parse::<u64>().ok(),
+    };
+    if hinted < Some(address.version) { write_hint(warehouse, address).await } else { Ok(()) }
+}
+
+fn hint_key(address: &TableAddress) -> String {
+    format!("{}/metadata/version-hint.text", address.directory)
 }
 
 pub(super) async fn delete_old_versions(

@@ -97,6 +97,14 @@ impl Catalog {
         }
     }
 
+    /// Publishes an accepted version again if these readers would get an older one, or none.
+    pub async fn keep_published(&self, table: &LoadedTable) -> Result<(), CatalogError> {
+        match self.external {
+            Some(_) => Ok(()),
+            None => built_in::repair_hint(&self.warehouse, &table.address).await,
+        }
+    }
+
     /// Deletes the metadata files that an accepted version no longer lists. An external catalog deletes its own.
     ///
     /// Files that were written up to `kept_until_ms` stay.
