@@ -20,7 +20,7 @@ struct Node {
 
 impl Node {
     fn start(run: u64, machine: u32, disk: &[Beat]) -> Node {
-        Node { watch: CopyWatch::new(run, machine, disk.to_vec()), disk: disk.to_vec() }
+        Node { watch: CopyWatch::new(run, machine, disk.to_vec(), false), disk: disk.to_vec() }
     }
 
     fn verdict(&mut self, store: &Store) -> Verdict {
@@ -139,4 +139,18 @@ fn the_day_ends_although_the_store_refuses_beats() {
         assert_eq!(node.verdict(&store), Verdict::Moved);
         assert_eq!(node.watch.observe(store.beat, false, NOW_MS + DAY_MS), Verdict::Alone);
     }
+}
+
+#[test]
+fn a_new_node_waits_before_and_after_a_takeover() {
+    let verdicts = || {
+        let (mut store, mut node) =
+            (Store::default(), Node { watch: CopyWatch::new(1, 0, Vec::new(), true), disk: Vec::new() });
+        [true, true, false, false].map(|is_former| {
+            node.watch.observe_owner(is_former);
+            node.run(&mut store, 2)
+        })
+    };
+    assert_eq!(verdicts(), [Verdict::Watching, Verdict::TakeoverDue, Verdict::Watching, Verdict::Alone]);
+    assert_eq!(without(Rule::CollectorsAwaitAnAnswer, verdicts)[2], Verdict::Alone);
 }

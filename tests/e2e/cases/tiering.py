@@ -134,10 +134,10 @@ def a_dry_run_estimates_the_requests_of_the_store(cx):
         return http.scrape(node)(f"chronik_store_{name}_total", type=kind)
 
     def requests():
-        """Leaves out the collector and the heartbeat, which read the owner before each listing and each beat."""
+        """Leaves out the collector and the heartbeat, which read the owner before each listing and each round."""
         sent = [(method, path) for method, path in store.requests if not path.endswith("/deletions-held")]
         own = [method for method, path in sent if "/node-" not in path and "list-type" not in path]
-        periodic = sum("list-type" in path or (method == "PUT" and "/node-" in path) for method, path in sent)
+        periodic = sum("list-type" in path or (method == "GET" and "/node-" in path) for method, path in sent)
         return own.count("PUT"), own.count("GET") - periodic
 
     equal(counted("bytes", "put"), 0)

@@ -4,6 +4,7 @@ import shutil
 
 from harness import commands, http
 from harness.context import equal, eventually
+from harness.followers import Node
 from harness.members import ElasticCluster
 from harness.node_log import wait_for_log
 from harness.registry import breadth, case
@@ -45,7 +46,7 @@ def delete_topic(cx, node, topic):
 
 def release(cx, store):
     """Deletes the object that the status names."""
-    key = wait_for_problem(cx, "TIER_SHARED")["title"].split()[-2]
+    key = wait_for_problem(cx, "TIER_SHARED")["title"].split(" exists")[0].split()[-1]
 
     def is_released():
         if key in store.keys("tiered/"):
@@ -144,3 +145,27 @@ def restarts_of_a_cluster_hold_nothing(cx):
     topic.delete()
     topic.until_gone()
     assert "TIER_SHARED" not in problems(cx)
+
+
+@tiering_case
+def a_leader_answers_the_takeover_of_a_drill(cx):
+    store, leader, follower = Directory(cx), Node(cx, "leader"), Node(cx, "follower")
+
+    def launch(node):
+        node.variables |= store.environment | {"CHRONIK_KAFKA__LOG__RETENTION__CHECK__INTERVAL__MS": 100}
+        node.launch()
+        node.wait_until_ready()
+        return node
+
+    cx.use(launch(leader.leads(follower)))
+    topic = TieredTopic(cx, store)
+    topic.fill(300)
+    topic.until_readable(topic.end - 1, launch(follower.follows()))
+    follower.stop()
+    delete_topic(cx, launch(follower.alone()), topic)
+    assert "lower the epoch" in wait_for_problem(cx, "TIER_SHARED")["title"]
+    follower.stop()
+    (owner,) = (key for key in store.keys("tiered/") if key.endswith("/owner"))
+    store.write(owner, store.read(owner).replace(b"epoch 1", b"epoch 0"))
+    release(cx, store)
+    topic.check()

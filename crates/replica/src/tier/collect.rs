@@ -68,9 +68,8 @@ fn duties(manager: &TierManager) -> Vec<(LogId, (i64, i64))> {
         let start_offset = image.tier().log(partition.id).map_or(-1, |tiered| tiered.start_offset());
         partition.epoch_as_leader().map(|_| (partition.id, (agreed.leader_epoch.into(), start_offset)))
     });
-    let leads_metadata = manager.cluster.as_ref().map_or(!manager.config.follows(), |cluster| cluster.leads());
     let topics = (ROOT, (root.last_generation as i64, image.tier().topic_count() as i64));
-    leads_metadata.then_some(topics).into_iter().chain(led).collect()
+    manager.leads_metadata().then_some(topics).into_iter().chain(led).collect()
 }
 
 impl Collector<'_> {

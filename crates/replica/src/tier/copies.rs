@@ -38,6 +38,14 @@ pub(super) struct Copies {
     has_warned_of_silence: Cell<bool>,
 }
 
+/// The cluster that the store names.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Owner {
+    Former,
+    This,
+    Successor,
+}
+
 impl Copies {
     /// Returns whether the last round has allowed deletions.
     pub(super) fn was_alone(&self) -> bool {
@@ -65,16 +73,16 @@ pub(super) async fn claim(worker: &Worker, catalog: &Catalog) -> Result<u64, Tie
     let copies = &worker.copies;
     if copies.verdict.get().is_none() {
         // All partitions learn of an outage at once, and not one after another.
-        check_store(worker, catalog).await?;
+        owner(worker, catalog).await?;
         let _one_round = copies.one_round.lock().await;
         if copies.verdict.get().is_none() {
             round(worker, catalog, false).await?;
         }
     }
     loop {
-        let verdict = copies.verdict.get();
-        match segment::claim(&worker.store, catalog, random(), verdict.is_some_and(Verdict::allows_takeover)).await {
-            Err(TierError::TakeoverHeld) if verdict == Some(Verdict::Watching) => sleep(DIRECTORY_PERIOD).await,
+        match segment::claim(&worker.store, catalog, random(), false).await {
+            // A later round takes the store over.
+            Err(TierError::TakeoverHeld) if !worker.tier.board.is_held() => sleep(DIRECTORY_PERIOD).await,
             claimed => return claimed,
         }
     }
@@ -91,23 +99,30 @@ pub(super) async fn may_delete(worker: &Worker, catalog: &Catalog) -> Result<boo
 
 async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), TierError> {
     let (copies, keys) = (&worker.copies, keys(worker, catalog)?);
+    let owner = owner(worker, catalog).await?;
     let (found, is_marked) = keys.read(&worker.store).await?;
-    let (verdict, needs_mark, is_current) = {
+    // Any other node may only have old metadata.
+    let is_displaced = owner == Owner::Successor && worker.manager.leads_metadata();
+    let (mut verdict, needs_mark, is_current) = {
         let mut watch = watch(worker).await?;
         if counts {
             watch.count_round();
         }
-        (watch.observe(found, is_marked, now_ms()), watch.is_foreign(found) && !is_marked, watch.is_current(found))
+        watch.observe_owner(owner == Owner::Former);
+        let needs_mark = (is_displaced || watch.is_foreign(found)) && !is_marked;
+        (watch.observe(found, is_marked || is_displaced, now_ms()), needs_mark, watch.is_current(found))
     };
     let held_by = |key: &str| format!("{COPY_HAS_RUN}, so segments are not deleted while the object {key} exists");
-    if needs_mark {
+    if needs_mark && let Err(error) = keys.mark(&worker.store).await {
         // The other copy's beat stays as the evidence.
-        keys.mark(&worker.store).await.inspect_err(|_| worker.tier.board.set_hold(Some(held_by(&keys.beat))))?;
+        worker.tier.board.set_hold((!is_displaced).then(|| held_by(&keys.beat)));
+        return Err(error.into());
     }
     let mut hold = (verdict == Verdict::Copied).then(|| held_by(&keys.mark));
-    if copies.has_uploaded.get() || !is_current {
-        check_store(worker, catalog).await?;
-        copies.has_uploaded.set(false);
+    if is_displaced {
+        hold = hold.map(|text| format!("{text}; {}", NotOwner::Superseded));
+    }
+    if copies.has_uploaded.take() || !is_current {
         if let Err(error) = announce(worker, &keys, found).await {
             let text = format!("deletions wait until the node can write its heartbeat: {error}");
             hold = hold.or((verdict == Verdict::Watching).then_some(text));
@@ -115,16 +130,38 @@ async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), T
     } else {
         watch(worker).await?.note_announced();
     }
+    if verdict == Verdict::TakeoverDue {
+        let taken = segment::claim(&worker.store, catalog, random(), true).await;
+        hold = taken.err().map(|error| format!("the node cannot take the segments over: {error}"));
+    }
     worker.tier.board.set_hold(hold);
+    let mut moved_beat = keys.beat;
+    if verdict == Verdict::Alone
+        && !copies.was_alone()
+        && let Some(key) = moved_peer(worker, catalog).await?
+    {
+        (verdict, moved_beat) = (Verdict::Moved, key);
+    }
     if copies.verdict.replace(Some(verdict)) != Some(verdict) && verdict == Verdict::Moved {
         warn!(
-            "the node deletes no tiered segments for a day: its data directory has another host name, device or time of \
-             creation than at its last start, so it may be a clone. If it is, give this cluster a copy of the store. If it \
-             has only moved, you can end the wait by deleting the object {}",
-            keys.beat
+            "the node deletes no tiered segments for up to a day: a data directory of this cluster has another host name, \
+             device or time of creation than at its last start, so it may be a clone. If it is, give this cluster a copy of \
+             the store. If it has only moved, you can end the wait by deleting the object {moved_beat}"
         );
     }
     Ok(())
+}
+
+/// Returns the key of the beat of another member that has moved within a day. A new node of a clone has no such beat itself.
+async fn moved_peer(worker: &Worker, catalog: &Catalog) -> Result<Option<String>, TierError> {
+    let (root, image) = (names::root(catalog).ok_or(NotOwner::OtherStore)?, worker.manager.metadata.image());
+    for peer in image.brokers().filter(|broker| broker.directory_id != worker.manager.directory_id) {
+        let keys = Keys::new(&root, peer.directory_id);
+        if keys.read_beat(&worker.store).await?.is_some_and(|beat| beat.hold.lasts(now_ms())) {
+            return Ok(Some(keys.beat));
+        }
+    }
+    Ok(None)
 }
 
 /// Writes the next beat. It is no failure if the disk or the store is full or refuses that.
@@ -151,10 +188,12 @@ async fn announce(worker: &Worker, keys: &Keys, found: Option<Beat>) -> Result<(
     Ok(())
 }
 
-/// Fails unless the store has this cluster's segments, whichever cluster owns them now.
-async fn check_store(worker: &Worker, catalog: &Catalog) -> Result<(), TierError> {
+/// Fails unless the store has this cluster's segments.
+async fn owner(worker: &Worker, catalog: &Catalog) -> Result<Owner, TierError> {
     match segment::claim(&worker.store, catalog, random(), false).await {
-        Ok(_) | Err(TierError::TakeoverHeld | TierError::NotOwner(NotOwner::Superseded)) => Ok(()),
+        Ok(_) => Ok(Owner::This),
+        Err(TierError::TakeoverHeld) => Ok(Owner::Former),
+        Err(TierError::NotOwner(NotOwner::Superseded)) => Ok(Owner::Successor),
         Err(error) => Err(error),
     }
 }
@@ -166,13 +205,14 @@ fn keys(worker: &Worker, catalog: &Catalog) -> Result<Keys, TierError> {
 async fn watch(worker: &Worker) -> Result<RefMut<'_, CopyWatch>, TierError> {
     let load = || {
         let path = worker.manager.config.data_dir.clone();
-        on_another_thread(move || load(&path).map(RefCell::new))
+        let has_segments = worker.manager.metadata.image().tier().has_segments();
+        on_another_thread(move || load(&path, has_segments).map(RefCell::new))
     };
     Ok(worker.copies.watch.get_or_try_init(load).await.map_err(TierError::BeatsFile)?.borrow_mut())
 }
 
-fn load(data_dir: &Path) -> io::Result<CopyWatch> {
+fn load(data_dir: &Path, has_segments: bool) -> io::Result<CopyWatch> {
     let (host, device) = (chronik_platform::platform().host_name(), RealDisk.space(data_dir)?.device.unwrap_or(0));
     let machine = crc32c::crc32c(format!("{host} {device} {}", directory_birth(data_dir)?).as_bytes());
-    Ok(CopyWatch::new(random(), machine, beats::parse(&read_local(data_dir, beats::FILE)?)))
+    Ok(CopyWatch::new(random(), machine, beats::parse(&read_local(data_dir, beats::FILE)?), has_segments))
 }

@@ -146,6 +146,10 @@ impl TierManager {
         self.tier.as_ref().map_or(1, |tier| tier.concurrency)
     }
 
+    fn leads_metadata(&self) -> bool {
+        self.cluster.as_ref().map_or(!self.config.follows(), |cluster| cluster.leads())
+    }
+
     /// Returns this node's replicas of tiered topics.
     pub fn replicas(&self) -> Vec<Arc<Partition>> {
         let image = self.metadata.image();

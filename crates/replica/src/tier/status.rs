@@ -95,6 +95,10 @@ impl Board {
         }
     }
 
+    pub(super) fn is_held(&self) -> bool {
+        self.hold.lock().is_some()
+    }
+
     /// Returns whether an upload or a deletion has not found the object `owner`, and has not succeeded since.
     fn is_owner_missing(&self) -> bool {
         self.failures.lock().values().any(|failure| failure.is_owner_missing)

@@ -11,7 +11,7 @@ use crate::rule::{Rule, upheld};
 use crate::table::{FileHold, LastMachine};
 
 /// Follows the node in the report of a marked store.
-pub const COPY_HAS_RUN: &str = "two copies of a node's data directory have used the tiered store";
+pub const COPY_HAS_RUN: &str = "two copies of the cluster have used the tiered store";
 /// A running copy finds a beat and marks the store within so many rounds.
 const WATCH_ROUNDS: u32 = 3;
 /// The store may still have, or get late, a beat of one of these runs.
@@ -36,6 +36,8 @@ pub enum Verdict {
     Alone,
     /// A running copy may be about to answer.
     Watching,
+    /// No copy has answered, so a recovered cluster or a promoted follower may supersede the owner.
+    TakeoverDue,
     /// The disk has appeared on another machine, and its original may only be stopped.
     Moved,
     Copied,
@@ -48,22 +50,27 @@ pub struct CopyWatch {
     /// The last beat of each run, the newest first.
     known: Vec<Beat>,
     is_announced: bool,
+    awaits_takeover: bool,
     rounds_left: u32,
 }
 
-impl Verdict {
-    /// Returns whether a recovered cluster may supersede the owner of the store, which stops that one's uploads.
-    pub fn allows_takeover(self) -> bool {
-        matches!(self, Verdict::Alone | Verdict::Moved)
-    }
-}
-
 impl CopyWatch {
-    /// Begins a run with the beats that the disk has.
-    pub fn new(run: u64, machine: u32, known: Vec<Beat>) -> CopyWatch {
-        let rounds_left = if !known.is_empty() && upheld(Rule::CollectorsAwaitAnAnswer) { WATCH_ROUNDS } else { 0 };
+    /// Begins a run with the beats that the disk has. A node without any may have joined a clone, if the cluster `has_segments`.
+    pub fn new(run: u64, machine: u32, known: Vec<Beat>, has_segments: bool) -> CopyWatch {
+        let watches = (has_segments || !known.is_empty()) && upheld(Rule::CollectorsAwaitAnAnswer);
         let last = Beat { run, count: 0, machine, hold: FileHold { since_ms: 0 } };
-        CopyWatch { last, known, is_announced: false, rounds_left }
+        let rounds_left = if watches { WATCH_ROUNDS } else { 0 };
+        CopyWatch { last, known, is_announced: false, awaits_takeover: false, rounds_left }
+    }
+
+    /// Notes whether the store still names the cluster that this one supersedes. If that runs, it answers the takeover with the mark.
+    pub fn observe_owner(&mut self, is_former: bool) {
+        if core::mem::replace(&mut self.awaits_takeover, is_former)
+            && !is_former
+            && upheld(Rule::CollectorsAwaitAnAnswer)
+        {
+            self.rounds_left = WATCH_ROUNDS;
+        }
     }
 
     /// Judges the node's beat in the store, and the mark, which must be read after it.
@@ -73,6 +80,8 @@ impl CopyWatch {
             Verdict::Copied
         } else if self.rounds_left > 0 {
             Verdict::Watching
+        } else if self.awaits_takeover {
+            Verdict::TakeoverDue
         } else if self.hold(found, now_ms).is_some_and(|hold| hold.lasts(now_ms)) {
             Verdict::Moved
         } else {

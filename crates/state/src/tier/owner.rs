@@ -17,7 +17,10 @@ pub struct Owner {
 pub enum NotOwner {
     #[error("this is not the store that has the cluster's segments: give all nodes the same [tier] url")]
     OtherStore,
-    #[error("a recovered cluster or a promoted follower has taken over the segments: stop this node")]
+    #[error(
+        "a recovered cluster or a promoted follower has taken over the segments. If it replaces this cluster, stop this \
+         node. If it was a drill, stop that one, and lower the epoch in the store's object `owner` by one"
+    )]
     Superseded,
 }
 

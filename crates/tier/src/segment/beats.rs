@@ -7,7 +7,7 @@ use crate::{ErrorKind, Store, StoreError};
 
 /// In the data directory.
 pub const FILE: &str = "tier-beats";
-const MARK_TEXT: &str = "Two copies of a node's data directory have used this store. \
+const MARK_TEXT: &str = "Two copies of a cluster have used this store. \
      No node deletes tiered segments while this object exists.\n";
 
 /// The objects that one node watches.
@@ -24,10 +24,14 @@ impl Keys {
         Keys { beat, mark: format!("{root}/deletions-held") }
     }
 
-    /// Returns the beat, and whether the store is marked. A damaged beat counts as none, so that its node replaces it.
+    /// Returns the beat, and whether the store is marked.
     pub async fn read(&self, store: &Store) -> Result<(Option<Beat>, bool), StoreError> {
-        let beat = if_found(store.read(&self.beat).await)?.and_then(|bytes| parse(&bytes).pop());
-        Ok((beat, if_found(store.read(&self.mark).await)?.is_some()))
+        Ok((self.read_beat(store).await?, if_found(store.read(&self.mark).await)?.is_some()))
+    }
+
+    /// A damaged beat counts as none, so that its node replaces it.
+    pub async fn read_beat(&self, store: &Store) -> Result<Option<Beat>, StoreError> {
+        Ok(if_found(store.read(&self.beat).await)?.and_then(|bytes| parse(&bytes).pop()))
     }
 
     /// Writes the mark, unless another node has done that.

@@ -44,7 +44,7 @@ pub enum TierError {
          same [tier] url. Or the object was deleted: write it again with the contents {contents:?}"
     )]
     OwnerMissing { key: String, contents: String },
-    #[error("this cluster does not take the segments over while another copy of a node's data directory may use them")]
+    #[error("this cluster has not taken the segments over from the former one; the log of the node has the reason")]
     TakeoverHeld,
     #[error("the file {file} in data_dir cannot be read or written: {0}", file = beats::FILE)]
     BeatsFile(std::io::Error),
