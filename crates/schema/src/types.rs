@@ -51,6 +51,8 @@ pub struct Struct {
     pub name: String,
     pub fields: Vec<Field>,
     pub meaning: Option<Meaning>,
+    /// The former full names of an Avro record.
+    pub aliases: Box<[String]>,
     positions: HashMap<String, usize>,
 }
 
@@ -84,7 +86,7 @@ impl Type {
             return Self::Json;
         }
         let positions = fields.iter().map(|field| field.name.clone()).zip(0..).collect();
-        Self::Struct(Struct { name: name.to_owned(), fields, meaning, positions })
+        Self::Struct(Struct { name: name.to_owned(), fields, meaning, aliases: Box::default(), positions })
     }
 }
 

@@ -73,6 +73,7 @@ struct Members<'a> {
     fields: &'a [Field],
     /// `None` for a union.
     struct_name: Option<&'a str>,
+    struct_aliases: &'a [String],
 }
 
 impl Evolver<'_> {
@@ -96,7 +97,7 @@ impl Evolver<'_> {
             return Ok(Step::new(Action::Struct, ROOT_ID, self.members(columns, members, 1)?));
         }
         let fields = &[Field::new(self.source.only_column, tree.clone())];
-        Ok(self.members(columns, Members { fields, struct_name: Some("") }, 1)?.swap_remove(0))
+        Ok(self.members(columns, Members { fields, struct_name: Some(""), struct_aliases: &[] }, 1)?.swap_remove(0))
     }
 
     /// Returns a step for each member. `depth` is that of their columns.
@@ -111,7 +112,8 @@ impl Evolver<'_> {
         }
         // Connect's converter numbers the fields anew when a column of the database is dropped.
         let message = members.struct_name.filter(|_| !self.source.unwraps_debezium);
-        let mut scope = Scope { schema_id: self.source.schema_id, message, is_renumbered: false };
+        let mut scope =
+            Scope { schema_id: self.source.schema_id, message, aliases: members.struct_aliases, is_renumbered: false };
         self.forget_false_names(columns);
         let origins = Vec::from_iter(columns.iter().filter_map(|column| self.origins.get(&column.id)));
         scope.is_renumbered = scope.shows_renumbering(members.fields, &origins);
@@ -253,9 +255,11 @@ fn shape(kind: &Type) -> Shape<'_> {
         Type::Struct(Struct { meaning: Some(meaning), .. }) => {
             Shape::Leaf(compound_type(*meaning), Action::Compound(*meaning))
         }
-        Type::Struct(Struct { name, fields, .. }) => Shape::Members(Members { fields, struct_name: Some(name) }),
+        Type::Struct(Struct { name, fields, aliases, .. }) => {
+            Shape::Members(Members { fields, struct_name: Some(name), struct_aliases: aliases })
+        }
         Type::Union(fields) if fields.iter().any(|branch| branch.kind != Type::Null) => {
-            Shape::Members(Members { fields, struct_name: None })
+            Shape::Members(Members { fields, struct_name: None, struct_aliases: &[] })
         }
         Type::List(item) => Shape::List(item),
         Type::Map(key, value) => Shape::Map(Type::Primitive(*key), value),
@@ -266,7 +270,7 @@ fn shape(kind: &Type) -> Shape<'_> {
 /// Returns the position and type of a union's branch, if it is the only one besides null.
 fn optional(kind: &Type) -> Option<(usize, &Type)> {
     let Type::Union(fields) = kind else { return None };
-    let mut branches = Members { fields, struct_name: None }.with_columns();
+    let mut branches = Members { fields, struct_name: None, struct_aliases: &[] }.with_columns();
     branches.next().filter(|_| branches.next().is_none()).map(|(position, branch)| (position, &branch.kind))
 }
 

@@ -10,7 +10,7 @@
 //! field's own name comes first. A former name of two columns counts for neither.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::Field;
@@ -33,6 +33,8 @@ const RESERVED: [&str; 10] = [
 
 /// The aliases of one field that count.
 const ALIASES_MAX: usize = 16;
+/// So many names are not all those of one record. A topic can have thousands, as with a table for each tenant.
+const RECORDS_MAX: usize = ALIASES_MAX + 2;
 
 /// The struct that has a field.
 #[derive(Clone, Copy)]
@@ -40,6 +42,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) schema_id: i32,
     /// The name of the Protobuf message or the Avro record, if the columns note it.
     pub(crate) message: Option<&'a str>,
+    /// The former names of that record.
+    pub(crate) aliases: &'a [String],
     /// Only the name identifies a field of the message.
     pub(crate) is_renumbered: bool,
 }
@@ -115,15 +119,19 @@ impl Scope<'_> {
         if let Some(has_number) = has_number {
             return has_number.then_some(Evidence::Number);
         }
-        // An alias speaks only for its own record, and other types of event in the topic may have a field of that name.
-        let record = self.record(field).filter(|_| !origin.records.is_empty());
-        let is_shared = record.is_some() && origin.records.len() > 1;
+        // A rename speaks only for its own record or message: other types of event in the topic may have a field of that name.
+        let is_stranger = || {
+            let own = self.record_names(field);
+            (field.number.is_some() && !origin.numbers.is_empty())
+                || (!own.is_empty() && !origin.records.is_empty() && own.is_disjoint(&origin.records))
+        };
+        let is_shared = || self.message.is_some() && !origin.records.is_subset(&self.record_names(field));
         match former {
             _ if origin.name == field.name => Some(Evidence::Name),
-            _ if record.is_some_and(|record| !origin.records.contains(record)) => None,
+            Some(_) if is_stranger() => None,
             Some(until) if self.schema_id < until => Some(Evidence::NameAtTheTime(until)),
             Some(until) if rivals.follow(&field.name, until) => None,
-            _ if !is_shared && aliases(field).any(|alias| *alias == origin.name) => Some(Evidence::Alias),
+            _ if aliases(field).any(|alias| *alias == origin.name) && !is_shared() => Some(Evidence::Alias),
             _ => former.map(|_| Evidence::FormerName),
         }
     }
@@ -146,9 +154,13 @@ impl Scope<'_> {
         })
     }
 
-    /// Returns the simple name of the record that has a field without a number.
-    fn record(&self, field: &Field) -> Option<&str> {
-        self.message?.rsplit('.').next().filter(|name| !name.is_empty() && field.number.is_none())
+    /// Returns the entries of [`Origin::records`] for the record that has a field without a number.
+    fn record_names(self, field: &Field) -> BTreeSet<u32> {
+        let Some(name) = self.message.filter(|name| !name.is_empty() && field.number.is_none()) else {
+            return BTreeSet::new();
+        };
+        let names = self.aliases.iter().take(ALIASES_MAX).map(String::as_str).chain([name]);
+        names.map(|name| crc32fast::hash(name.as_bytes())).collect()
     }
 
     /// Returns `None` unless the column has a number in this message.
@@ -193,8 +205,8 @@ impl Scope<'_> {
             origin.numbers.insert(message.to_owned(), number);
             origin.is_renumbered |= self.is_renumbered;
         }
-        if evidence.is_none() || !origin.records.is_empty() {
-            origin.records.extend(self.record(field).map(str::to_owned));
+        if evidence.is_none() || (1..RECORDS_MAX).contains(&origin.records.len()) {
+            origin.records.extend(self.record_names(field));
         }
         origin.schema = origin.schema.max(self.schema_id);
         let needs_name = renames || evidence.is_none();

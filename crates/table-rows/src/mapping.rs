@@ -53,9 +53,9 @@ pub(crate) struct Origin {
     /// The number of the field in each Protobuf message.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) numbers: BTreeMap<String, u32>,
-    /// The simple names of the Avro records that have the field. Empty for a column of an earlier version, or of another format.
+    /// The hashed names and aliases of the records that have the field. Empty for a column of an earlier version, or of another format.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) records: BTreeSet<String>,
+    pub(crate) records: BTreeSet<u32>,
     /// The strings of the column are JSON.
     #[serde(rename = "json", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_json: bool,

@@ -270,7 +270,10 @@ fn plan_bytes(kind: &Type) -> usize {
         names.sum::<usize>() + plan_bytes(&field.kind)
     };
     let inner = match kind {
-        Type::Struct(declared) => declared.fields.iter().map(of_field).sum(),
+        Type::Struct(declared) => {
+            let aliases = declared.aliases.iter().map(|name| size_of::<String>() + name.len());
+            declared.fields.iter().map(of_field).chain(aliases).sum()
+        }
         Type::Union(branches) => branches.iter().map(of_field).sum(),
         Type::List(inner) | Type::Map(_, inner) => plan_bytes(inner),
         _ => 0,

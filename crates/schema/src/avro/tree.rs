@@ -36,7 +36,12 @@ impl Builder<'_> {
                 self.enclosing.push(id);
                 let fields = self.fields(fields, depth)?;
                 self.enclosing.pop();
-                connect::struct_type(node.branch_name(), fields)
+                let mut built = connect::struct_type(node.branch_name(), fields);
+                if let (Type::Struct(record), Some(named)) = (&mut built, &node.named) {
+                    named.aliases.iter().try_for_each(|alias| self.growth.copy(&alias.0))?;
+                    record.aliases = named.aliases.iter().map(|alias| alias.0.clone()).collect();
+                }
+                built
             }
             _ => Type::Primitive(primitive(node)),
         })

@@ -38,7 +38,8 @@ fn an_older_record_neither_narrows_nor_renames() {
 
 #[test]
 fn an_alias_moves_no_field_of_another_record() {
-    let versions = [("Payment", "amount", ""), ("Refund", "amount", ""), ("Refund", "refunded", "'amount'")];
+    let versions =
+        [("payments.Event", "amount", ""), ("refunds.Event", "amount", ""), ("refunds.Event", "refunded", "'amount'")];
     let schemas = versions.map(|(record, field, alias)| {
         format!(
             "{{'type':'record','name':'{record}','fields':[{{'name':'{field}','type':'int','aliases':[{alias}]}}]}}"
@@ -56,6 +57,26 @@ fn an_alias_moves_no_field_of_another_record() {
             assert!(version == 1 || values[index] == json!({versions[version].1: version}), "{order:?}: {values}");
         }
     }
+}
+
+#[test]
+fn a_renamed_record_renames_its_columns() {
+    let renamed = avro("b: 'int','aliases':['a']").replace("'R'", "'S','aliases':['R']");
+    let (sent, stored) = ([json!({"a": 1}), json!({"b": 2})], [json!({"b": 1}), json!({"b": 2})]);
+    check_both_orders(Format::Avro, [avro("a: 'int'"), renamed], sent, "b int", stored);
+}
+
+#[test]
+fn a_renamed_protobuf_field_takes_no_field_of_another_message() {
+    let versions = [("Order", "id"), ("Order", "number"), ("User", "id")];
+    let schemas =
+        versions.map(|(message, field)| format!("syntax = 'proto3'; message {message} {{ int32 {field} = 1; }}"));
+    let mut table = Table::of(Format::Protobuf, &schemas);
+    for id in [1, 2, 3, 1] {
+        table.send(id, json!({versions[id as usize - 1].1: id}));
+        table.commit();
+    }
+    assert_eq!(table.values(), json!([{"number": 1}, {"number": 2}, {"id": 3}, {"number": 1}]));
 }
 
 #[test]
