@@ -8,7 +8,7 @@ use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 
 use crate::catalogue::{Catalogue, no_backup, unfinished_topic};
-use crate::chain::Chain;
+use crate::chain::{Chain, is_damage};
 use crate::error::Error;
 use crate::lease::with_lease;
 use crate::progress::Observer;
@@ -92,15 +92,29 @@ async fn spare_last_whole(
         if !unproven.contains(&summary.series()) {
             continue;
         }
-        if repository.manifest(&summary.id).await?.contents.topics.iter().all(is_whole) {
+        let topics = repository.manifest(&summary.id).await?.contents.topics;
+        if topics.iter().all(is_whole) && !has_damage(repository, &topics).await? {
             unproven.remove(&summary.series());
             expired.remove(&index);
         } else {
             observer.remark(&harmless(&format!(
-                "warning: backup {} lacks chunks, so it replaces no whole one. Check it with `backup verify`",
+                "warning: backup {} lacks chunks or has damaged ones, so it replaces no whole one. Check it with `backup verify`",
                 summary.id
             )));
         }
     }
     Ok(())
+}
+
+/// Reads only a directory. An object store keeps checksums itself, and charges for downloads.
+async fn has_damage(repository: &Repository, topics: &[Topic]) -> Result<bool, Error> {
+    for topic in topics.iter().filter(|_| repository.store.url().starts_with("file:")) {
+        for (index, chunk) in topic.chunks() {
+            match repository.read_chunk(&chunk.key(&topic.id, index), chunk).await {
+                Err(error) if is_damage(&error) => return Ok(true),
+                read => drop(read?),
+            }
+        }
+    }
+    Ok(false)
 }

@@ -170,6 +170,11 @@ def a_backup_without_its_chunks_replaces_no_whole_one(cx):
         backups.store.delete(key)
     equal(backups("delete", "--keep", "1", "--yes")["backups"], ids[:1])
     backups("verify", ids[1])
+    backups("create")
+    for key in set(backups.chunks()) - older:
+        backups.store.write(key, bytes(len(backups.store.read(key))))
+    backups("delete", "--keep", "1", "--yes")
+    backups("verify", ids[1])
 
 
 @breadth
