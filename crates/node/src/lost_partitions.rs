@@ -15,12 +15,15 @@ const CONSENT_FILE: &str = "accept-data-loss";
 pub(crate) fn check(directories: &Directories, identity: &Identity) -> Result<(), StartError> {
     let first = &directories.open[0];
     let (disk, data_dir) = (first.storage.disk(), first.storage.directory());
-    if !directories.has_ledger() || !set_back::is_first_marked(disk, data_dir).map_err(StartError::Mark)? {
+    if !directories.has_ledger() {
         return Ok(());
     }
     let consent = first.path.join(CONSENT_FILE);
     if disk.open(&consent, OpenMode::Read).is_ok() {
         return disk.remove(&consent).and_then(|()| disk.sync_directory(data_dir)).map_err(StartError::Mark);
+    }
+    if !set_back::is_first_marked(disk, data_dir).map_err(StartError::Mark)? {
+        return Ok(());
     }
     let image = read_stored(&first.storage, data_dir, identity)?;
     let is_unknown = |id: &LogId| image.partition(id.topic, id.partition).is_none();

@@ -149,6 +149,10 @@ def a_lost_creation_deletes_no_records_of_another_disk(cx):
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def a_repair_gives_up_no_records_of_another_disk(cx):
     node, other = with_other_disk(cx)
+    node.stop()
+    # A consent that no start needs does not wait for a later loss.
+    (node.data_dir / "accept-data-loss").touch()
+    node.start()
     produce_all(cx.producer(), cx.topic(name="forgotten"), [(None, LOST)])
     lose_metadata(cx, node, b"forgotten")
     commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
