@@ -83,7 +83,7 @@ fn a_clone_deletes(seed: u64) -> bool {
 #[test]
 fn no_clone_deletes_and_each_rule_is_needed() {
     assert_eq!((0..2000).find(|seed| a_clone_deletes(*seed)), None);
-    for rule in Rule::TIER_COPIES {
+    for rule in Rule::TIER_COPIES.into_iter().filter(|rule| *rule != Rule::TakeoversKeepSegments) {
         assert!(without(rule, || (0..2000).any(a_clone_deletes)), "{rule:?}");
     }
 }
@@ -151,6 +151,6 @@ fn a_new_node_waits_before_and_after_a_takeover() {
             node.run(&mut store, 2)
         })
     };
-    assert_eq!(verdicts(), [Verdict::Watching, Verdict::TakeoverDue, Verdict::Watching, Verdict::Alone]);
-    assert_eq!(without(Rule::CollectorsAwaitAnAnswer, verdicts)[2], Verdict::Alone);
+    assert_eq!(verdicts(), [Verdict::Watching, Verdict::TakeoverDue, Verdict::Watching, Verdict::Moved]);
+    assert_eq!(without(Rule::TakeoversKeepSegments, verdicts)[3], Verdict::Alone);
 }

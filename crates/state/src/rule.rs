@@ -584,6 +584,8 @@ rules! {
         MarksHoldAllCollectors,
         /// A start gives a running copy time to mark the store. Else a fresh clone passes for a restart.
         CollectorsAwaitAnAnswer,
+        /// A takeover holds deletions for a day. Else the promotion of a follower that is behind deletes the later segments.
+        TakeoversKeepSegments,
     }
 
     /// The rules of links.

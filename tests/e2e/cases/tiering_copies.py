@@ -162,7 +162,9 @@ def a_leader_answers_the_takeover_of_a_drill(cx):
     topic.fill(300)
     topic.until_readable(topic.end - 1, launch(follower.follows()))
     follower.stop()
+    leader.stop()
     delete_topic(cx, launch(follower.alone()), topic)
+    launch(leader)
     assert "lower the epoch" in wait_for_problem(cx, "TIER_SHARED")["title"]
     follower.stop()
     (owner,) = (key for key in store.keys("tiered/") if key.endswith("/owner"))

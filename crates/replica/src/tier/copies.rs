@@ -108,7 +108,7 @@ async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), T
         if counts {
             watch.count_round();
         }
-        watch.observe_owner(owner == Owner::Former);
+        watch.observe_owner(owner == Owner::Former && !worker.manager.config.follows());
         let needs_mark = (is_displaced || watch.is_foreign(found)) && !is_marked;
         (watch.observe(found, is_marked || is_displaced, now_ms()), needs_mark, watch.is_current(found))
     };
@@ -144,15 +144,15 @@ async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), T
     }
     if copies.verdict.replace(Some(verdict)) != Some(verdict) && verdict == Verdict::Moved {
         warn!(
-            "the node deletes no tiered segments for up to a day: a data directory of this cluster has another host name, \
-             device or time of creation than at its last start, so it may be a clone. If it is, give this cluster a copy of \
-             the store. If it has only moved, you can end the wait by deleting the object {moved_beat}"
+            "the node deletes no tiered segments for up to a day: this cluster has taken them over, or one of its data \
+             directories has another host name, device or time of creation than at its last start. Give a clone or a drill a \
+             copy of the store. If no other cluster needs the segments, you can end the wait by deleting the object {moved_beat}"
         );
     }
     Ok(())
 }
 
-/// Returns the key of the beat of another member that has moved within a day. A new node of a clone has no such beat itself.
+/// Returns the key of the beat of another member that has moved or taken over within a day. A new node of a clone has no such beat itself.
 async fn moved_peer(worker: &Worker, catalog: &Catalog) -> Result<Option<String>, TierError> {
     let (root, image) = (names::root(catalog).ok_or(NotOwner::OtherStore)?, worker.manager.metadata.image());
     for peer in image.brokers().filter(|broker| broker.directory_id != worker.manager.directory_id) {

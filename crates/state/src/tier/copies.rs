@@ -25,7 +25,7 @@ pub struct Beat {
     pub count: u64,
     /// The hash of the host and the data directory.
     pub machine: u32,
-    /// Begins with the last change of `machine`.
+    /// Begins with the last change of `machine`, or the last takeover.
     pub hold: FileHold,
 }
 
@@ -38,7 +38,7 @@ pub enum Verdict {
     Watching,
     /// No copy has answered, so a recovered cluster or a promoted follower may supersede the owner.
     TakeoverDue,
-    /// The disk has appeared on another machine, and its original may only be stopped.
+    /// The disk has appeared on another machine or has taken the store over, and its original may only be stopped.
     Moved,
     Copied,
 }
@@ -121,6 +121,9 @@ impl CopyWatch {
     }
 
     fn hold(&self, found: Option<Beat>, now_ms: TimestampMs) -> Option<FileHold> {
+        if self.awaits_takeover && upheld(Rule::TakeoversKeepSegments) {
+            return Some(FileHold { since_ms: now_ms });
+        }
         let own = found.filter(|_| !self.is_foreign(found))?;
         // A store that refuses beats keeps the old machine, and must not begin the hold again.
         let begun = self.known.first().filter(|last| last.machine == self.last.machine && last.hold.since_ms != 0);
