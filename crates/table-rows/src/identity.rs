@@ -33,8 +33,8 @@ const RESERVED: [&str; 10] = [
 
 /// The aliases of one field that count.
 const ALIASES_MAX: usize = 16;
-/// So many names are not all those of one record. A topic can have thousands, as with a table for each tenant.
-const RECORDS_MAX: usize = ALIASES_MAX + 2;
+/// The entry of [`Origin::records`] for all records that are not the first one, and so have no part in its renames.
+const OTHER_RECORDS: u32 = 0;
 
 /// The struct that has a field.
 #[derive(Clone, Copy)]
@@ -205,8 +205,11 @@ impl Scope<'_> {
             origin.numbers.insert(message.to_owned(), number);
             origin.is_renumbered |= self.is_renumbered;
         }
-        if evidence.is_none() || (1..RECORDS_MAX).contains(&origin.records.len()) {
-            origin.records.extend(self.record_names(field));
+        let records = self.record_names(field);
+        if evidence.is_none() || !records.is_disjoint(&origin.records) {
+            origin.records.extend(records);
+        } else if !origin.records.is_empty() {
+            origin.records.insert(OTHER_RECORDS);
         }
         origin.schema = origin.schema.max(self.schema_id);
         let needs_name = renames || evidence.is_none();

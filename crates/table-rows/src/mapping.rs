@@ -53,7 +53,8 @@ pub(crate) struct Origin {
     /// The number of the field in each Protobuf message.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) numbers: BTreeMap<String, u32>,
-    /// The hashed names and aliases of the records that have the field. Empty for a column of an earlier version, or of another format.
+    /// The hashed names and aliases of the first record with the field, and 0 if others have it too.
+    /// Empty for a column of an earlier version, or of another format.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) records: BTreeSet<u32>,
     /// The strings of the column are JSON.

@@ -60,6 +60,18 @@ fn an_alias_moves_no_field_of_another_record() {
 }
 
 #[test]
+fn a_record_that_shares_a_renamed_column_gets_none_of_its_former_names() {
+    let other = |fields| avro(fields).replace("'R'", "'Other'");
+    let schemas = [avro("a: 'int'"), other("a: 'int'"), avro("b: 'int','aliases':['a']"), other("b: 'int'")];
+    let mut table = Table::of(Format::Avro, &schemas);
+    for (id, field) in [(1, "a"), (3, "b"), (2, "a"), (4, "b"), (2, "a")] {
+        table.send(id, json!({field: id}));
+        table.commit();
+    }
+    assert_eq!(table.values(), json!([{"b": 1}, {"b": 3}, {"a": 2}, {"b": 4}, {"a": 2}]));
+}
+
+#[test]
 fn a_renamed_record_renames_its_columns() {
     let renamed = avro("b: 'int','aliases':['a']").replace("'R'", "'S','aliases':['R']");
     let (sent, stored) = ([json!({"a": 1}), json!({"b": 2})], [json!({"b": 1}), json!({"b": 2})]);
@@ -246,7 +258,9 @@ fn another_program_may_rename_add_and_drop_columns() {
     table.send(1, json!({"a": 1, "b": 2}));
     table.commit();
     let (mut fields, property) = (table.writer.mapping().fields(), table.writer.mapping().property());
-    assert_eq!(property, r#"{"version":1,"fields":{"12":{"name":"a","schema":1},"13":{"name":"b","schema":1}}}"#);
+    let earlier = r#"{"version":1,"fields":{"12":{"name":"a","schema":1},"13":{"name":"b","schema":1}}}"#;
+    assert_eq!(property, earlier.replace(":1}", r#":1,"records":[1466425173]}"#));
+    assert_eq!(Mapping::load(&fields, 13, Some(earlier)).unwrap().property(), earlier);
     fields[0].name = "renamed".to_owned();
     fields[1] = Field::optional(14, "added", Type::Uuid);
     table.writer = RowWriter::new(Mapping::load(&fields, 20, Some(&property)).unwrap(), APPEND);
