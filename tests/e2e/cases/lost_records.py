@@ -12,6 +12,8 @@ from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.starts import assert_refused
 from harness.status import problems, wait_for_problem
+from harness.store import Directory
+from harness.tiering import SETTINGS, TieredTopic, let_collect, single_node
 
 LOST = b"lost" * 10_000
 
@@ -176,3 +178,17 @@ def lost_configs_delete_no_records(cx):
     equal(counts(), [3, 3])
     (node.data_dir / "records-lost").unlink()
     eventually(lambda: counts() == [0, 1], lambda: f"retention and compaction go on: {counts()}", timeout_s=90)
+
+
+@breadth
+@case(SETTINGS, fresh=True, only_chronik=True, timeout_s=200)
+def the_tiered_store_keeps_unknown_segments_after_a_loss(cx):
+    node = single_node(cx, store := Directory(cx))
+    topic = TieredTopic(cx, store)
+    topic.fill(300)
+    lose_metadata(cx, node, cx.topic(name="forgotten").encode())
+    store.write(unknown := f"{topic.keys()[0].rsplit('/', 2)[0]}/{1:020}-0-{1:016x}/index", b"of a lost commit")
+    let_collect(node.start())
+    assert unknown in store.keys("tiered/")
+    (node.data_dir / "records-lost").unlink()
+    topic.until_no_garbage()

@@ -2,7 +2,7 @@
 
 import shutil
 
-from harness import commands, http
+from harness import commands
 from harness.context import equal, eventually
 from harness.followers import Node
 from harness.members import ElasticCluster
@@ -11,7 +11,7 @@ from harness.registry import breadth, case
 from harness.starts import switch_to
 from harness.status import problems, wait_for_problem
 from harness.store import S3, Directory
-from harness.tiering import SETTINGS, TieredTopic, metric, single_node
+from harness.tiering import SETTINGS, TieredTopic, let_collect, metric, single_node
 
 tiering_case = case(SETTINGS, fresh=True, only_chronik=True, timeout_s=240)
 
@@ -27,16 +27,6 @@ def stopped_with_clone(cx, store):
     store.attach(clone := cx.new_broker("clone"))
     copy_files(node.data_dir, clone.data_dir)
     return node, clone, topic
-
-
-def let_collect(node):
-    """Waits for more sweeps than fit into the watch of a start."""
-
-    def listings():
-        return http.scrape(node)("chronik_store_requests_total", type="list")
-
-    wanted = listings() + 10
-    eventually(lambda: listings() >= wanted, "the collector lists the store", timeout_s=90)
 
 
 def delete_topic(cx, node, topic):

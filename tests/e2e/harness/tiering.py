@@ -51,6 +51,16 @@ def metric(node, name, **labels):
     return http.scrape(node)(f"chronik_tier_{name}", **labels)
 
 
+def let_collect(node):
+    """Waits for more sweeps than fit into the watch of a start."""
+
+    def listings():
+        return http.scrape(node)("chronik_store_requests_total", type="list")
+
+    wanted = listings() + 10
+    eventually(lambda: listings() >= wanted, "the collector lists the store", timeout_s=90)
+
+
 class TieredTopic:
     """The record at an offset has `value(offset)` and the timestamp `FIRST_MS + offset`."""
 

@@ -4,11 +4,14 @@ use std::cell::{Cell, RefCell, RefMut};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use chronik_log::disk::{Disk, RealDisk, is_full};
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::clock::now_ms;
+use chronik_state::health::LostRecords;
+use chronik_state::table::FileHold;
 use chronik_state::tier::Catalog;
 use chronik_state::tier::copies::{Beat, COPY_HAS_RUN, CopyWatch, Verdict};
 use chronik_state::tier::owner::NotOwner;
@@ -31,6 +34,7 @@ const BUCKET_PERIOD: Duration = Duration::from_secs(5);
 pub(super) struct Copies {
     watch: OnceCell<RefCell<CopyWatch>>,
     one_round: Mutex<()>,
+    first_round: OnceLock<FileHold>,
     /// That of the last complete round.
     verdict: Cell<Option<Verdict>>,
     /// The next round beats, so that a snapshot from before an upload lacks a beat.
@@ -122,7 +126,7 @@ async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), T
     if is_displaced {
         hold = hold.map(|text| format!("{text}; {}", NotOwner::Superseded));
     }
-    if copies.has_uploaded.take() || !is_current {
+    if copies.has_uploaded.take() || !is_current || verdict == Verdict::TakeoverDue {
         if let Err(error) = announce(worker, &keys, found).await {
             let text = format!("deletions wait until the node can write its heartbeat: {error}");
             hold = hold.or((verdict == Verdict::Watching).then_some(text));
@@ -135,9 +139,18 @@ async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), T
         hold = taken.err().map(|error| format!("the node cannot take the segments over: {error}"));
     }
     worker.tier.board.set_hold(hold);
+    // The lost end of a single node's log may have had the commits of uploads.
+    let has_lost_metadata =
+        worker.manager.cluster.is_none() && worker.manager.stores.lost_records() == Some(LostRecords::LastCopy);
+    if verdict == Verdict::Alone && has_lost_metadata {
+        verdict = Verdict::Watching;
+    }
+    // Members that move in turns must not hold each other for ever.
+    let is_first_day = copies.first_round.get_or_init(|| FileHold { since_ms: now_ms() }).lasts(now_ms());
     let mut moved_beat = keys.beat;
     if verdict == Verdict::Alone
         && !copies.was_alone()
+        && is_first_day
         && let Some(key) = moved_peer(worker, catalog).await?
     {
         (verdict, moved_beat) = (Verdict::Moved, key);
@@ -205,14 +218,16 @@ fn keys(worker: &Worker, catalog: &Catalog) -> Result<Keys, TierError> {
 async fn watch(worker: &Worker) -> Result<RefMut<'_, CopyWatch>, TierError> {
     let load = || {
         let path = worker.manager.config.data_dir.clone();
-        let has_segments = worker.manager.metadata.image().tier().has_segments();
-        on_another_thread(move || load(&path, has_segments).map(RefCell::new))
+        let catalog = worker.manager.metadata.image().tier().clone();
+        on_another_thread(move || load(&path, &catalog).map(RefCell::new))
     };
     Ok(worker.copies.watch.get_or_try_init(load).await.map_err(TierError::BeatsFile)?.borrow_mut())
 }
 
-fn load(data_dir: &Path, has_segments: bool) -> io::Result<CopyWatch> {
+fn load(data_dir: &Path, catalog: &Catalog) -> io::Result<CopyWatch> {
     let (host, device) = (chronik_platform::platform().host_name(), RealDisk.space(data_dir)?.device.unwrap_or(0));
-    let machine = crc32c::crc32c(format!("{host} {device} {}", directory_birth(data_dir)?).as_bytes());
-    Ok(CopyWatch::new(random(), machine, beats::parse(&read_local(data_dir, beats::FILE)?), has_segments))
+    // A second recovery of the same cluster finds its epoch in the store already, and has to wait like the first.
+    let epoch = catalog.root().map_or(0, |root| root.owner_epoch);
+    let machine = crc32c::crc32c(format!("{host} {device} {epoch} {}", directory_birth(data_dir)?).as_bytes());
+    Ok(CopyWatch::new(random(), machine, beats::parse(&read_local(data_dir, beats::FILE)?), catalog.has_segments()))
 }
