@@ -1,16 +1,18 @@
 """A start finds its write-ahead log shorter than it was, and the status says so."""
 
+import contextlib
 import os
+import shutil
 import struct
 
-from harness import commands, disks, http
+from harness import commands, disks, http, wire
 from harness.backups import records
 from harness.compaction import COMPACT, compact
 from harness.context import equal, eventually
 from harness.followers import leader_and_followers, wait_in_sync
 from harness.records import produce_all
 from harness.registry import breadth, case
-from harness.starts import assert_refused
+from harness.starts import assert_refused, switch_to
 from harness.status import problems, wait_for_problem
 from harness.store import Directory
 from harness.tiering import SETTINGS, TieredTopic, let_collect, single_node
@@ -118,24 +120,30 @@ def with_other_disk(cx):
     return node.start(), other
 
 
-def lose_metadata(cx, node, text):
-    """Kills the node, and cuts the log of `data_dir` at the first `text`."""
-    note = node.data_dir / f"metadata/wal-end-{0:032x}"
-    # The first change may be a note from before the text.
-    for _ in range(2):
-        noted = note.read_bytes()
-        cx.topic()
-        eventually(lambda noted=noted: note.read_bytes() != noted, "a later end is noted")
+@contextlib.contextmanager
+def losing_metadata(cx, node):
+    """Kills the node after the block, and takes its entries out of the log of `data_dir`, also if a checkpoint has followed."""
+    note, saved = node.data_dir / f"metadata/wal-end-{0:032x}", cx.directory / "saved"
     node.kill()
-    log = max(node.data_dir.glob("wal/0*.wal"))
-    os.truncate(log, log.read_bytes().index(text))
+    kept = shutil.ignore_patterns("ledger.*", "node.*", "tier-beats")
+    shutil.copytree(node.data_dir, saved, ignore=kept)
+    switch_to(cx, node.start())
+    yield
+    node.kill()
+    for directory in "wal", "topics", "metadata":
+        shutil.rmtree(node.data_dir / directory, ignore_errors=True)
+    for checkpoint in node.data_dir.glob("checkpoint*"):
+        checkpoint.unlink()
+    shutil.copytree(saved, node.data_dir, dirs_exist_ok=True)
+    later_end = note.read_bytes()[:16] + struct.pack(">Q", 1 << 30)
+    note.write_bytes(later_end + struct.pack(">I", wire.crc32c(later_end)))
 
 
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def a_lost_creation_deletes_no_records_of_another_disk(cx):
     node, other = with_other_disk(cx)
-    produce_all(cx.producer(), cx.topic(name="forgotten"), [(None, LOST)])
-    lose_metadata(cx, node, b"forgotten")
+    with losing_metadata(cx, node):
+        produce_all(cx.producer(), cx.topic(), [(None, LOST)])
     away = other.rename(other.with_name("away"))
     assert_refused(node, "mount it first")
     away.rename(other)
@@ -155,8 +163,8 @@ def a_repair_gives_up_no_records_of_another_disk(cx):
     # A consent that no start needs does not wait for a later loss.
     (node.data_dir / "accept-data-loss").touch()
     node.start()
-    produce_all(cx.producer(), cx.topic(name="forgotten"), [(None, LOST)])
-    lose_metadata(cx, node, b"forgotten")
+    with losing_metadata(cx, node):
+        produce_all(cx.producer(), cx.topic(), [(None, LOST)])
     commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
     assert_refused(node, "A start would delete them", str(other))
 
@@ -165,10 +173,10 @@ def a_repair_gives_up_no_records_of_another_disk(cx):
 def lost_configs_delete_no_records(cx):
     node, _ = with_other_disk(cx)
     topics = [cx.topic(configs={"retention.ms": "1"}), cx.topic(configs=COMPACT)]
-    for topic in topics:
-        commands.run(cx, "topic", "set", topic, "retention.ms=987654321", "cleanup.policy=delete")
-        produce_all(cx.producer(), topic, [("key", "value")] * 3)
-    lose_metadata(cx, node, b"987654321")
+    with losing_metadata(cx, node):
+        for topic in topics:
+            commands.run(cx, "topic", "set", topic, "retention.ms=-1", "cleanup.policy=delete")
+            produce_all(cx.producer(), topic, [("key", "value")] * 3)
     node.start()
 
     def counts():
@@ -186,7 +194,8 @@ def the_tiered_store_keeps_unknown_segments_after_a_loss(cx):
     node = single_node(cx, store := Directory(cx))
     topic = TieredTopic(cx, store)
     topic.fill(300)
-    lose_metadata(cx, node, cx.topic(name="forgotten").encode())
+    with losing_metadata(cx, node):
+        cx.topic()
     store.write(unknown := f"{topic.keys()[0].rsplit('/', 2)[0]}/{1:020}-0-{1:016x}/index", b"of a lost commit")
     let_collect(node.start())
     assert unknown in store.keys("tiered/")
