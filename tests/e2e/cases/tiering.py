@@ -357,3 +357,14 @@ def a_lost_segment_is_reported_without_a_reader(cx):
     eventually(lambda: not problem(node, "TIER_FAILING"), "the segment is back", timeout_s=60)
     node.stop()
     assert "not examined: the object store" in commands.run(cx, "repair", "-d", node.data_dir, bootstrap=False).out
+
+
+@tiering_case
+def a_failure_ends_when_its_upload_is_needless(cx):
+    node = single_node(cx, store := S3(cx))
+    topic = TieredTopic(cx, store)
+    store.fail("forbidden", methods=("PUT",), path=".part")
+    topic.write(150)
+    eventually(lambda: problem(node, "TIER_FAILING"), "the upload fails")
+    topic.delete_before(150)
+    eventually(lambda: not problem(node, "TIER_FAILING"), "the failure ends", timeout_s=60)

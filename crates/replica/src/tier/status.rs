@@ -55,6 +55,8 @@ pub(super) struct Board {
 struct Failure {
     text: String,
     at_ms: i64,
+    /// The local log cannot be read, so the due ranges may be unknown.
+    is_local: bool,
     is_owner_missing: bool,
 }
 
@@ -84,7 +86,8 @@ impl Board {
             tracing::warn!(partition = %log, work = work.as_str(), "tiering failed and will be retried: {text}");
         }
         let is_owner_missing = matches!(error, TierError::OwnerMissing { .. });
-        self.failures.lock().insert((log, work), Failure { text, at_ms: now_ms, is_owner_missing });
+        let is_local = matches!(error, TierError::Log(_));
+        self.failures.lock().insert((log, work), Failure { text, at_ms: now_ms, is_local, is_owner_missing });
     }
 
     /// Replaces the reason why the node deletes nothing.
@@ -128,8 +131,11 @@ impl Board {
     /// Forgets old failures, and the uploads of partitions that are not in `uploading`.
     pub(super) fn expire(&self, uploading: &BTreeSet<LogId>) {
         self.due.lock().retain(|log, _| uploading.contains(log));
+        let due = self.due_logs();
         self.failures.lock().retain(|(log, work), failure| {
-            steady_ms() - failure.at_ms < FAILURE_SHOWN_MS && (*work != TierWork::Upload || uploading.contains(log))
+            // No success follows the failure of an upload whose records were deleted.
+            let is_wanted = due.binary_search(log).is_ok() || (failure.is_local && uploading.contains(log));
+            steady_ms() - failure.at_ms < FAILURE_SHOWN_MS && (*work != TierWork::Upload || is_wanted)
         });
     }
 }
