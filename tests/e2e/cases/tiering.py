@@ -360,7 +360,7 @@ def a_lost_segment_is_reported_without_a_reader(cx):
 
 
 @tiering_case
-def a_failure_ends_when_its_upload_is_needless(cx):
+def a_failure_ends_when_its_records_are_deleted(cx):
     node = single_node(cx, store := S3(cx))
     topic = TieredTopic(cx, store)
     store.fail("forbidden", methods=("PUT",), path=".part")
@@ -368,3 +368,9 @@ def a_failure_ends_when_its_upload_is_needless(cx):
     eventually(lambda: problem(node, "TIER_FAILING"), "the upload fails")
     topic.delete_before(150)
     eventually(lambda: not problem(node, "TIER_FAILING"), "the failure ends", timeout_s=60)
+    store.heal()
+    topic.fill(300)
+    store.fail("forbidden", methods=("GET",), path=".part")
+    eventually(lambda: topic.fetch(150)[0] == STORAGE_ERROR and problem(node, "TIER_FAILING"), "the read fails")
+    topic.delete_before(450)
+    eventually(lambda: not problem(node, "TIER_FAILING"), "the failure of the read ends", timeout_s=60)

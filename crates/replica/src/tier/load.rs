@@ -9,7 +9,6 @@ use chronik_runtime::task::spawn_local;
 use chronik_state::ids::LogId;
 use tokio::time::{Instant, timeout};
 
-use super::status::TierWork;
 use super::thread::Worker;
 use crate::tier_cache::Item;
 
@@ -45,7 +44,7 @@ async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
     let loaded = item.read(&worker.store, &directory).await;
     // Retention may have deleted the segment meanwhile.
     if worker.manager.metadata.image().tier().log(log).is_some_and(|tiered| tiered.contains(item.segment.id)) {
-        worker.tier.board.note(log, TierWork::Read, loaded.as_ref().err());
+        worker.tier.board.note_read(log, item.segment.end_offset, loaded.as_ref().err());
     }
     worker.tier.cache.finish(log, item, loaded.ok());
     wake_readers(&worker, [log].into());

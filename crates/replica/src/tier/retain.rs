@@ -35,6 +35,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
             let tiered_offsets = (tiered.start_offset(), tiered.end_offset().min(partition.high_watermark()));
             let state = (settings, leads_in, tiered_offsets, partition.log.sealed_end_offset());
             if is_check || before.get(&partition.id) != Some(&state) {
+                worker.tier.board.note_start(partition.id, tiered.start_offset());
                 let listed = partition.log.spans();
                 let Ok(files) =
                     listed.map_err(|error| worker.tier.board.note(partition.id, TierWork::Upload, Some(&error.into())))

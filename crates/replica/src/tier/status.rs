@@ -57,6 +57,8 @@ struct Failure {
     at_ms: i64,
     /// The local log cannot be read, so the due ranges may be unknown.
     is_local: bool,
+    /// The end of the segment of a read.
+    end_offset: Offset,
     is_owner_missing: bool,
 }
 
@@ -87,7 +89,23 @@ impl Board {
         }
         let is_owner_missing = matches!(error, TierError::OwnerMissing { .. });
         let is_local = matches!(error, TierError::Log(_));
-        self.failures.lock().insert((log, work), Failure { text, at_ms: now_ms, is_local, is_owner_missing });
+        self.failures
+            .lock()
+            .insert((log, work), Failure { text, at_ms: now_ms, is_local, end_offset: Offset::MAX, is_owner_missing });
+    }
+
+    /// Notes the result of a read in the segment that ends at `end_offset`.
+    pub(super) fn note_read(&self, log: LogId, end_offset: Offset, error: Option<&TierError>) {
+        self.note(log, TierWork::Read, error);
+        self.failures.lock().entry((log, TierWork::Read)).and_modify(|failure| failure.end_offset = end_offset);
+    }
+
+    /// Forgets the failed read of a segment that is deleted.
+    pub(super) fn note_start(&self, log: LogId, start_offset: Offset) {
+        let (mut failures, key) = (self.failures.lock(), (log, TierWork::Read));
+        if failures.get(&key).is_some_and(|failure| failure.end_offset <= start_offset) {
+            failures.remove(&key);
+        }
     }
 
     /// Replaces the reason why the node deletes nothing.
