@@ -146,7 +146,11 @@ def a_dry_run_estimates_the_requests_of_the_store(cx):
     puts, gets = requests()
     topic.check()
     measured = {"upload_bytes": counted("bytes", "put"), "upload_puts": puts, "upload_gets": gets, "read_gets": requests()[1] - gets}
-    assert counted("requests", "put") >= puts and counted("requests", "get") >= gets
+
+    def is_counted(kind):
+        return counted("requests", kind) == sum(method == kind.upper() and "list-type" not in path for method, path in store.requests)
+
+    eventually(lambda: is_counted("put") and is_counted("get"), "the metrics count the requests that the store has got")
     assert all(0.7 < estimate[key] / measured[key] < 1.3 for key in measured), (estimate, measured)
     equal(commands.document(cx, *dry_run)[0]["upload_bytes"], None)
 
