@@ -41,8 +41,9 @@ impl Examination {
 }
 
 pub(super) fn shared(examination: &Examination) -> Option<Problem> {
-    let fix = "stop the clone or the former cluster for good, or give it a copy of the store. Then delete that object: the cluster that remains deletes \
-               the segments that its metadata lacks. A disk that was set back to a snapshot counts as a copy too";
+    let fix = "stop the clone or the former cluster for good, or give it a copy of the store. Then delete the object that \
+               holds the deletions: the cluster that remains deletes the segments that its metadata lacks. A disk that was \
+               set back to a snapshot counts as a copy too";
     let (title, examples) = (examination.tier_copy.clone()?, Default::default());
     Some(Problem { severity: Severity::Degraded, code: "TIER_SHARED", title, fix: fix.into(), count: 1, examples })
 }
