@@ -1,5 +1,6 @@
 """Two copies of a data directory use one tiered store, and neither deletes the records of the other."""
 
+import functools
 import shutil
 
 from harness import commands
@@ -137,16 +138,35 @@ def restarts_of_a_cluster_hold_nothing(cx):
     assert "TIER_SHARED" not in problems(cx)
 
 
+def launch_on(store, node):
+    node.variables |= store.environment | {"CHRONIK_KAFKA__LOG__RETENTION__CHECK__INTERVAL__MS": 100}
+    node.launch()
+    node.wait_until_ready()
+    return node
+
+
+@tiering_case
+def two_promoted_followers_notice_each_other(cx):
+    store, (leader, *followers) = Directory(cx), (Node(cx, name) for name in ("leader", "one", "two"))
+    cx.use(launch_on(store, leader.leads(*followers)))
+    topic = TieredTopic(cx, store)
+    topic.fill(300)
+    for follower in followers:
+        topic.until_readable(topic.end - 1, launch_on(store, follower.follows()))
+    for node in leader, *followers:
+        node.stop()
+    wait_for_log(launch_on(store, followers[0].alone()), "has taken them over")
+    switch_to(cx, launch_on(store, followers[1].alone()))
+    wait_for_problem(cx, "TIER_SHARED", bootstrap=followers[0].bootstrap)
+    followers[0].stop()
+    release(cx, store)
+    topic.check()
+
+
 @tiering_case
 def a_leader_answers_the_takeover_of_a_drill(cx):
     store, leader, follower = Directory(cx), Node(cx, "leader"), Node(cx, "follower")
-
-    def launch(node):
-        node.variables |= store.environment | {"CHRONIK_KAFKA__LOG__RETENTION__CHECK__INTERVAL__MS": 100}
-        node.launch()
-        node.wait_until_ready()
-        return node
-
+    launch = functools.partial(launch_on, store)
     cx.use(launch(leader.leads(follower)))
     topic = TieredTopic(cx, store)
     topic.fill(300)

@@ -14,7 +14,7 @@ use chronik_state::health::LostRecords;
 use chronik_state::table::FileHold;
 use chronik_state::tier::Catalog;
 use chronik_state::tier::copies::{Beat, COPY_HAS_RUN, CopyWatch, Verdict};
-use chronik_state::tier::owner::NotOwner;
+use chronik_state::tier::owner::{NotOwner, Successor};
 use chronik_tier::segment::beats::{self, Keys};
 use chronik_tier::segment::{self, TierError, names};
 use chronik_tier::{ErrorKind, directory_birth, read_local, replace_local};
@@ -104,6 +104,9 @@ pub(super) async fn may_delete(worker: &Worker, catalog: &Catalog) -> Result<boo
 async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), TierError> {
     let (copies, keys) = (&worker.copies, keys(worker, catalog)?);
     let owner = owner(worker, catalog).await?;
+    if owner == Owner::This {
+        check_successor(worker, &keys).await?;
+    }
     let (found, is_marked) = keys.read(&worker.store).await?;
     // Any other node may only have old metadata.
     let is_displaced = owner == Owner::Successor && worker.manager.leads_metadata();
@@ -116,7 +119,6 @@ async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), T
         let needs_mark = (is_displaced || watch.is_foreign(found)) && !is_marked;
         (watch.observe(found, is_marked || is_displaced, now_ms()), needs_mark, watch.is_current(found))
     };
-    let held_by = |key: &str| format!("{COPY_HAS_RUN}, so segments are not deleted while the object {key} exists");
     if needs_mark && let Err(error) = keys.mark(&worker.store).await {
         // The other copy's beat stays as the evidence.
         worker.tier.board.set_hold((!is_displaced).then(|| held_by(&keys.beat)));
@@ -135,7 +137,7 @@ async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), T
         watch(worker).await?.note_announced();
     }
     if verdict == Verdict::TakeoverDue {
-        let taken = segment::claim(&worker.store, catalog, random(), true).await;
+        let taken = take_over(worker, catalog, &keys).await;
         hold = taken.err().map(|error| format!("the node cannot take the segments over: {error}"));
     }
     worker.tier.board.set_hold(hold);
@@ -161,6 +163,38 @@ async fn round(worker: &Worker, catalog: &Catalog, counts: bool) -> Result<(), T
              directories has another host name, device or time of creation than at its last start. Give a clone or a drill a \
              copy of the store. If no other cluster needs the segments, you can end the wait by deleting the object {moved_beat}"
         );
+    }
+    Ok(())
+}
+
+fn held_by(key: &str) -> String {
+    format!("{COPY_HAS_RUN}, so segments are not deleted while the object {key} exists")
+}
+
+/// Replaces the successor first, because an undone drill may have left one with this epoch.
+async fn take_over(worker: &Worker, catalog: &Catalog, keys: &Keys) -> Result<u64, TierError> {
+    if let Some(own) = Successor::of(&worker.manager.metadata.image()) {
+        keys.write_successor(&worker.store, &own).await?;
+    }
+    segment::claim(&worker.store, catalog, random(), true).await
+}
+
+/// Marks the store if another cluster has this epoch too, and then names this one, as with a beat.
+async fn check_successor(worker: &Worker, keys: &Keys) -> Result<(), TierError> {
+    let Some(own) = Successor::of(&worker.manager.metadata.image()) else { return Ok(()) };
+    let found = keys.read_successor(&worker.store).await?;
+    let has_rival = found.as_ref().is_some_and(|found| own.has_rival(found));
+    if has_rival {
+        worker.copies.verdict.set(Some(Verdict::Copied));
+        let marked = keys.mark(&worker.store).await.or_else(|error| match error.kind {
+            ErrorKind::AlreadyExists => Ok(()),
+            _ => Err(error),
+        });
+        marked.inspect_err(|_| worker.tier.board.set_hold(Some(held_by(&keys.successor))))?;
+    }
+    if has_rival || found.is_none_or(|found| found.epoch < own.epoch) {
+        // The next round repeats it. A full store needs its deletions.
+        let _ = keys.write_successor(&worker.store, &own).await;
     }
     Ok(())
 }

@@ -34,7 +34,8 @@ impl Examination {
     /// A node cannot delete the objects of topics that are deleted or no longer tiered.
     pub fn tier_deletion_fails(&mut self, error: &str) {
         match error.find(COPY_HAS_RUN) {
-            Some(start) => self.tier_copy = Some(error[start..].into()),
+            // Only the metadata leader adds the advice for a takeover.
+            Some(start) => self.tier_copy = self.tier_copy.take().max(Some(error[start..].into())),
             None => self.tiered.entry("deleted topics".into()).or_default().error = Some(error.into()),
         }
     }

@@ -1,6 +1,9 @@
 //! Whether a node may write to the store that it is configured with.
 
+use alloc::string::String;
+
 use super::Catalog;
+use crate::metadata::Image;
 use crate::rule::{Rule, upheld};
 
 /// The contents of the object that marks a cluster's directory.
@@ -35,4 +38,29 @@ pub fn claim(catalog: &Catalog, found: Option<Owner>, random: u64) -> Result<Own
         return Err(NotOwner::Superseded);
     }
     Ok(Owner { epoch, ..found })
+}
+
+/// The cluster that has an epoch above 0. Two recoveries or promotions from one cluster get the same epoch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Successor {
+    pub epoch: u32,
+    /// A recovery chooses a new one.
+    pub cluster_id: String,
+    /// The directory ID of the promoted follower; 0 in a cluster that elects its leaders.
+    pub leader: u128,
+}
+
+impl Successor {
+    /// Returns `None` for the first owner.
+    pub fn of(image: &Image) -> Option<Successor> {
+        let epoch = Some(image.tier().root()?.owner_epoch).filter(|epoch| *epoch > 0)?;
+        let leader = image.succession().last().copied().map_or(0, u128::from_be_bytes);
+        Some(Successor { epoch, cluster_id: image.cluster_id()?.into(), leader })
+    }
+
+    /// Returns whether `found` is another cluster with this epoch. A promoted follower stays the same when it grows into a cluster.
+    pub fn has_rival(&self, found: &Successor) -> bool {
+        found.epoch == self.epoch
+            && (found.cluster_id != self.cluster_id || (self.leader != 0 && found.leader != self.leader))
+    }
 }

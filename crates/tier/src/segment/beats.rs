@@ -1,7 +1,8 @@
-//! The names and bytes of the [beats](chronik_state::tier::copies) and of the mark that a copy has run.
+//! The names and bytes of the [beats](chronik_state::tier::copies), of the [`Successor`], and of the mark that a copy has run.
 
 use chronik_state::table::FileHold;
 use chronik_state::tier::copies::Beat;
+use chronik_state::tier::owner::Successor;
 
 use crate::{ErrorKind, Store, StoreError};
 
@@ -15,13 +16,14 @@ const MARK_TEXT: &str = "Two copies of a cluster have used this store. \
 pub struct Keys {
     pub beat: String,
     pub mark: String,
+    pub successor: String,
 }
 
 impl Keys {
     /// `root` is the [directory of the cluster](super::names::root).
     pub fn new(root: &str, directory_id: [u8; 16]) -> Keys {
         let beat = format!("{root}/node-{:032x}", u128::from_be_bytes(directory_id));
-        Keys { beat, mark: format!("{root}/deletions-held") }
+        Keys { beat, mark: format!("{root}/deletions-held"), successor: format!("{root}/successor") }
     }
 
     /// Returns the beat, and whether the store is marked.
@@ -32,6 +34,20 @@ impl Keys {
     /// A damaged beat counts as none, so that its node replaces it.
     pub async fn read_beat(&self, store: &Store) -> Result<Option<Beat>, StoreError> {
         Ok(if_found(store.read(&self.beat).await)?.and_then(|bytes| parse(&bytes).pop()))
+    }
+
+    /// A damaged object counts as none.
+    pub async fn read_successor(&self, store: &Store) -> Result<Option<Successor>, StoreError> {
+        Ok(if_found(store.read(&self.successor).await)?.and_then(|bytes| {
+            let mut fields = str::from_utf8(&bytes).ok()?.trim_end().splitn(3, ' ');
+            let (epoch, leader) = (fields.next()?.parse().ok()?, u128::from_str_radix(fields.next()?, 16).ok()?);
+            Some(Successor { epoch, leader, cluster_id: fields.next()?.into() })
+        }))
+    }
+
+    pub async fn write_successor(&self, store: &Store, successor: &Successor) -> Result<(), StoreError> {
+        let Successor { epoch, leader, cluster_id } = successor;
+        store.put(&self.successor, format!("{epoch} {leader:032x} {cluster_id}\n").into()).await
     }
 
     /// Writes the mark, unless another node has done that.
