@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_operations::patterns::Patterns;
 use chronik_state::link::MIRROR_CONFIG;
-use chronik_tier::backup::{BackupError, Contents, GroupOffset, Manifest, Partition, Repository, Summary, Topic};
+use chronik_tier::backup::{
+    BackupError, Contents, GroupOffset, Manifest, Partition, Repository, Summary, Topic, has_earlier,
+};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
@@ -29,8 +31,8 @@ pub(super) type Place = (String, i32);
 pub(super) struct Earlier {
     /// The ID of the backup, and the start offset in it.
     starts: BTreeMap<Place, (String, i64)>,
-    /// The end offset in that backup.
-    ends: BTreeMap<Place, i64>,
+    /// The end offset in that backup, and its time.
+    ends: BTreeMap<Place, (i64, i64)>,
     /// By the name of the group. The restore has the output of all records before these offsets.
     offsets: BTreeMap<(String, Place), GroupOffset>,
     /// By the ID of a topic, a backup that has records beyond the restored end, with timestamps well after its own time.
@@ -46,6 +48,10 @@ pub(super) fn places(topics: &[Topic]) -> impl Iterator<Item = (Place, &Partitio
     topics.iter().flat_map(|topic| {
         (0..).zip(&topic.partitions).map(move |(index, partition)| ((topic.id.clone(), index), partition))
     })
+}
+
+pub(super) fn has_records(topic: &Topic) -> bool {
+    topic.partitions.iter().any(|partition| partition.start_offset < partition.end_offset)
 }
 
 impl Earlier {
@@ -109,7 +115,7 @@ impl Earlier {
             if saved.end_offset > *end_offset && newest_ms > Some(summary.point_ms.saturating_add(DISORDER_MS_MAX)) {
                 self.note_ahead(place.0.clone(), &summary);
             }
-            self.ends.entry(place.clone()).or_insert(saved.end_offset);
+            self.ends.entry(place.clone()).or_insert((saved.end_offset, summary.point_ms));
             self.starts.entry(place).or_insert_with(|| (summary.id.clone(), saved.start_offset));
         }
         // A backup reads the offsets a moment after its point, and before the ends of the logs.
@@ -158,6 +164,35 @@ impl Earlier {
             let (names, until) = (listed("topic", &Vec::from_iter(names)), rfc3339(until_ms));
             format!("any records of {names} that were deleted between {until} and the backup{hint}")
         })
+    }
+
+    /// Names the topics whose last restored chunk has a record that was written after a backup, with a timestamp before it.
+    pub(super) async fn warn_of_backdated(
+        &self,
+        repository: &Repository,
+        topics: &[Topic],
+        observer: &dyn Observer,
+    ) -> Result<(), Error> {
+        let mut names = Vec::new();
+        for topic in topics {
+            for (place, saved) in places(std::slice::from_ref(topic)) {
+                let before = self.ends.get(&place).filter(|(end_offset, _)| *end_offset < saved.end_offset);
+                let Some((&(end_offset, point_ms), chunk)) = before.zip(saved.chunks.last()) else { continue };
+                let bytes = repository.read_chunk(&chunk.key(&place.0, place.1), chunk).await?;
+                if has_earlier(&bytes, point_ms.saturating_sub(DISORDER_MS_MAX), end_offset..saved.end_offset) {
+                    names.push(topic.name.as_str());
+                    break;
+                }
+            }
+        }
+        if !names.is_empty() {
+            observer.remark(&format!(
+                "warning: {}: records were written well after their timestamps, so the restore may have some from after \
+                 --until. To leave them out, restore an earlier backup with --backup",
+                listed("topic", &names)
+            ));
+        }
+        Ok(())
     }
 
     /// Returns a line for the topics among the `empty` ones that no backup has from before `until_ms`.
@@ -235,7 +270,7 @@ impl Earlier {
             for (place, saved) in places(std::slice::from_ref(topic)) {
                 let may_lack_values = match self.uncompacted.get(&place) {
                     None if topic.is_compacted() && !shortened.contains(&place) => {
-                        self.ends.get(&place) < Some(&saved.end_offset)
+                        self.ends.get(&place).is_none_or(|(end_offset, _)| *end_offset < saved.end_offset)
                             && ends_in_gap(repository, &place, saved).await?
                     }
                     _ if topic.is_compacted() && shortened.contains(&place) => {

@@ -10,6 +10,7 @@ use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
+use super::earlier::has_records;
 use super::tail::{self, Tail};
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
@@ -175,8 +176,14 @@ pub(super) async fn warn_of_earlier(
     let restored = BTreeSet::from_iter(chosen.contents.topics.iter().map(|topic| topic.name.as_str()));
     let mut known_ids = BTreeSet::from_iter(chosen.contents.topics.iter().map(|topic| topic.id.clone()));
     let (has_pattern, mut has_longer) = (wanted.iter().any(|name| is_pattern(name)), false);
+    let empty = chosen.contents.topics.iter().filter(|topic| !wanted.is_empty() && !has_records(topic));
+    let mut empty_ids = BTreeSet::from_iter(empty.map(|topic| topic.id.clone()));
     for Summary { id, .. } in earlier.take(EARLIER_BACKUPS_MAX) {
         let Ok(backup) = repository.manifest(id).await else { continue };
+        let emptied = backup.contents.topics.iter().filter(|topic| has_records(topic) && empty_ids.remove(&topic.id));
+        if let Some(topics) = list("topic", &Vec::from_iter(emptied.map(|topic| topic.name.clone()))) {
+            warn(format!("{topics}: emptied after backup {id}; for the old records, add --backup {id}"));
+        }
         if !has_longer && order(chosen, &Tail::default(), &backup) == Order::Backup {
             has_longer = true;
             warn(format!(

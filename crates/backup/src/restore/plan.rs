@@ -15,9 +15,9 @@ use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::choice::{self, Choice};
-use super::earlier::{DISORDER_MS_MAX, Earlier, Place, places};
+use super::earlier::{DISORDER_MS_MAX, Earlier, Place, has_records, places};
 use super::tail::Tail;
-use super::{newer, omitted, others, reach, retired, schema_ids, skipped, state};
+use super::{newer, omitted, others, reach, retention, retired, schema_ids, skipped, state};
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
@@ -26,12 +26,17 @@ use crate::point::parse_id;
 use crate::progress::Observer;
 use crate::schemas;
 
+/// A record with an earlier timestamp than this before `--until` counts as written by then.
+const IN_FLIGHT_MS_MAX: i64 = 1000;
+
 /// The place at which `--until` ends a partition.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
     InTime,
     /// Much earlier records follow.
     BeforeEarlier,
+    /// Records from just before that time follow, as from a second producer.
+    InDisorder,
     /// The next record has a timestamp after its own backup, so it may have been written at any time.
     AtWrongTime,
 }
@@ -46,7 +51,8 @@ pub(super) async fn make(
 ) -> Result<(Manifest, Tail, Protection), Error> {
     reach::check_time(options, observer).await?;
     let mut is_successor = false;
-    let wants_last = options.backup.is_none() && options.until_ms.is_none();
+    let has_until = options.until_ms.is_some();
+    let wants_last = options.backup.is_none() && !has_until;
     // A point and a base are restored whole, without a look at the times of their records.
     let whole = RestoreOptions { until_ms: None, ..options.clone() };
     let (options, mut manifest, mut tail, label) =
@@ -97,6 +103,11 @@ pub(super) async fn make(
             observer.remark(&format!("warning: {names}: the point may lack records, {why}"));
         }
     }
+    // Without `--until`, the lost original of a whole cluster would have deleted these records too.
+    if !options.is_whole() || has_until {
+        let expired = retention::expired(options, &manifest, &tail);
+        manifest.summary.lacks.extend(expired);
+    }
     let shares = manifest.contents.groups.iter().filter(|group| group.is_share_group);
     let shares = Vec::from_iter(shares.map(|group| group.name.as_str()));
     if !shares.is_empty() {
@@ -138,6 +149,9 @@ async fn reduce(
         let cuts: Vec<(String, End)> = stream::iter(cuts).buffer_unordered(budget.parallel).try_collect().await?;
         let ids = |wanted| BTreeSet::from_iter(cuts.iter().filter(|(_, end)| *end == wanted).map(|(id, _)| id.clone()));
         summary.lacks.extend(ended_early(&contents.topics, &ids(End::BeforeEarlier), until_ms));
+        if let Some(line) = ended_early(&contents.topics, &ids(End::InDisorder), until_ms) {
+            observer.remark(&format!("warning: the restore leaves out up to a second of {line}"));
+        }
         let emptied = contents.topics.iter().filter(|topic| filled.contains(&topic.id) && !has_records(topic));
         warn_of_emptied(emptied.collect(), observer);
         let shortened = places(&contents.topics).zip(ends).filter(|((_, saved), end)| saved.end_offset < *end);
@@ -147,6 +161,7 @@ async fn reduce(
         ids(End::AtWrongTime).into_iter().for_each(|id| before.note_ahead(id, &summary));
         summary.lacks.extend(before.cut_off(&contents.topics, until_ms));
         if until_ms < summary.point_ms {
+            Box::pin(before.warn_of_backdated(repository, &contents.topics, observer)).await?;
             summary.lacks.extend(before.changes.report(observer));
             let deleted = before.deleted_topics.report(repository, (&summary, &contents.topics), observer);
             let deleted = Box::pin(deleted).await?;
@@ -261,10 +276,6 @@ fn select(wanted: &[String], mut manifest: Manifest) -> Option<Manifest> {
     chosen.without_match.is_empty().then_some(manifest)
 }
 
-fn has_records(topic: &Topic) -> bool {
-    topic.partitions.iter().any(|partition| partition.start_offset < partition.end_offset)
-}
-
 fn warn_of_emptied(topics: Vec<&Topic>, observer: &dyn Observer) {
     let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
     if !names.is_empty() {
@@ -294,7 +305,7 @@ async fn cut(
     partition: &mut Partition,
     (until_ms, point_ms): (i64, i64),
 ) -> Result<(String, End), Error> {
-    let (early_ms, mut end) = (until_ms.saturating_sub(DISORDER_MS_MAX), End::InTime);
+    let (early_ms, mut end) = (until_ms.saturating_sub(IN_FLIGHT_MS_MAX), End::InTime);
     for chunk in partition.chunks.iter().filter(|chunk| chunk.max_timestamp_ms > until_ms) {
         let key = chunk.key(topic_id, index);
         let _memory = budget.for_chunk(chunk.size_bytes).await;
@@ -307,10 +318,12 @@ async fn cut(
             // A marker has the server's time. The records after it were written later, whatever their timestamps are.
             if !left_out.is_empty() && !has_marker_at(&bytes, offset) {
                 let impossible = first_after(&bytes, point_ms.saturating_add(DISORDER_MS_MAX), offset);
-                if has_earlier_chunk || has_earlier(&bytes, early_ms, left_out) {
+                if has_earlier_chunk || has_earlier(&bytes, early_ms, left_out.clone()) {
                     end = End::BeforeEarlier;
                 } else if impossible.is_ok_and(|first| first == Some(offset)) {
                     end = End::AtWrongTime;
+                } else if has_earlier(&bytes, until_ms, left_out) {
+                    end = End::InDisorder;
                 }
             }
             partition.end_offset = offset.min(partition.end_offset);

@@ -3,10 +3,12 @@
 use chronik_client::{Cluster, OffsetQuery};
 use chronik_log::batch::batches;
 use chronik_operations::offsets;
-use chronik_tier::backup::{Partition, Topic};
+use chronik_tier::backup::{Manifest, Partition, Topic};
 use chronik_units::text::listed;
 use chronik_units::time::now_ms;
 
+use super::earlier::has_records;
+use super::tail::Tail;
 use crate::configs::RETENTION;
 use crate::error::Error;
 use crate::options::RestoreOptions;
@@ -19,9 +21,31 @@ const DEFAULT_SEGMENT_BYTES: u64 = 1 << 30;
 
 /// Returns whether retention deletes a record with this timestamp now or soon.
 pub(super) fn expires_soon(topic: &Topic, timestamp_ms: i64) -> bool {
+    expires_by(topic, timestamp_ms, now_ms() + SOON_MS)
+}
+
+fn expires_by(topic: &Topic, timestamp_ms: i64, time_ms: i64) -> bool {
     let retention_ms = topic.retention.get("retention.ms").and_then(|value| value.parse::<i64>().ok());
-    let limit_ms = retention_ms.filter(|ms| deletes(topic) && *ms >= 0).map_or(0, |ms| now_ms() + SOON_MS - ms);
+    let limit_ms = retention_ms.filter(|ms| deletes(topic) && *ms >= 0).map_or(0, |ms| time_ms - ms);
     (1..limit_ms).contains(&timestamp_ms)
+}
+
+/// Returns a line for the topics that the next check of retention empties, unless `--set` has chosen that retention.
+pub(super) fn expired(options: &RestoreOptions, manifest: &Manifest, tail: &Tail) -> Option<String> {
+    let is_expired = |topic: &&Topic| {
+        let in_tail = tail.first_ms.contains_key(&topic.id).then_some(manifest.summary.point_ms);
+        let newest_ms = topic.chunks().map(|(_, chunk)| chunk.max_timestamp_ms).chain(in_tail).max();
+        let newest_ms = newest_ms.map(|time_ms| time_ms.min(options.until_ms.unwrap_or(i64::MAX)));
+        has_records(topic) && newest_ms.is_some_and(|time_ms| expires_by(topic, time_ms, now_ms()))
+    };
+    let names = Vec::from_iter(manifest.contents.topics.iter().filter(is_expired).map(|topic| topic.name.as_str()));
+    (!names.is_empty() && options.set.iter().all(|(name, _)| name != "retention.ms")).then(|| {
+        format!(
+            "all records of {} from the next check of retention on, because they have expired: to keep them, restore into a \
+             new topic with --set retention.ms=-1",
+            listed("topic", &names)
+        )
+    })
 }
 
 /// Returns whether the chunks of a partition exceed `retention.bytes` by a segment, which retention then deletes.

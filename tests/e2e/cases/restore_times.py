@@ -1,0 +1,60 @@
+"""The timestamps of records keep a restore from giving what was asked, and it says so."""
+
+import time
+
+from confluent_kafka import TopicPartition
+from harness.backups import Backups
+from harness.commands import INCOMPLETE
+from harness.context import equal, eventually
+from harness.registry import case
+from harness.store import Directory
+
+own_node = case({"log.retention.check.interval.ms": "3600000"}, fresh=True, only_chronik=True, timeout_s=200)
+RESTORE = ("restore", "--prefix", "old.", "--dry-run")
+HOUR_MS = 3_600_000
+
+
+def now_ms():
+    return int(time.time() * 1000)
+
+
+def write_at(cx, topic, *times_ms):
+    producer = cx.producer()
+    for time_ms in times_ms:
+        producer.produce(topic, "value", timestamp=time_ms)
+        equal(producer.flush(60), 0)
+    return topic
+
+
+@own_node
+def until_names_all_earlier_records_that_it_leaves_out(cx):
+    backups, until_ms = Backups(cx, Directory(cx)), now_ms() - 60_000
+    seconds, moment, ordered = (write_at(cx, cx.topic(), until_ms - 9000, until_ms + 5000, until_ms + last) for last in (-3000, -5, 5))
+    backups("create")
+    assert "follow one" in backups(*RESTORE, seconds, "--until", until_ms, code=INCOMPLETE)["lacks"][0]
+    equal(["follow one" in backups.run(*RESTORE, topic, "--until", until_ms).error for topic in (moment, ordered)], [True, False])
+
+
+@own_node
+def until_warns_of_backdated_records(cx):
+    backups, topics = Backups(cx, Directory(cx)), [write_at(cx, cx.topic(), now_ms() - HOUR_MS) for _ in range(2)]
+    backups("create")
+    write_at(cx, topics[0], until_ms := now_ms())
+    write_at(cx, topics[1], until_ms - HOUR_MS)
+    eventually(lambda: now_ms() > until_ms, "the time has passed")
+    backups("create")
+    equal(["well after" in backups.run(*RESTORE, topic, "--until", until_ms).error for topic in topics], [False, True])
+
+
+@own_node
+def a_named_topic_that_comes_back_empty_is_reported(cx):
+    backups, expired, purged = Backups(cx, Directory(cx)), cx.topic(configs={"retention.ms": str(HOUR_MS)}), cx.topic()
+    for topic in expired, purged:
+        write_at(cx, topic, now_ms() - 2 * HOUR_MS)
+    earlier = backups("create")["backup"]
+    assert "have expired" in backups(*RESTORE, expired, code=INCOMPLETE)["lacks"][0]
+    backups(*RESTORE, expired, "--set", "retention.ms=-1")
+    for deleted in cx.admin().delete_records([TopicPartition(purged, 0, 1)]).values():
+        deleted.result(60)
+    backups("create")
+    assert f"--backup {earlier}" in backups.run(*RESTORE, purged).error
