@@ -62,6 +62,19 @@ impl ValueSchemas {
         Ok(self.find_current(&look_up)?.map(|(_, schema)| schema))
     }
 
+    /// Returns whether a schema has only subjects `TOPIC-value` and `TOPIC-key` of other topics.
+    pub fn is_of_other_topics(&mut self, id: SchemaId) -> Result<bool, String> {
+        let look_up = |registry: &Registry, own: &Subject| {
+            let is_other = |name: &str| {
+                name.strip_suffix("-value").or(name.strip_suffix("-key")).is_some_and(|topic| topic != own.topic())
+            };
+            let names = registry.subject_names(id, own);
+            let may_be_own = names.is_empty() || !names.iter().all(|name| is_other(name));
+            may_be_own.then(|| registry.numbered_schema(id, own, &|_| true).ok())?
+        };
+        Ok(self.find_current(&look_up)?.is_none())
+    }
+
     fn find_current(
         &mut self,
         look_up: &dyn Fn(&Registry, &Subject) -> Option<Numbered>,

@@ -125,7 +125,10 @@ impl Scope<'_> {
             (field.number.is_some() && !origin.numbers.is_empty())
                 || (!own.is_empty() && !origin.records.is_empty() && own.is_disjoint(&origin.records))
         };
-        let is_shared = || self.message.is_some() && !origin.records.is_subset(&self.record_names(field));
+        let is_shared = || {
+            self.message.is_some()
+                && !(origin.numbers.is_empty() && origin.records.is_subset(&self.record_names(field)))
+        };
         match former {
             _ if origin.name == field.name => Some(Evidence::Name),
             Some(_) if is_stranger() => None,
@@ -206,7 +209,9 @@ impl Scope<'_> {
             origin.is_renumbered |= self.is_renumbered;
         }
         let records = self.record_names(field);
-        if evidence.is_none() || !records.is_disjoint(&origin.records) {
+        if evidence.is_none() && records.is_empty() && field.number.is_none() && self.message.is_some() {
+            origin.records.insert(OTHER_RECORDS);
+        } else if evidence.is_none() || !records.is_disjoint(&origin.records) {
             origin.records.extend(records);
         } else if !origin.records.is_empty() {
             origin.records.insert(OTHER_RECORDS);

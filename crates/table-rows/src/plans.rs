@@ -98,6 +98,9 @@ impl Plans {
         // Small big-endian numbers look like the ID 0, which the registry never gives.
         let (plan, payload) =
             match Framed::read(value, header).filter(|framed| !matches!(framed.id, SchemaId::Id(..=0))) {
+                Some(framed) if header.is_none() && value.len() == size_of::<i64>() && !self.has_schemas(lookup)? => {
+                    self.number_or_framed(&framed, lookup)?
+                }
                 Some(framed) => self.framed(&framed, lookup)?,
                 None => self.plain(value, lookup).map(|(plan, bytes)| (plan, Payload { message: 0, bytes }))?,
             };
@@ -108,18 +111,52 @@ impl Plans {
         Ok((plan, payload))
     }
 
+    /// Returns whether the topic has a subject, or a registered schema has filled a column.
+    fn has_schemas(&mut self, lookup: &mut Lookup<'_>) -> Result<bool, Unavailable> {
+        Ok(self.mapping.origins.values().any(|origin| origin.schema > 0) || self.latest(lookup)?.is_some())
+    }
+
+    /// A big-endian long below 2^56 begins like a value with a schema ID.
+    fn number_or_framed<'v>(
+        &mut self,
+        framed: &Framed<'v>,
+        lookup: &mut Lookup<'_>,
+    ) -> Result<(Arc<Plan>, Payload<'v>), Obstacle> {
+        let known = self.by_id(framed.id, lookup)?;
+        match known.filter(|known| known.schema.decode(framed, &mut String::new()).is_ok()) {
+            None if !self.unwraps_debezium => Err(Obstacle::Binary),
+            Some(Registered { id, .. }) if lookup.schemas.is_of_other_topics(framed.id)? => Err(RecordError::new(format!(
+                "the 8 bytes are a number, or a record of schema {id} of another topic: for a record, add its subject to \
+                 chronik.table.subjects"
+            ))
+            .into()),
+            _ => self.framed(framed, lookup),
+        }
+    }
+
+    fn by_id(&mut self, id: SchemaId, lookup: &mut Lookup<'_>) -> Result<Option<Registered>, Unavailable> {
+        if !self.by_id.contains_key(&id) {
+            if self.by_id.len() == IDS_MAX {
+                self.by_id.clear();
+            }
+            self.by_id.insert(id, lookup.schemas.by_id(id)?);
+        }
+        Ok(self.by_id[&id].clone())
+    }
+
+    fn latest(&mut self, lookup: &mut Lookup<'_>) -> Result<Option<Registered>, Unavailable> {
+        if self.latest.is_none() {
+            self.latest = Some(lookup.schemas.latest()?);
+        }
+        Ok(self.latest.clone().flatten())
+    }
+
     fn framed<'v>(
         &mut self,
         framed: &Framed<'v>,
         lookup: &mut Lookup<'_>,
     ) -> Result<(Arc<Plan>, Payload<'v>), Obstacle> {
-        if !self.by_id.contains_key(&framed.id) {
-            if self.by_id.len() == IDS_MAX {
-                self.by_id.clear();
-            }
-            self.by_id.insert(framed.id, lookup.schemas.by_id(framed.id)?);
-        }
-        let Some(registered) = self.by_id[&framed.id].clone() else {
+        let Some(registered) = self.by_id(framed.id, lookup)? else {
             lookup.schema_id = if let SchemaId::Id(id) = framed.id { Some(id) } else { None };
             return Err(RecordError::new(format!(
                 "the registry has no schema with the ID {} for this topic",
@@ -137,10 +174,7 @@ impl Plans {
     }
 
     fn plain<'v>(&mut self, value: &'v [u8], lookup: &mut Lookup<'_>) -> Result<(Arc<Plan>, &'v [u8]), Obstacle> {
-        if self.latest.is_none() {
-            self.latest = Some(lookup.schemas.latest()?);
-        }
-        let format = match self.latest.clone().flatten() {
+        let format = match self.latest(lookup)? {
             Some(latest) if latest.schema.format() == Format::Json => {
                 lookup.schema_id = Some(latest.id);
                 return Ok((self.registered(latest, 0, lookup)?, value));

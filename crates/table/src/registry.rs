@@ -105,6 +105,10 @@ impl Schemas for Registry {
         if self.lacks_schema { Err(Unavailable) } else { Ok(found.map(|(id, schema)| Registered { id, schema })) }
     }
 
+    fn is_of_other_topics(&mut self, id: SchemaId) -> Result<bool, Unavailable> {
+        self.schemas.is_of_other_topics(id).map_err(|cause| self.fail(&cause))
+    }
+
     fn latest(&mut self) -> Result<Option<Registered>, Unavailable> {
         let latest = self.schemas.latest().map_err(|cause| self.fail(&cause))?;
         self.has_json_subject = match &latest {

@@ -7,7 +7,7 @@ from harness import commands
 from harness.commands import REFUSED
 from harness.context import equal, eventually
 from harness.registry import case
-from harness.schema_registry import Registry
+from harness.schema_registry import Registry, framed
 from harness.table_readers import Readers
 from harness.tables import PLACEHOLDER, body, resume, send, until
 
@@ -168,3 +168,19 @@ def an_outdated_hint_is_replaced_and_a_rebuild_warns_of_placeholders(cx):
     hint.write_text("1")
     eventually(is_current, "the hint is replaced", timeout_s=90)
     assert "placeholder" in commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"127.0.0.1:{cx.broker.http_port}").error
+
+
+@case(**OWN)
+def a_number_is_no_record_of_another_topic(cx):
+    def three_ints(subject, name):
+        schema = {"type": "record", "name": name, "fields": [{"name": field, "type": "int"} for field in "xyz"]}
+        return framed(Registry(cx.broker).register(subject, json.dumps(schema)), b"\2\4\6")
+
+    numbers, events = cx.topic(1, UPSERT), cx.topic(1, UPSERT)
+    values = {b"time": (1_700_000_000_000).to_bytes(8), b"doubtful": three_ints("other-value", "Other")}
+    send(cx, numbers, values.items())
+    send(cx, events, [("key", three_ints("Event", "Event"))])
+    equal([until(cx.broker, numbers, rows=2)["bad_rows"], until(cx.broker, events, rows=1)["bad_rows"]], [1, 0])
+    rows = {row["_key"]: (row["_raw"], bool(row["_error"])) for row in Readers.of(cx.broker).pyiceberg(numbers)}
+    equal(rows, {key: (value, key == b"doubtful") for key, value in values.items()})
+    equal([row["z"] for row in Readers.of(cx.broker).pyiceberg(events)], [3])

@@ -60,6 +60,24 @@ fn an_alias_moves_no_field_of_another_record() {
 }
 
 #[test]
+fn an_alias_moves_no_field_of_another_format() {
+    for (format, text) in [
+        (Format::Json, "{'type':'object','properties':{'a':{'type':'string'}}}"),
+        (Format::Protobuf, "syntax = 'proto3'; message Other { string a = 1; }"),
+    ] {
+        let mut table = Table::of(format, &[text]);
+        ["a: 'string'", "b: 'string','aliases':['a']"]
+            .iter()
+            .for_each(|fields| table.register(Format::Avro, &avro(fields)));
+        for (id, field) in [(1, "a"), (2, "a"), (3, "b"), (1, "a")] {
+            table.send(id, json!({field: id.to_string()}));
+            table.commit();
+        }
+        assert_eq!(table.values(), json!([{"a": "1"}, {"a": "2"}, {"b": "3"}, {"a": "1"}]), "{format}");
+    }
+}
+
+#[test]
 fn a_record_that_shares_a_renamed_column_gets_none_of_its_former_names() {
     let other = |fields| avro(fields).replace("'R'", "'Other'");
     let schemas = [avro("a: 'int'"), other("a: 'int'"), avro("b: 'int','aliases':['a']"), other("b: 'int'")];

@@ -29,6 +29,10 @@ struct Registry {
 }
 
 impl Schemas for Registry {
+    fn is_of_other_topics(&mut self, _: SchemaId) -> Result<bool, Unavailable> {
+        Ok(false)
+    }
+
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {
         self.latest().map(|_| self.schemas.iter().find(|schema| SchemaId::Id(schema.id) == id).cloned())
     }
