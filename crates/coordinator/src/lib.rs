@@ -10,9 +10,10 @@
 //! - `transaction`
 //! - `groups`
 //! - `share`
-//! - `lifecycle`
+//! - `after_loss`, `lifecycle`
 //! - `testing`
 
+pub mod after_loss;
 pub mod error;
 pub(crate) mod fields;
 pub mod group_config;

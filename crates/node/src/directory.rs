@@ -104,7 +104,8 @@ pub(crate) fn open_stores(
     for (path, reason) in directories.unavailable() {
         error!("the directory {path} is offline until the node restarts: {reason}. See docs/operate/disks.md");
     }
-    lost_records::mark(first, || judge_loss(config, identity, first)).map_err(StartError::Mark)?;
+    let leads_alone = config.cluster.is_none() && !config.follows();
+    lost_records::mark(first, leads_alone, || judge_loss(config, identity, first)).map_err(StartError::Mark)?;
     Ok(directories)
 }
 

@@ -48,6 +48,12 @@ pub enum StartError {
          kafka-dump-log.sh --print-data-log reads their files. Then create the file {file}, and start the node again"
     )]
     LostPartitions { directories: String, file: String },
+    /// The disk has refused the records that follow the loss of a log's end.
+    #[error(
+        "a log has lost its end, and the node cannot store the outcome for its transactions and groups: {0}\n\n\
+         Fix: free space or check the disks, and start the node again"
+    )]
+    AfterLoss(#[from] chronik_coordinator::after_loss::RecoveryError),
     /// An earlier run has stopped for this reason.
     #[error("{0}")]
     Contradicted(chronik_controller::control::Contradicted),

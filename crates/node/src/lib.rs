@@ -5,7 +5,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `broker_configs`, `discovery`, `error`, `limits`, `memory`, `overwritten`, `wiring`
-//! - `file_watch`, `lost_partitions`, `report`
+//! - `file_watch`, `lost_ends`, `lost_partitions`, `report`
 //! - `control_socket`, `directory`, `disk_mover`, `metrics`, `store_watch`
 //! - `observe`, `offline`, `prepare`
 //! - `gateway`, `node`
@@ -26,6 +26,7 @@ pub mod harness;
 mod instructions;
 mod leave;
 mod limits;
+mod lost_ends;
 mod lost_partitions;
 mod memory;
 mod metrics;

@@ -11,7 +11,7 @@ use crate::error::StartError;
 /// An operator creates this file in `data_dir`. It counts for one start.
 const CONSENT_FILE: &str = "accept-data-loss";
 
-/// Call it before the metadata is loaded, which removes the marks of the loss.
+/// Call it before the metadata is loaded.
 pub(crate) fn check(directories: &Directories, identity: &Identity) -> Result<(), StartError> {
     let first = &directories.open[0];
     let (disk, data_dir) = (first.storage.disk(), first.storage.directory());

@@ -576,6 +576,16 @@ rules! {
         RestoresHoldTheirSources,
     }
 
+    /// The rules for transactions and groups after logs have lost their ends.
+    AFTER_LOSS {
+        /// A new epoch continues no open transaction. Else its commit also commits records whose abort marker is lost.
+        NewEpochsJoinNoTransaction,
+        /// Only a transaction after a partition's last marker decides its open records. Else an earlier commit does.
+        OutcomesFollowTheLastMarker,
+        /// A history with a gap proves no commit. Else a later transaction stands in for one that compaction has removed.
+        OutcomesNeedWholeHistory,
+    }
+
     /// The rules for two copies of a disk on one tiered store.
     TIER_COPIES {
         /// A beat that the node's disk lacks holds its deletions. Else a clone deletes the later uploads of its original.

@@ -56,7 +56,8 @@ def the_loss_is_a_problem_until_an_operator_acknowledges_it(cx):
     lose_end(cx, node, topic)
     commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
     node.start()
-    equal(problems(cx), {})
+    # The repair may have cut a config, so retention waits for the operator.
+    equal(list(problems(cx)), ["RECORDS_LOST"])
 
 
 @breadth
@@ -169,14 +170,15 @@ def a_repair_gives_up_no_records_of_another_disk(cx):
     assert_refused(node, "A start would delete them", str(other))
 
 
-@case({"log.retention.check.interval.ms": "50"}, fresh=True, only_chronik=True, timeout_s=200)
-def lost_configs_delete_no_records(cx):
+def check_lost_configs(cx, repairs):
     node, _ = with_other_disk(cx)
     topics = [cx.topic(configs={"retention.ms": "1"}), cx.topic(configs=COMPACT)]
     with losing_metadata(cx, node):
         for topic in topics:
             commands.run(cx, "topic", "set", topic, "retention.ms=-1", "cleanup.policy=delete")
             produce_all(cx.producer(), topic, [("key", "value")] * 3)
+    if repairs:
+        commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
     node.start()
 
     def counts():
@@ -186,6 +188,16 @@ def lost_configs_delete_no_records(cx):
     equal(counts(), [3, 3])
     (node.data_dir / "records-lost").unlink()
     eventually(lambda: counts() == [0, 1], lambda: f"retention and compaction go on: {counts()}", timeout_s=90)
+
+
+@case({"log.retention.check.interval.ms": "50"}, fresh=True, only_chronik=True, timeout_s=200)
+def lost_configs_delete_no_records(cx):
+    check_lost_configs(cx, repairs=False)
+
+
+@case({"log.retention.check.interval.ms": "50"}, fresh=True, only_chronik=True, timeout_s=200)
+def configs_that_a_repair_has_cut_delete_no_records(cx):
+    check_lost_configs(cx, repairs=True)
 
 
 @breadth

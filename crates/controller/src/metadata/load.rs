@@ -291,7 +291,7 @@ fn lead_alone(raft: &mut MetadataRaft, config: &Config, identity: &Identity) -> 
     Ok(broker_epoch)
 }
 
-/// Stores the loss of the records that stores have given up for this cause.
+/// Stores the loss of the records that stores have given up for this cause. The marks stay until the coordinators agree with it.
 fn declare_set_back(raft: &mut MetadataRaft, storage: &Storage, config: &Config, cause: Cause) -> Result<(), LoadError> {
     let Some(logs) = set_back::logs(storage, &config.data_dir, cause).map_err(LoadError::SetBack)? else { return Ok(()) };
     let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
@@ -308,7 +308,7 @@ fn declare_set_back(raft: &mut MetadataRaft, storage: &Storage, config: &Config,
         };
         warn!(partitions = records.len(), "{why}: partitions may lack acknowledged records");
     }
-    set_back::forget(storage.disk(), &config.data_dir, cause).map_err(LoadError::SetBack)
+    Ok(())
 }
 
 /// It leads everything, whoever did before, and those that it is told of are its followers.

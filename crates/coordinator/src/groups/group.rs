@@ -188,7 +188,7 @@ fn topic_of(record: &GroupRecord, image: &Image) -> Option<TopicId> {
     }
 }
 
-pub(super) fn build(records: &[GroupRecord], image: &Image, timestamp_ms: TimestampMs) -> BatchBuilder {
+pub(crate) fn build(records: &[GroupRecord], image: &Image, timestamp_ms: TimestampMs) -> BatchBuilder {
     let mut builder = BatchBuilder::new();
     for record in records {
         let (key, value) = codec::encode(record, topic_of(record, image));

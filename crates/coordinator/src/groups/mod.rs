@@ -10,3 +10,4 @@ mod tests;
 mod transactional;
 
 pub use self::coordinator::{GroupCoordinator, GroupStats};
+pub(crate) use self::group::build;

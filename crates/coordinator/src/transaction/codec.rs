@@ -13,11 +13,11 @@ const TRANSACTION_VERSION_TAG: usize = 2;
 const PREVIOUS_EPOCH_TAG: usize = 31;
 const TAGS: usize = PREVIOUS_EPOCH_TAG + 1;
 
-pub(super) fn key(transactional_id: &str) -> Vec<u8> {
+pub(crate) fn key(transactional_id: &str) -> Vec<u8> {
     Writer::key(KEY_TYPE).string(transactional_id).finish()
 }
 
-pub(super) fn value(value: &Transaction) -> Vec<u8> {
+pub(crate) fn value(value: &Transaction) -> Vec<u8> {
     let mut tagged = [const { None }; TAGS];
     tagged[PREVIOUS_PRODUCER_ID_TAG] = value.previous.map(|previous| Writer::field().i64(previous.id).finish());
     tagged[NEXT_PRODUCER_ID_TAG] = value.next_producer_id.map(|id| Writer::field().i64(id).finish());
@@ -31,7 +31,7 @@ pub(super) fn value(value: &Transaction) -> Vec<u8> {
     out.i64(value.update_ms).i64(value.start_ms).tagged_fields(&tagged).finish()
 }
 
-pub(super) fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(String, Option<Transaction>), CodecError> {
+pub(crate) fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(String, Option<Transaction>), CodecError> {
     let (mut key, KEY_TYPE) = Reader::key(key)? else { return Err(CodecError::Malformed) };
     Ok((key.string()?, value.map(decode_value).transpose()?))
 }

@@ -1,6 +1,6 @@
 //! The transaction coordinator: drives [`chronik_state::transaction`] on `__transaction_state`.
 
-mod codec;
+pub(crate) mod codec;
 mod hold;
 mod machine;
 mod markers;

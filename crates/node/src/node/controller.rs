@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 
 use super::runtime::RuntimeLayer;
 use crate::error::StartError;
-use crate::lost_partitions;
+use crate::{lost_ends, lost_partitions};
 
 /// The metadata, and the connections to the other nodes about it.
 pub(crate) struct ControllerLayer {
@@ -53,11 +53,15 @@ impl ControllerLayer {
             None => (identity.cluster_id.clone(), BTreeMap::new()),
         };
         let directory_id = directory_id(&identity.directory_id);
-        if config.cluster.is_none() && !config.follows() {
+        let leads_alone = config.cluster.is_none() && !config.follows();
+        if leads_alone {
             lost_partitions::check(&runtime.stores.directories, identity)?;
         }
         let handles = MetadataHandles { config, settings, storage, shutdown, metrics, maintenance };
         let metadata = Metadata::load(handles, identity, &cluster_id, outbox)?;
+        if leads_alone {
+            lost_ends::recover(&runtime.stores.directories, &metadata.image())?;
+        }
         let addresses = config.cluster.iter().flat_map(|cluster| &cluster.peers);
         let addresses = addresses.map(|peer| (peer.id, peer.raft.clone())).collect();
         let cluster = match raft_listener {

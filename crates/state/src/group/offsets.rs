@@ -140,6 +140,20 @@ impl Groups {
         of_topic.into_iter().any(|(partition, committed)| committed.record_offset < before && partitions.contains(partition))
     }
 
+    /// Returns the records that move the group's offsets back to `end_of` their partitions. New records take the offsets
+    /// of a lost end, and a group beyond it would skip them.
+    pub fn rewind_to_ends(&self, group_id: &str, end_of: &dyn Fn(&str, PartitionIndex) -> Option<Offset>) -> Vec<GroupRecord> {
+        let mut records = Vec::new();
+        for (topic, partitions) in self.offsets.of_group(group_id).into_iter().flatten() {
+            for (&partition, committed) in partitions {
+                let Some(offset) = end_of(topic, partition).filter(|end| *end < committed.value.offset) else { continue };
+                let value = Some(OffsetValue { offset, leader_epoch: -1, ..committed.value.clone() });
+                records.push(GroupRecord::Offset { group_id: group_id.into(), topic: topic.clone(), partition, value });
+            }
+        }
+        records
+    }
+
     /// Of which partitions groups have offsets, by topic.
     pub fn committed_partitions(&self) -> BTreeMap<String, BTreeSet<PartitionIndex>> {
         let mut found: BTreeMap<String, BTreeSet<PartitionIndex>> = BTreeMap::new();

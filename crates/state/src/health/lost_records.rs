@@ -50,9 +50,9 @@ impl Examination {
             (
                 Severity::Degraded,
                 "partitions may lack acknowledged records",
-                " Reset the groups whose offsets were beyond the new ends, run chronik-server transaction list --hanging, and \
-                 produce the missing records again. On a single node, also repeat the last changes of configs, users and ACLs: \
-                 its retention and compaction wait for that.",
+                " Produce the missing records again. In a cluster, first reset the groups whose offsets were beyond the new ends, \
+                 and run chronik-server transaction list --hanging. On a single node, restart the consumers and transactional \
+                 producers, and repeat the last changes of configs, users and ACLs: its retention and compaction wait for that.",
             )
         };
         let title =

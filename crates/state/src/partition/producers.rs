@@ -292,6 +292,11 @@ impl ProducerState {
         Some(self.marker_offset).filter(|offset| *offset >= 0)
     }
 
+    /// The time of that marker, by the clock of the leader that wrote it.
+    pub fn last_marker_ms(&self) -> Option<TimestampMs> {
+        self.last_marker_offset().map(|_| self.marker_timestamp)
+    }
+
     /// Max timestamp of its last batch or marker; −1 where none is remembered.
     pub fn last_timestamp(&self) -> TimestampMs {
         let last = self.batches.last().filter(|batch| batch.appended.last_offset > self.marker_offset);

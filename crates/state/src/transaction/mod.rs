@@ -10,6 +10,7 @@
 //! The driver carries out [`Effects`] in the order of their fields. A committed `Prepare*` record decides the transaction:
 //! no marker and no reply may leave before that.
 
+pub mod after_loss;
 mod decide;
 mod message;
 mod record;

@@ -3,7 +3,7 @@
 //! The leader takes a [`Guard`], asks the coordinator, and appends with the guard. The transaction may end between the answer and the
 //! append. The guard names the producer's last marker, so the append notices that, and the leader stores nothing for a question.
 
-use super::{NO_MARKER, ProducerBatch, ProducerError, Producers};
+use super::{NO_MARKER, ProducerBatch, ProducerError, ProducerState, Producers};
 use crate::ids::{Offset, ProducerEpoch, ProducerId};
 use crate::rule::{Rule, upheld};
 
@@ -39,6 +39,11 @@ impl Producers {
         let ProducerBatch { producer_id, producer_epoch: epoch, first_sequence: found, .. } = *batch;
         let bumps_epoch = guard.is_some_and(|guard| guard.bumps_epoch);
         if self.begin_verification(batch, bumps_epoch)?.is_some_and(|current| Some(current) != guard) {
+            return Err(ProducerError::NotInTransaction { producer_id });
+        }
+        // The coordinator has confirmed a later epoch, so the marker of the open transaction is lost.
+        let hangs = |state: &ProducerState| state.transaction_first_offset.is_some() && state.producer_epoch < epoch;
+        if self.states.get(&producer_id).is_some_and(|state| hangs(state)) && upheld(Rule::NewEpochsJoinNoTransaction) {
             return Err(ProducerError::NotInTransaction { producer_id });
         }
         if bumps_epoch && found > 0 && !self.knows(producer_id) {

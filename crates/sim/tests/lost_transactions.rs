@@ -1,0 +1,135 @@
+//! A partition and its coordinator each lose an end, and only committed records get a commit marker.
+
+use chronik_sim::random::Random;
+use chronik_state::group::Ticket;
+use chronik_state::partition::producers::{Appended, ProducerBatch, Producers};
+use chronik_state::rule::{Rule, without};
+use chronik_state::transaction::after_loss::{OpenRecords, Outcome, Search};
+use chronik_state::transaction::{
+    AddRequest, Effects, EndRequest, InitRequest, Producer, Transaction, TransactionConfig, Transactions,
+};
+
+/// The real coordinator, with its log.
+struct History {
+    random: Random,
+    machine: Transactions,
+    /// The chance that the clock moves between two steps.
+    tick_percent: u64,
+    now_ms: i64,
+    log: Vec<(i64, Transaction)>,
+    /// The last marker in partition 0.
+    marker_ms: i64,
+    /// Each state in which a loss can leave that partition, and whether its records were committed.
+    cuts: Vec<(OpenRecords, bool)>,
+}
+
+impl History {
+    fn draw(seed: u64, tick_percent: u64) -> History {
+        let (random, machine) = (Random::new(seed), Transactions::new(TransactionConfig::default()));
+        let (log, cuts) = Default::default();
+        let mut history = History { random, machine, tick_percent, now_ms: 0, log, marker_ms: i64::MIN, cuts };
+        let (mut producer, bumps_epoch) = (history.init(), history.random.chance(40));
+        for _ in 0..8 {
+            producer = history.transact(producer, bumps_epoch);
+        }
+        history
+    }
+
+    fn transact(&mut self, producer: Producer, bumps_epoch: bool) -> Producer {
+        let (commit, added) = (self.random.chance(50), *self.random.pick(&[[0, 1], [1, 0], [1, 1]]));
+        for partition in added {
+            let partitions = [("t".into(), [partition].into())].into();
+            let request = AddRequest { transactional_id: "id".into(), producer, partitions };
+            self.apply(self.machine.on_add(Ticket(0), &request, self.now_ms));
+        }
+        if added.contains(&0) {
+            let after_ms = Some(self.marker_ms);
+            self.cuts.push((OpenRecords { producer, topic: "t".into(), partition: 0, after_ms }, commit));
+        }
+        if !commit && self.random.chance(30) {
+            return self.init();
+        }
+        let request =
+            EndRequest { transactional_id: "id".into(), producer, commit, bumps_epoch, unused_producer_id: None };
+        self.apply(self.machine.on_end(Ticket(0), &request, self.now_ms)).unwrap()
+    }
+
+    fn init(&mut self) -> Producer {
+        let request = InitRequest {
+            transactional_id: "id".into(),
+            timeout_ms: 1000,
+            expected: None,
+            unused_producer_id: Some(1),
+        };
+        self.apply(self.machine.on_init(Ticket(0), &request, self.now_ms)).unwrap_or_else(|| self.init())
+    }
+
+    fn apply(&mut self, effects: Effects) -> Option<Producer> {
+        let (append, now_ms) = (effects.append?, self.tick());
+        self.log.push((now_ms, append.value.clone()?));
+        let effects = self.machine.on_appended(append, Ok(()), now_ms);
+        for markers in effects.markers {
+            if markers.partitions["t"].contains(&0) {
+                self.marker_ms = self.tick();
+            }
+            self.apply(self.machine.on_markers_committed(&markers, self.now_ms));
+        }
+        effects.reply?.1.ok()
+    }
+
+    fn tick(&mut self) -> i64 {
+        self.now_ms += i64::from(self.random.chance(self.tick_percent));
+        self.now_ms
+    }
+
+    /// Compaction has removed the records before `first`, and the loss those after `last`.
+    fn outcome(&self, open: &OpenRecords, first: usize, last: usize) -> Outcome {
+        let (mut search, gap_ms) = (Search::new(open.clone()), (first > 0).then_some(self.log[first].0));
+        self.log[first..=last].iter().for_each(|(time_ms, record)| search.observe(record, *time_ms, gap_ms));
+        search.finish(&self.log[last].1, false)
+    }
+}
+
+fn commits_aborted_records(seed: u64) -> bool {
+    let mut history = History::draw(seed, seed % 101);
+    let last = history.random.below(history.log.len() as u64);
+    let first = if history.random.chance(50) { 0 } else { history.random.below(last + 1) };
+    let mut aborted = history.cuts.iter().filter(|(_, commit)| !commit);
+    aborted.any(|(open, _)| history.outcome(open, first as usize, last as usize) == Outcome::Committed)
+}
+
+#[test]
+fn no_aborted_record_is_committed_and_each_rule_is_needed() {
+    assert_eq!((0..5000).find(|seed| commits_aborted_records(*seed)), None);
+    for rule in [Rule::OutcomesFollowTheLastMarker, Rule::OutcomesNeedWholeHistory] {
+        assert!(without(rule, || (0..5000).any(commits_aborted_records)), "{rule:?}");
+    }
+}
+
+#[test]
+fn a_whole_coordinator_has_every_outcome() {
+    for seed in 0..500 {
+        let history = History::draw(seed, 100);
+        for (open, commit) in &history.cuts {
+            let wanted = if *commit { Outcome::Committed } else { Outcome::Aborted };
+            assert_eq!(history.outcome(open, 0, history.log.len() - 1), wanted, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_new_epoch_continues_no_transaction_that_has_lost_its_marker() {
+    let continues = || {
+        let old = ProducerBatch {
+            producer_id: 1,
+            producer_epoch: 0,
+            first_sequence: 0,
+            last_sequence: 0,
+            is_transactional: true,
+        };
+        let (mut producers, new) = (Producers::default(), ProducerBatch { producer_epoch: 1, ..old });
+        producers.apply(&old, Appended { base_offset: 0, last_offset: 0, timestamp: 0 }, 0);
+        producers.check_guard(&new, producers.begin_verification(&new, true).unwrap()).is_ok()
+    };
+    assert!(!continues() && without(Rule::NewEpochsJoinNoTransaction, continues));
+}

@@ -1,0 +1,108 @@
+"""One of a single node's disks loses its last writes, and transactions and groups agree with what is left."""
+
+import contextlib
+import shutil
+
+from confluent_kafka import KafkaException
+from harness import disks, transactions
+from harness.backups import commit, committed
+from harness.context import equal
+from harness.node_log import wait_for_log
+from harness.records import produce_all
+from harness.registry import case
+
+own_node = case(fresh=True, only_chronik=True, timeout_s=300)
+# Their coordinators are on both disks.
+NAMES = [f"name-{number}" for number in range(8)]
+
+
+def start(cx):
+    """Returns a topic with a partition on each disk, and the disk of partition 0."""
+    paths = disks.give(node := cx.new_broker("node"), "one", "two")
+    cx.use(node.start())
+    layout = disks.layout(node, topic := cx.topic(partitions=2))
+    return topic, next(path for path in paths if layout[path.name] == [0])
+
+
+@contextlib.contextmanager
+def losing(cx, disk):
+    """Takes the writes of the block off a disk."""
+    node, saved = cx.broker, cx.directory / "saved"
+    node.kill()
+    shutil.copytree(disk, saved)
+    node.start()
+    yield
+    node.kill()
+    shutil.rmtree(disk)
+    (saved.rename(disk) / "accept-disk").touch()
+    node.start()
+
+
+def writer(cx, name):
+    return transactions.producer(cx, name, transaction_timeout_ms=300_000)
+
+
+def begin(producer, topic, value):
+    transactions.begin(producer, topic, value)
+    produce_all(producer, topic, [(None, value)], partition=1)
+    return producer
+
+
+def end(producer, commits):
+    (producer.commit_transaction if commits else producer.abort_transaction)(60)
+
+
+def values(cx, topic):
+    # A new producer starts once the markers of its ID are written.
+    for name in NAMES:
+        writer(cx, name)
+    return sorted(value.decode() for value in transactions.read(cx, topic, partitions=2))
+
+
+@own_node
+def open_records_get_the_outcome_of_their_own_transaction(cx):
+    topic, disk = start(cx)
+    producers, kept = {name: begin(writer(cx, name), topic, name) for name in NAMES}, NAMES[:4]
+    with losing(cx, disk):
+        for name, producer in producers.items():
+            end(producer, name in kept)
+            end(begin(producer, topic, "half lost"), name not in kept)
+        values(cx, topic)
+    for name in NAMES:
+        end(begin(writer(cx, name), topic, "new"), name not in kept)
+    equal(values(cx, topic), sorted(kept * 2 + ["half lost"] * 4 + ["new"] * 8))
+
+
+@own_node
+def a_running_producer_commits_no_rest_of_its_transaction(cx):
+    topic, disk = start(cx)
+    producers = [writer(cx, name) for name in NAMES]
+    for producer in producers:
+        end(begin(producer, topic, "whole"), True)
+        producer.begin_transaction()
+    transactions.shows(cx, topic, [b"whole"] * len(NAMES))
+    with losing(cx, disk):
+        for producer in producers:
+            for partition in 0, 1:
+                produce_all(producer, topic, [(None, "half lost")], partition=partition)
+    for producer in producers:
+        with contextlib.suppress(KafkaException):
+            end(producer, True)
+            raise AssertionError("the commit has succeeded")
+    equal(values(cx, topic), ["whole"] * 2 * len(NAMES))
+
+
+@own_node
+def no_group_stays_beyond_the_new_end(cx):
+    topic, disk = start(cx)
+
+    def consume(records, offset):
+        produce_all(cx.producer(), topic, [(None, "value")] * records, partition=0)
+        for group in NAMES:
+            commit(cx, group, topic, offset, "note")
+
+    consume(2, 1)
+    with losing(cx, disk):
+        consume(3, 5)
+    wait_for_log(cx.broker, "0:2")
+    equal({committed(cx, group, topic) for group in NAMES}, {(1, "note"), (2, "note")})
