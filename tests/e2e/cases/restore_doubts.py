@@ -192,3 +192,18 @@ def an_unreadable_backup_does_not_pass_for_an_empty_store(cx):
     (journal.store.path / "backups/manifests").mkdir(parents=True)
     journal.store.write("backups/manifests/20260101T000000.000Z.manifest", b"damaged")
     refuses_to_start(cx.broker, "has no journal, and its backup")
+
+
+@case(**OWN)
+def until_names_a_moved_group_and_an_unseen_topic_of_a_pattern(cx):
+    backups = Backups(cx, Directory(cx))
+    produce_lines(cx, cx.topic(name="orders"), "old")
+    commit(cx, "billing", "orders", 1)
+    backups("create")
+    until_ms = passed_ms()
+    produce_lines(cx, "orders", "new")
+    commit(cx, "billing", "orders", 2)
+    cx.topic(name="offers")
+    backups("create")
+    warnings = backups.run("restore", "o*", "--prefix", "old.", "--until", until_ms).error
+    assert "`billing`" in warnings and "namesake of topic `offers`" in warnings, warnings

@@ -3,9 +3,11 @@
 import time
 
 from confluent_kafka import TopicPartition
+from harness import commands
 from harness.backups import Backups
 from harness.commands import INCOMPLETE
 from harness.context import equal, eventually
+from harness.journal import start_with_base
 from harness.registry import case
 from harness.store import Directory
 
@@ -58,3 +60,15 @@ def a_named_topic_that_comes_back_empty_is_reported(cx):
         deleted.result(60)
     backups("create")
     assert f"--backup {earlier}" in backups.run(*RESTORE, purged).error
+
+
+@own_node
+def a_pattern_names_the_emptied_and_recreated_topics_of_a_journal(cx):
+    journal = start_with_base(cx)
+    cx.admin().list_topics("orders", 60)
+    for deleted in cx.admin().delete_records([TopicPartition("orders", 0, 2)]).values():
+        deleted.result(60)
+    eventually(lambda: "emptied before" in journal.backups.run(*RESTORE, "ord*").error, "the restore names the purge")
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    cx.topic(name="orders")
+    eventually(lambda: "created again" in journal.backups.run(*RESTORE, "ord*").error, "the restore names the namesake")

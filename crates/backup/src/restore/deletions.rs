@@ -70,7 +70,7 @@ pub(super) async fn name(
     let topics = Vec::from_iter(contents.topics.iter().filter(|topic| wanted.contains(&topic.name)));
     Box::pin(name_skipped(chain, &last, &wanted, observer)).await;
     let Entry { drained, undecided, .. } = last;
-    let mut unseen = Vec::new();
+    let (mut unseen, mut emptied) = (Vec::new(), Vec::new());
     for topic in &topics {
         let (name, is_drained) = (&topic.name, drained.contains(&topic.id));
         // A writer that has not read the journal yet also reports the gaps of earlier namesakes.
@@ -90,9 +90,19 @@ pub(super) async fn name(
             unseen.push(name.as_str());
         }
         let is_empty = topic.partitions.iter().all(|partition| partition.start_offset >= partition.end_offset);
-        if options.transfer.topics.contains(name) && (options.until_ms.is_none() || is_empty) {
+        let is_chosen = !options.transfer.topics.is_empty();
+        if is_chosen && is_empty && topic.partitions.iter().any(|partition| partition.start_offset > 0) {
+            emptied.push(name.as_str());
+        }
+        if is_chosen && (options.until_ms.is_none() || is_empty) {
             Box::pin(name_namesakes(chain, name, tail.deleted.get(name).copied(), observer)).await?;
         }
+    }
+    if !emptied.is_empty() {
+        let topics = listed("topic", &emptied);
+        observer.remark(&format!(
+            "warning: {topics}: emptied before this point; an earlier --until may have the old records"
+        ));
     }
     if !options.transfer.topics.is_empty() {
         name_undecided(summary, &topics, &undecided);

@@ -223,7 +223,7 @@ impl Earlier {
                 let restored_offset = saved.offset.min(partition.end_offset);
                 if shortened.is_empty() || offset >= restored_offset {
                     if self.starts.contains_key(&(topic.id.clone(), saved.partition))
-                        && offset != restored_offset.max(partition.start_offset)
+                        && offset != saved.offset.max(partition.start_offset)
                     {
                         kept.insert(group.name.clone());
                     }
@@ -239,10 +239,9 @@ impl Earlier {
                 moved.insert(group.name.clone());
             }
         }
-        let repeats =
-            "moved back to the offsets of a backup before --until, or else to the start, so records may be repeated";
+        let repeats = "moved back to the offsets of a backup before --until, or else to the start, so records may be repeated, or skipped if a reset has followed that backup";
         let skips = "no backup has the offsets from before --until, so an application that writes to its input may skip records";
-        let later = "the offsets have changed since the backup before --until, perhaps after that time, and the later ones are restored";
+        let later = "the offsets have changed since the backup before --until, perhaps after that time, and the later ones are restored, so records may be skipped";
         let gone = "only the backup before --until has some of the offsets, so they are not restored";
         let deleted = deleted.into_keys().map(|(group, _)| group).collect();
         for (groups, text) in [(moved, repeats), (doubtful, skips), (kept, later), (deleted, gone)] {

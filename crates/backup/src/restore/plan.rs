@@ -168,12 +168,18 @@ async fn reduce(
             let empty = contents.topics.iter().filter(|topic| wanted.contains(&topic.name) && !has_records(topic));
             summary.lacks.extend(before.unseen(&Vec::from_iter(empty), until_ms).filter(|_| deleted.is_empty()));
             summary.lacks.extend(deleted);
+            let matched = contents.topics.iter().filter(|topic| !wanted.contains(&topic.name) && !has_records(topic));
+            if let Some(line) = before.unseen(&Vec::from_iter(matched), until_ms) {
+                observer.remark(&format!("warning: the restore lacks {line}"));
+            }
             let is_named = !wanted.is_empty() && !wanted.iter().any(|name| is_pattern(name));
             if summary.journal_number.is_some() && options.backup.is_none() && !is_named {
                 let until = rfc3339(until_ms);
                 summary
                     .lacks
                     .push(format!("any topics that were deleted between {until} and the oldest base of the journal"));
+            } else if !is_named {
+                observer.remark("note: no backup has a topic that existed only between two of them");
             }
             summary.lacks.extend(before.deleted(&contents.topics, until_ms));
             summary.lacks.extend(Box::pin(before.compacted(repository, &contents.topics, &shortened, until_ms)).await?);
