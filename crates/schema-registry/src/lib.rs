@@ -42,5 +42,6 @@ pub use options::Options;
 pub use parsed::REFERENCES_MAX;
 pub use record::{InvalidRecord, Record, TOPIC};
 pub use registry::{BATCH_BYTES_MAX, Registry};
+pub use resolve::{Relation, TopicSubjects};
 pub use rights::{Operation, Resource, Rights};
 pub use subject::Subject;

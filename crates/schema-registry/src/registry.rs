@@ -11,7 +11,7 @@ use crate::message::{Outcome, Request, Response};
 use crate::options::Options;
 use crate::parsed::{Cache, reach};
 use crate::record::{Change, InvalidRecord, Record};
-use crate::resolve::Holders;
+use crate::resolve::{Holders, Relation, TopicSubjects, alias_target};
 use crate::rights::Rights;
 use crate::state::{Entry, State, Wanted};
 use crate::subject::Subject;
@@ -138,11 +138,28 @@ impl Registry {
         };
         // The topic's own holder comes first, so that all readers and the index decode a record alike.
         let is_own = |entry: &Entry| entry.subject.topic() == subject.topic();
-        let entry = Holders::find(&self.state, id, subject).and_then(|holders| {
-            holders.named.or_else(|| holders.all().find(is_own)).or_else(|| holders.all().find(is_readable))
+        let target = alias_target(&self.state, subject);
+        let entry = Holders::find(&self.state, id, target.as_ref().unwrap_or(subject)).and_then(|holders| {
+            holders
+                .named
+                .filter(is_own)
+                .or_else(|| holders.all().find(is_own))
+                .or_else(|| holders.all().find(is_readable))
         });
         let entry = entry.ok_or_else(|| ApiError::schema_not_found(Some(&id)))?;
         Ok((entry.version.id, self.cache.parse(&self.state, entry)?.schema))
+    }
+
+    /// Returns the schema of a topic's record with its numeric id, unless that would be a guess between contexts.
+    pub fn closest_schema(&self, id: SchemaId, subjects: &TopicSubjects) -> Option<((i32, Arc<Schema>), Relation)> {
+        let (entry, relation) = subjects.closest(&self.state, id)?;
+        Some(((entry.version.id, self.cache.parse(&self.state, entry).ok()?.schema), relation))
+    }
+
+    /// Returns the id and the schema of the latest version of a topic's first subject.
+    pub fn latest_schema(&self, subjects: &TopicSubjects) -> Option<(i32, Arc<Schema>)> {
+        let entry = subjects.latest(&self.state)?;
+        Some((entry.version.id, self.cache.parse(&self.state, entry).ok()?.schema))
     }
 
     /// Returns the names, without their context, of the subjects that have a schema. `hint` chooses between contexts.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chronik_schema::{Schema, SchemaId};
-use chronik_schema_registry::{Registry, Subject};
+use chronik_schema_registry::{Registry, Relation, Subject, TopicSubjects};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::table::{SUBJECTS_CONFIG, subjects};
 use tokio::runtime::Handle;
@@ -32,18 +32,16 @@ impl SchemaStore {
 impl ValueSchemas {
     /// Returns a schema with its numeric id. The error says why the registry cannot be read to its end.
     pub fn by_id(&mut self, id: SchemaId) -> Result<Option<Numbered>, String> {
-        let may_read_all = self.may_read_all;
-        let look_up =
-            |registry: &Registry, subject: &Subject| registry.numbered_schema(id, subject, &|_| may_read_all).ok();
+        let look_up = |registry: &Registry, subjects: &TopicSubjects| registry.closest_schema(id, subjects);
         match self.find(&look_up) {
-            Ok(Some(known)) => Ok(Some(known)),
-            _ => self.find_current(&look_up),
+            Ok(Some((known, Relation::Chosen | Relation::Named))) => Ok(Some(known)),
+            _ => Ok(self.find_current(&look_up)?.map(|(found, _)| found)),
         }
     }
 
     /// Returns the latest version of the subject `TOPIC-value`.
     pub fn latest(&mut self) -> Result<Option<Numbered>, String> {
-        self.find_current(&|registry, subject| registry.version(subject, None).ok())
+        self.find_current(&Registry::latest_schema)
     }
 
     /// Returns the schema that the id at the start of a key names. Any subject may have it, as the serializer chooses the name.
@@ -59,26 +57,21 @@ impl ValueSchemas {
             let is_known = registry.subject_names(id, &subject).iter().any(|name| !may_be_number || is_own(name));
             is_known.then(|| registry.numbered_schema(id, &subject, &|_| true).ok())?
         };
-        Ok(self.find_current(&look_up)?.map(|(_, schema)| schema))
+        let found =
+            self.find_current(&|registry, subjects| subjects.named.iter().find_map(|named| look_up(registry, named)))?;
+        Ok(found.map(|(_, schema)| schema))
     }
 
     /// Returns whether a schema has only subjects `TOPIC-value` and `TOPIC-key` of other topics.
     pub fn is_of_other_topics(&mut self, id: SchemaId) -> Result<bool, String> {
-        let look_up = |registry: &Registry, own: &Subject| {
-            let is_other = |name: &str| {
-                name.strip_suffix("-value").or(name.strip_suffix("-key")).is_some_and(|topic| topic != own.topic())
-            };
-            let names = registry.subject_names(id, own);
-            let may_be_own = names.is_empty() || !names.iter().all(|name| is_other(name));
-            may_be_own.then(|| registry.numbered_schema(id, own, &|_| true).ok())?
-        };
-        Ok(self.find_current(&look_up)?.is_none())
+        let found = self.find_current(&|registry, subjects| registry.closest_schema(id, subjects))?;
+        Ok(found.is_some_and(|(_, relation)| relation == Relation::OtherTopic))
     }
 
-    fn find_current(
+    fn find_current<T>(
         &mut self,
-        look_up: &dyn Fn(&Registry, &Subject) -> Option<Numbered>,
-    ) -> Result<Option<Numbered>, String> {
+        look_up: &dyn Fn(&Registry, &TopicSubjects) -> Option<T>,
+    ) -> Result<Option<T>, String> {
         if !self.is_current {
             let handles = &self.store.0.handles;
             let has_registry = handles.metadata.image().topic(SCHEMAS_TOPIC).map(|topic| topic.stores_schemas());
@@ -93,14 +86,19 @@ impl ValueSchemas {
         self.find(look_up)
     }
 
-    fn find(&self, look_up: &dyn Fn(&Registry, &Subject) -> Option<Numbered>) -> Result<Option<Numbered>, String> {
+    fn find<T>(&self, look_up: &dyn Fn(&Registry, &TopicSubjects) -> Option<T>) -> Result<Option<T>, String> {
         let (image, copy) = (self.store.0.handles.metadata.image(), self.store.0.follower.copy.read());
         let registry = &copy.as_ref().ok_or("__schemas was replaced")?.registry;
         // A mirror with a prefix also has the schemas of its source.
         let topics = [&*self.topic].into_iter().chain(image.subject_alias(&self.topic));
         let named = image.topic(&self.topic).and_then(|topic| topic.configs.get(SUBJECTS_CONFIG));
         let named = named.into_iter().flat_map(|value| subjects(value)).map(str::to_owned);
-        let mut all = topics.map(|topic| format!("{topic}-value")).chain(named);
-        Ok(all.find_map(|subject| look_up(registry, &Subject::parse(&subject).ok()?)))
+        let mut all = TopicSubjects { may_read_all: self.may_read_all, ..TopicSubjects::default() };
+        for name in topics.map(|topic| format!("{topic}-value")).chain(named) {
+            let Ok(subject) = Subject::parse(&name) else { continue };
+            all.chosen.extend(name.starts_with(':').then(|| subject.clone()));
+            all.named.push(subject);
+        }
+        Ok(look_up(registry, &all))
     }
 }

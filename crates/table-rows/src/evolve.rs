@@ -28,7 +28,7 @@ pub(crate) struct Source<'a> {
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
 pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping, Step), RecordError> {
-    let Mapping { mut fields, last_column_id, origins } = mapping.clone();
+    let Mapping { mut fields, last_column_id, origins, schemas } = mapping.clone();
     let mut evolver = Evolver { source, last_column_id, origins };
     let mut step = through_optional(source.tree, |tree| {
         if source.unwraps_debezium { evolver.envelope(&mut fields, tree) } else { evolver.row(&mut fields, tree) }
@@ -36,6 +36,7 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
     let (added, kept): (Vec<_>, Vec<_>) = fields.into_iter().partition(|field| field.id > last_column_id);
     let (own, fixed) = kept.split_at(kept.iter().position(|field| field.id == PARTITION_FIELD_ID).unwrap_or(0));
     let evolved = Mapping {
+        schemas,
         fields: [own, &added, fixed].concat(),
         last_column_id: evolver.last_column_id,
         origins: evolver.origins,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_iceberg::{Field, Type};
+use chronik_schema::Schema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::MappingError;
@@ -29,11 +30,16 @@ pub(crate) const LAST_FIXED_FIELD_ID: i32 = 11;
 /// Iceberg's metadata columns have the IDs from this one on.
 pub(crate) const FIRST_RESERVED_FIELD_ID: i32 = i32::MAX - 200;
 
+/// The highest IDs stay.
+const NOTED_SCHEMAS_MAX: usize = 256;
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mapping {
     pub(crate) fields: Vec<Field>,
     pub(crate) last_column_id: i32,
     pub(crate) origins: Origins,
+    /// The checksum of the schema that each ID in a record has named first. A new registry counts its IDs again.
+    pub(crate) schemas: BTreeMap<i32, u32>,
 }
 
 /// By field ID. A column that another program has added has no origin, and gets nulls.
@@ -84,6 +90,8 @@ pub(crate) struct FirstUse {
 struct Property<T> {
     version: u32,
     fields: T,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    schemas: BTreeMap<i32, u32>,
 }
 
 impl Default for Mapping {
@@ -101,7 +109,7 @@ impl Default for Mapping {
             Field::optional(RAW_FIELD_ID, "_raw", Type::Binary),
             Field::optional(ERROR_FIELD_ID, "_error", Type::String),
         ];
-        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins: Origins::new() }
+        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins: Origins::new(), schemas: BTreeMap::new() }
     }
 }
 
@@ -126,7 +134,12 @@ impl Mapping {
         let mut ids = BTreeSet::new();
         fields.iter().try_for_each(|field| check(field, false, 1, &mut ids))?;
         origins.retain(|id, _| *id > LAST_FIXED_FIELD_ID && ids.contains(id));
-        Ok(Self { fields: fields.to_vec(), last_column_id: ids.into_iter().fold(last_column_id, i32::max), origins })
+        Ok(Self {
+            fields: fields.to_vec(),
+            last_column_id: ids.into_iter().fold(last_column_id, i32::max),
+            origins,
+            schemas: stored.schemas,
+        })
     }
 
     pub fn fields(&self) -> Vec<Field> {
@@ -145,6 +158,23 @@ impl Mapping {
         ids
     }
 
+    /// Returns the IDs that [`Mapping::had_other_schema`] can judge.
+    pub fn noted_schema_ids(&self) -> impl Iterator<Item = i32> {
+        self.schemas.keys().copied()
+    }
+
+    /// Returns whether an earlier record with this ID was read by another schema.
+    pub fn had_other_schema(&self, id: i32, schema: &Schema) -> bool {
+        self.schemas.get(&id).is_some_and(|noted| *noted != crc32fast::hash(schema.text().as_bytes()))
+    }
+
+    pub(crate) fn note_schema(&mut self, id: i32, schema: &Schema) {
+        self.schemas.entry(id).or_insert_with(|| crc32fast::hash(schema.text().as_bytes()));
+        if self.schemas.len() > NOTED_SCHEMAS_MAX {
+            self.schemas.pop_first();
+        }
+    }
+
     /// Returns whether version 0.13 may have filled a column wrongly. It took a Protobuf field that got the number of another
     /// for a rename, and rounded JSON numbers to doubles without keeping the value.
     pub fn has_columns_that_0_13_changed(&self) -> bool {
@@ -161,7 +191,7 @@ impl Mapping {
 
     /// Returns the value of [`MAPPING_PROPERTY`]. It has to be committed together with the fields.
     pub fn property(&self) -> String {
-        serde_json::to_string(&Property { version: VERSION, fields: &self.origins })
+        serde_json::to_string(&Property { version: VERSION, fields: &self.origins, schemas: self.schemas.clone() })
             .expect("the keys are numbers and strings")
     }
 }

@@ -8,6 +8,7 @@ use chronik_schema::{
     VALUE_HEADER, Visitor, visit_json,
 };
 use rustc_hash::FxHashMap;
+use serde::de::IgnoredAny;
 
 use crate::evolve::{Source, evolve};
 use crate::mapping::Mapping;
@@ -29,8 +30,8 @@ pub(crate) struct Plans {
     arranges_columns: bool,
     by_id: FxHashMap<SchemaId, Option<Registered>>,
     latest: Option<Option<Registered>>,
-    /// By schema ID and message; `None` for values without a schema.
-    by_schema: FxHashMap<Option<(i32, usize)>, Planned>,
+    /// By [`plan_key`]; `None` for values without a schema.
+    by_schema: FxHashMap<Option<(i32, usize, usize)>, Planned>,
     by_prefix: Vec<(Vec<u8>, Planned)>,
     bytes: usize,
 }
@@ -159,16 +160,28 @@ impl Plans {
         let Some(registered) = self.by_id(framed.id, lookup)? else {
             lookup.schema_id = if let SchemaId::Id(id) = framed.id { Some(id) } else { None };
             return Err(RecordError::new(format!(
-                "the registry has no schema with the ID {} for this topic",
+                "the registry has no schema with the ID {} for this topic, or several in different contexts",
                 framed.id
             ))
             .into());
         };
         lookup.schema_id = Some(registered.id);
         let payload = registered.schema.payload(framed)?;
-        if !self.by_schema.contains_key(&Some((registered.id, payload.message))) {
+        if !self.by_schema.contains_key(&Some(plan_key(registered.id, &registered.schema, payload.message))) {
+            let is_numbered = matches!(framed.id, SchemaId::Id(_));
+            if is_numbered
+                && self.mapping.had_other_schema(registered.id, &registered.schema)
+                && lookup.schemas.is_of_other_topics(framed.id)?
+            {
+                let reason =
+                    format!("the registry has lost schema {}, and has given its ID to another topic", framed.id);
+                return Err(RecordError::new(reason).into());
+            }
             // Bytes that only look like a record of the schema must not add its columns for good.
             registered.schema.visit(&Type::Json, payload, &mut Counter::default(), ())?;
+            if is_numbered {
+                self.mapping.note_schema(registered.id, &registered.schema);
+            }
         }
         Ok((self.registered(registered, payload.message, lookup)?, payload))
     }
@@ -186,6 +199,9 @@ impl Plans {
             (None, Some(format)) => {
                 Err(RecordError::new(format!("the value has no schema ID, and the topic's schema is {format}")).into())
             }
+            _ if value.starts_with(br#"{"schema":{"type""#) && serde_json::from_slice::<IgnoredAny>(value).is_err() => {
+                Err(RecordError::new("the value begins like Connect's JSON, and is no valid JSON").into())
+            }
             _ if !self.unwraps_debezium && str::from_utf8(value).is_err() => Err(Obstacle::Binary),
             _ => Ok((self.schemaless(lookup)?, value)),
         }
@@ -197,11 +213,12 @@ impl Plans {
         message: usize,
         lookup: &Lookup<'_>,
     ) -> Result<Arc<Plan>, Obstacle> {
-        if let Some(planned) = self.by_schema.get(&Some((id, message))) {
+        let key = Some(plan_key(id, &schema, message));
+        if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
         let planned = self.plan(schema.tree(message), Encoding::Registered(schema), lookup)?;
-        self.by_schema.insert(Some((id, message)), planned.clone());
+        self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
 
@@ -295,6 +312,11 @@ impl From<Unavailable> for Obstacle {
     fn from(_: Unavailable) -> Self {
         Self::Unavailable
     }
+}
+
+/// Schemas of two contexts can have one ID, so the key also has the address of the schema, which its plan keeps alive.
+fn plan_key(id: i32, schema: &Arc<Schema>, message: usize) -> (i32, usize, usize) {
+    (id, Arc::as_ptr(schema).addr(), message)
 }
 
 /// Estimates the memory of a type and its steps.

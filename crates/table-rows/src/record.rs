@@ -45,7 +45,7 @@ pub trait Schemas {
     /// Returns `None` only if the registry certainly lacks the ID: that makes the record a bad row for good.
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable>;
 
-    /// Returns whether all subjects of a schema are those of topics, for a topic that has none.
+    /// Returns whether all subjects of a schema belong to other topics.
     fn is_of_other_topics(&mut self, id: SchemaId) -> Result<bool, Unavailable>;
 
     /// Returns the latest version of the subject for the topic's values.

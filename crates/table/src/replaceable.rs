@@ -59,7 +59,7 @@ impl Tables {
             Ok(false) => Ok(()),
             Ok(true) => {
                 Err("the registry no longer has the schemas that have typed its columns, so the records would \
-                             become bad rows or text. Restore the schemas first"
+                             become bad rows, text or wrong values. Restore the schemas first"
                     .to_owned())
             }
             Err(cause) => Err(format!("the schemas of the records cannot be read: {cause}")),
@@ -76,15 +76,22 @@ impl Tables {
     }
 }
 
-/// Returns whether the subject of a table's JSON values is gone, or all schemas of its columns are. It blocks.
+/// Returns whether the subject of a table's JSON values is gone, or all schemas of its columns are, or an ID names
+/// another schema now. It blocks.
 fn has_lost_schemas(json: &[u8], mut schemas: ValueSchemas) -> Result<bool, String> {
     let Ok(metadata) = TableMetadata::parse(json) else { return Ok(false) };
+    let property = metadata.properties.get(MAPPING_PROPERTY).map(String::as_str);
+    let mapping =
+        Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property).unwrap_or_default();
+    for id in mapping.noted_schema_ids() {
+        if schemas.by_id(SchemaId::Id(id))?.is_some_and(|(_, schema)| mapping.had_other_schema(id, &schema)) {
+            return Ok(true);
+        }
+    }
     if progress::find(&metadata).is_some_and(|found| found.property.has_json_subject) {
         return Ok(schemas.latest()?.is_none());
     }
-    let property = metadata.properties.get(MAPPING_PROPERTY).map(String::as_str);
-    let mapping = Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property);
-    let ids = mapping.map(|mapping| mapping.schema_ids()).unwrap_or_default();
+    let ids = mapping.schema_ids();
     for id in &ids {
         if schemas.by_id(SchemaId::Id(*id))?.is_some() {
             return Ok(false);

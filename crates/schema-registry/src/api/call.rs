@@ -151,9 +151,3 @@ impl<'a> Call<'a> {
         Ok(json)
     }
 }
-
-pub(super) fn alias_target(state: &State, subject: &Subject) -> Option<Subject> {
-    let alias =
-        state.configs.get(subject)?.alias.as_deref().filter(|alias| !alias.is_empty() && !subject.is_context())?;
-    Subject::parse_in(&subject.context, alias).ok()
-}

@@ -6,10 +6,10 @@ use chronik_schema::SchemaId;
 use serde::Serialize;
 use serde_json::json;
 
-use super::call::{Call, Reply, alias_target};
+use super::call::{Call, Reply};
 use crate::error::{ApiError, Code};
 use crate::record::VersionJson;
-use crate::resolve::Holders;
+use crate::resolve::{Holders, alias_target};
 use crate::state::Entry;
 use crate::subject::Subject;
 

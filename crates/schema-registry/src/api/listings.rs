@@ -6,9 +6,10 @@ use chronik_schema::Format;
 use serde::Serialize;
 use serde_json::json;
 
-use super::call::{Call, Reply, alias_target};
+use super::call::{Call, Reply};
 use crate::error::ApiError;
 use crate::record::VersionJson;
+use crate::resolve::alias_target;
 use crate::state::Entry;
 use crate::subject::{DEFAULT_CONTEXT, Subject, split};
 

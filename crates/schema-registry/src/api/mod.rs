@@ -88,7 +88,7 @@ fn authorize(decider: &Decider, access: Access, subject: Subject) -> Result<Subj
     };
     check(&subject)?;
     let follows_alias = matches!(access, Access::Read | Access::Write | Access::Delete);
-    match call::alias_target(decider.state, &subject).filter(|_| follows_alias) {
+    match crate::resolve::alias_target(decider.state, &subject).filter(|_| follows_alias) {
         Some(target) => check(&target).map(|()| target),
         None => Ok(subject),
     }

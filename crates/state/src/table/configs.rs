@@ -111,8 +111,9 @@ pub fn subjects(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(str::trim).filter(|subject| !subject.is_empty())
 }
 
-/// Returns the topic whose ACLs a subject without a context has.
+/// Returns the topic whose ACLs a subject has.
 pub fn subject_topic(subject: &str) -> &str {
+    let subject = without_context(subject);
     let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
     topic.filter(|topic| !topic.is_empty()).unwrap_or(subject)
 }
@@ -133,8 +134,11 @@ pub(crate) fn check_table_configs(image: &Image, topic: &str, configs: &ConfigMa
              cluster upgrade",
             image.chronik_version()
         )
-    } else if configs.get(SUBJECTS_CONFIG).is_some_and(|value| value.contains(':')) {
-        format!("{SUBJECTS_CONFIG} takes subjects without a context, separated by commas.")
+    } else if configs
+        .get(SUBJECTS_CONFIG)
+        .is_some_and(|value| subjects(value).map(without_context).any(|name| name.is_empty() || name.contains(':')))
+    {
+        format!("{SUBJECTS_CONFIG} takes subjects such as orders-value or :.eu:orders-value, separated by commas.")
     } else if topic_name::is_internal(topic) || configs.contains_key(REGISTRY_CONFIG) {
         format!("The internal topic {topic} cannot have {name}.")
     } else if unwraps(configs) && TableSettings::of(configs).is_some_and(|settings| settings.mode == Mode::Append) {
@@ -143,6 +147,10 @@ pub(crate) fn check_table_configs(image: &Image, topic: &str, configs: &ConfigMa
         return Ok(());
     };
     Err(MetadataError::InvalidConfig(objection))
+}
+
+fn without_context(subject: &str) -> &str {
+    subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')).map_or(subject, |(_, name)| name)
 }
 
 fn unwraps(configs: &ConfigMap) -> bool {
