@@ -41,6 +41,12 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     let (problem, exit) = match repair_stopped(&config, *accept_data_loss) {
         Ok(examined) => {
             tell(&examined, output.output);
+            if *accept_data_loss && !examined.wal_losses.is_empty() && !config.followers().is_empty() {
+                print::remark(
+                    "warning: the followers may have these records, and delete them when this leader starts. To keep them, \
+                     make a follower the leader instead",
+                );
+            }
             let Examined { damaged: found, failures, .. } = examined;
             if !failures.is_empty() {
                 print::problems(&failures.iter().map(|failure| unrepaired(failure)).collect::<Vec<_>>());

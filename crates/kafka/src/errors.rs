@@ -233,7 +233,7 @@ fn producer(error: &ProducerError) -> ErrorCode {
             ErrorCode::OutOfOrderSequenceNumber
         }
         // What every client sends again, in its order, and without looking for another leader.
-        ProducerError::BeginsLate { .. } | ProducerError::NoMemory { .. } => ErrorCode::NotEnoughReplicas,
+        ProducerError::BeginsLate { .. } | ProducerError::NoMemory { .. } | ProducerError::LacksMarker { .. } => ErrorCode::NotEnoughReplicas,
         ProducerError::Malformed { .. } => ErrorCode::InvalidRecord,
         ProducerError::TransactionOpen { .. } | ProducerError::NotInTransaction { .. } => ErrorCode::InvalidTxnState,
         ProducerError::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,

@@ -1,10 +1,14 @@
-//! Keeps a single node from deleting records only because its metadata has lost the creation of their partitions.
+//! Refuses the start of a single node that would make the loss of a log's end worse.
+
+use std::collections::BTreeSet;
 
 use chronik_controller::metadata::read_stored;
 use chronik_log::Identity;
 use chronik_log::directories::{Directories, set_back};
 use chronik_log::disk::OpenMode;
 use chronik_state::ids::LogId;
+use chronik_state::metadata::Image;
+use chronik_state::metadata::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 
 use crate::error::StartError;
 
@@ -12,7 +16,11 @@ use crate::error::StartError;
 const CONSENT_FILE: &str = "accept-data-loss";
 
 /// Call it before the metadata is loaded.
-pub(crate) fn check(directories: &Directories, identity: &Identity) -> Result<(), StartError> {
+pub(crate) fn check(
+    directories: &Directories,
+    identity: &Identity,
+    lost: Option<&BTreeSet<LogId>>,
+) -> Result<(), StartError> {
     let first = &directories.open[0];
     let (disk, data_dir) = (first.storage.disk(), first.storage.directory());
     if !directories.has_ledger() {
@@ -22,10 +30,30 @@ pub(crate) fn check(directories: &Directories, identity: &Identity) -> Result<()
     if disk.open(&consent, OpenMode::Read).is_ok() {
         return disk.remove(&consent).and_then(|()| disk.sync_directory(data_dir)).map_err(StartError::Mark);
     }
-    if !set_back::is_first_marked(disk, data_dir).map_err(StartError::Mark)? {
-        return Ok(());
+    let Some(lost) = lost else { return Ok(()) };
+    let (image, file) = (read_stored(&first.storage, data_dir, identity)?, consent.display().to_string());
+    if set_back::is_first_marked(disk, data_dir).map_err(StartError::Mark)?
+        && let Some(directories) = unknown_partitions(directories, &image)
+    {
+        return Err(StartError::LostPartitions { directories, file });
     }
-    let image = read_stored(&first.storage, data_dir, identity)?;
+    let is_coordinator = |id: &LogId| {
+        let topic = image.topic_by_id(id.topic);
+        topic.is_some_and(|topic| [CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE].contains(&&*topic.name))
+    };
+    let offline = directories.missing();
+    let offline_logs = BTreeSet::from_iter(offline.iter().flat_map(|(_, logs)| logs).copied());
+    let has_transactions = image.topic(TRANSACTION_STATE).is_some();
+    match offline.iter().find(|(_, logs)| logs.iter().any(|id| has_transactions || is_coordinator(id))) {
+        Some((path, _)) if !lost.is_subset(&offline_logs) => {
+            Err(StartError::OfflineAfterLoss { directory: path.display().to_string(), file })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns a line for each directory with records of a partition whose creation the metadata has lost.
+fn unknown_partitions(directories: &Directories, image: &Image) -> Option<String> {
     let is_unknown = |id: &LogId| image.partition(id.topic, id.partition).is_none();
     let offline = directories.missing().into_iter().filter(|(_, logs)| logs.iter().any(is_unknown));
     let mut paths = Vec::from_iter(offline.map(|(path, _)| format!("{} (offline: mount it first)", path.display())));
@@ -36,8 +64,5 @@ pub(crate) fn check(directories: &Directories, identity: &Identity) -> Result<()
         let filled = logs.filter(|log| log.log_start_offset() < log.log_end_offset());
         paths.extend(filled.map(|log| log.directory().display().to_string()));
     }
-    if paths.is_empty() {
-        return Ok(());
-    }
-    Err(StartError::LostPartitions { directories: paths.join("\n"), file: consent.display().to_string() })
+    (!paths.is_empty()).then(|| paths.join("\n"))
 }

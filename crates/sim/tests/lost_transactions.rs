@@ -43,8 +43,10 @@ impl History {
             self.apply(self.machine.on_add(Ticket(0), &request, self.now_ms));
         }
         if added.contains(&0) {
-            let after_ms = Some(self.marker_ms);
-            self.cuts.push((OpenRecords { producer, topic: "t".into(), partition: 0, after_ms }, commit));
+            // The offsets of a group have the time of the node, and their partition may have forgotten its markers.
+            let (after_ms, written_ms) =
+                if self.random.chance(20) { (Some(i64::MIN), self.tick()) } else { (Some(self.marker_ms), i64::MIN) };
+            self.cuts.push((OpenRecords { producer, topic: "t".into(), partition: 0, after_ms, written_ms }, commit));
         }
         if !commit && self.random.chance(30) {
             return self.init();

@@ -88,7 +88,7 @@ def a_leader_leaves_the_lost_records_to_its_followers(cx):
     lose_end(cx, leader, topic)
     assert_refused(leader, "make a follower the leader")
     equal([value for _, _, value in follower.read(topic, count=2)], [LOST] * 2)
-    commands.run(cx, "repair", "-d", leader.data_dir, "--accept-data-loss", bootstrap=False)
+    assert "followers may have" in commands.run(cx, "repair", "-d", leader.data_dir, "--accept-data-loss", bootstrap=False).error
     leader.start()
 
 

@@ -4,12 +4,14 @@ import contextlib
 import shutil
 
 from confluent_kafka import KafkaException
-from harness import disks, transactions
+from harness import disks, share, transactions
 from harness.backups import commit, committed
 from harness.context import equal
 from harness.node_log import wait_for_log
 from harness.records import produce_all
 from harness.registry import case
+from harness.starts import assert_refused
+from harness.status import wait_for_problem
 
 own_node = case(fresh=True, only_chronik=True, timeout_s=300)
 # Their coordinators are on both disks.
@@ -25,7 +27,7 @@ def start(cx):
 
 
 @contextlib.contextmanager
-def losing(cx, disk):
+def losing(cx, disk, starts=True):
     """Takes the writes of the block off a disk."""
     node, saved = cx.broker, cx.directory / "saved"
     node.kill()
@@ -35,7 +37,8 @@ def losing(cx, disk):
     node.kill()
     shutil.rmtree(disk)
     (saved.rename(disk) / "accept-disk").touch()
-    node.start()
+    if starts:
+        node.start()
 
 
 def writer(cx, name):
@@ -102,7 +105,49 @@ def no_group_stays_beyond_the_new_end(cx):
             commit(cx, group, topic, offset, "note")
 
     consume(2, 1)
-    with losing(cx, disk):
+    with losing(cx, disk, starts=False):
         consume(3, 5)
+    other = disk.with_name("two" if disk.name == "one" else "one")
+    away = other.rename(other.with_name("away"))
+    assert_refused(cx.broker, "groups could skip")
+    away.rename(other)
+    cx.broker.start()
+    wait_for_problem(cx, "RECORDS_LOST")
     wait_for_log(cx.broker, "0:2")
     equal({committed(cx, group, topic) for group in NAMES}, {(1, "note"), (2, "note")})
+
+
+@own_node
+def no_share_group_stays_beyond_the_new_end(cx):
+    topic, disk = start(cx)
+    groups = [share.Group(cx, topic) for _ in NAMES]
+
+    def consume(records, offset):
+        produce_all(cx.producer(), topic, [(None, "value")] * records, partition=0)
+        for group, name in zip(groups, NAMES, strict=True):
+            group.name = name
+            group.reset(offset)
+
+    consume(2, 1)
+    with losing(cx, disk):
+        consume(3, 5)
+    equal({group.offsets()[0][0] for group in groups}, {1, 2})
+
+
+@own_node
+def a_start_without_a_disk_aborts_its_transactions(cx):
+    topic, disk = start(cx)
+    producers = {name: begin(writer(cx, name), topic, name) for name in NAMES}
+    cx.broker.kill()
+    away = disk.rename(disk.with_name("away"))
+    cx.broker.start().kill()
+    away.rename(disk)
+    cx.broker.start()
+    kept = []
+    for name, producer in producers.items():
+        with contextlib.suppress(KafkaException):
+            end(producer, True)
+            kept.append(name)
+    # Those whose coordinator was on that disk go on.
+    assert 0 < len(kept) < len(NAMES), kept
+    equal(values(cx, topic), sorted(kept * 2))

@@ -16,6 +16,7 @@ use tracing::error;
 use crate::runtime::LoadError;
 
 const READ_BYTES: usize = 1 << 20;
+const BATCH_BYTES: usize = 32 << 10;
 
 /// The disk has refused a record of the recovery.
 #[derive(Debug, thiserror::Error)]
@@ -96,8 +97,20 @@ impl<'a> Logs<'a> {
         scan(log, offset.max(log.log_start_offset()), visit).inspect_err(report).is_ok()
     }
 
-    pub(super) fn append(&self, log: &PartitionLog, batch: BatchBuilder) -> Result<(), RecoveryError> {
-        log.append(batch.build().as_valid(), self.terms(log))?;
+    /// Takes keys and values.
+    pub(super) fn append(
+        &self,
+        log: &PartitionLog,
+        records: &[(Vec<u8>, Option<Vec<u8>>)],
+    ) -> Result<(), RecoveryError> {
+        let mut records = records.iter().peekable();
+        while records.peek().is_some() {
+            let mut batch = BatchBuilder::new();
+            while let Some((key, value)) = records.next_if(|_| batch.bytes() < BATCH_BYTES) {
+                batch.record(now_ms(), Some(key), value.as_deref(), &[]);
+            }
+            log.append(batch.build().as_valid(), self.terms(log))?;
+        }
         Ok(())
     }
 

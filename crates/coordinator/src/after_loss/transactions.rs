@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use chronik_log::PartitionLog;
-use chronik_log::records::{self, BatchBuilder, marker_of};
+use chronik_log::records::{self, marker_of};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{Offset, ProducerId, TimestampMs};
 use chronik_state::metadata::topic_name::TRANSACTION_STATE;
 use chronik_state::partition::producers::Marker;
 use chronik_state::transaction::after_loss::{OpenRecords, Outcome, Search};
-use chronik_state::transaction::{Partitions, Producer, Transaction, TransactionConfig};
+use chronik_state::transaction::{Partitions, Producer, Transaction};
 use tracing::{error, warn};
 
 use super::logs::{Logs, RecoveryError};
@@ -34,7 +34,7 @@ pub(super) fn end_all(logs: &Logs<'_>) -> Result<(), RecoveryError> {
     let knows_all = shards.iter().all(|(_, ids)| ids.is_some())
         && !(0..partitions).any(|partition| logs.is_offline(TRANSACTION_STATE, partition));
     // All outcomes come first, because a new marker is no evidence.
-    let known = open.values().flatten().filter(|open| knows_all || open.last.is_some());
+    let known = open.values().flatten().filter(|open| knows_all || open.last.is_some() || logs.is_lost(open.log));
     let outcomes = known.map(|open| (open, commits(logs, open)));
     let (committed, aborted): (Vec<_>, Vec<_>) = outcomes.partition(|(_, commits)| *commits == Some(true));
     // After a crash, a new commit marker could pass for that of a later transaction. The IDs go last, because they have the outcomes.
@@ -43,15 +43,37 @@ pub(super) fn end_all(logs: &Logs<'_>) -> Result<(), RecoveryError> {
         logs.commit()?;
     }
     for (log, ids) in shards {
-        for (id, last) in ids.unwrap_or_default() {
-            let owes_marker = each(&last.partitions).any(|(topic, partition)| logs.is_offline(topic, partition));
-            let value = last.after_loss(owes_marker, now_ms()).as_ref().map(codec::value);
-            let mut batch = BatchBuilder::new();
-            batch.record(now_ms(), Some(&codec::key(&id)), value.as_deref(), &[]);
-            logs.append(log, batch)?;
-        }
+        let record = |(id, last): (String, Transaction)| {
+            let next = last.after_loss(has_offline_partition(logs, &last), !logs.is_lost(log), now_ms());
+            if logs.is_lost(log) && next.as_ref().is_some_and(|next| *next != last) {
+                error!(
+                    transactional_id = id,
+                    "the node aborts a transaction with offline partitions, whose outcome may be lost"
+                );
+            }
+            (codec::key(&id), next.as_ref().map(codec::value))
+        };
+        logs.append(log, &Vec::from_iter(ids.into_iter().flatten().map(record)))?;
     }
     Ok(())
+}
+
+/// Aborts the undecided transactions that have a partition on an offline disk, which may lack their records.
+pub fn abort_with_offline_partitions(logs: &Logs<'_>) -> Result<(), RecoveryError> {
+    for log in logs.of_topic(TRANSACTION_STATE) {
+        let record = |(id, last): (String, Transaction)| {
+            let aborted = last.aborted(now_ms()).filter(|_| has_offline_partition(logs, &last))?;
+            warn!(transactional_id = id, "the node aborts a transaction that has a partition on an offline disk");
+            Some((codec::key(&id), Some(codec::value(&aborted))))
+        };
+        let ids = replay(logs, log, &mut OpenByProducer::new());
+        logs.append(log, &Vec::from_iter(ids.into_iter().flatten().filter_map(record)))?;
+    }
+    logs.commit()
+}
+
+fn has_offline_partition(logs: &Logs<'_>, transaction: &Transaction) -> bool {
+    each(&transaction.partitions).any(|(topic, partition)| logs.is_offline(topic, partition))
 }
 
 fn find_open<'a>(logs: &'a Logs<'_>) -> OpenByProducer<'a> {
@@ -66,9 +88,14 @@ fn find_open<'a>(logs: &'a Logs<'_>) -> OpenByProducer<'a> {
         });
         for (id, first_offset, state) in states {
             let producer = Producer { id, epoch: state.producer_epoch() };
-            let after_ms = state.last_marker_ms().or_else(|| time_without_marker(logs, log, first_offset));
+            let first = first_batch(logs, log, first_offset);
+            // The offsets of a group have no sequence, but the time of this node.
+            let written_ms =
+                first.filter(|(sequence, _)| *sequence < 0).map_or(TimestampMs::MIN, |(_, time_ms)| time_ms);
+            let needs_no_marker = first.is_some_and(|(sequence, _)| sequence <= 0);
+            let after_ms = state.last_marker_ms().or(needs_no_marker.then_some(TimestampMs::MIN));
             let (topic, partition) = (topic.name.to_string(), log.id().partition);
-            let search = Search::new(OpenRecords { producer, topic, partition, after_ms });
+            let search = Search::new(OpenRecords { producer, topic, partition, after_ms, written_ms });
             let coordinator_epoch = state.coordinator_epoch();
             found.entry(id).or_default().push(Open { log, first_offset, coordinator_epoch, search, last: None });
         }
@@ -76,20 +103,14 @@ fn find_open<'a>(logs: &'a Logs<'_>) -> OpenByProducer<'a> {
     found
 }
 
-/// Returns [`OpenRecords::after_ms`] for a producer that has no marker here, or has expired since its last one.
-fn time_without_marker(logs: &Logs<'_>, log: &PartitionLog, offset: Offset) -> Option<TimestampMs> {
-    let mut after_ms = None;
+/// Returns the sequence and the timestamp of the batch that begins at `offset`.
+fn first_batch(logs: &Logs<'_>, log: &PartitionLog, offset: Offset) -> Option<(i32, TimestampMs)> {
+    let mut found = None;
     logs.scan(log, offset, &mut |batch| {
-        after_ms = match batch.base_sequence() {
-            0 => Some(TimestampMs::MIN),
-            // The offsets of a group have no sequence, but the time of this node.
-            -1 => Some(batch.max_timestamp() - i64::from(TransactionConfig::default().timeout_ms_max)),
-            _ => None,
-        }
-        .filter(|_| batch.base_offset() == offset);
+        found = (batch.base_offset() == offset).then(|| (batch.base_sequence(), batch.max_timestamp()));
         Ok(false)
     });
-    after_ms
+    found
 }
 
 /// Shows a coordinator's records to the searches. Returns its IDs, unless it cannot be read.
@@ -141,7 +162,14 @@ fn first_marker(logs: &Logs<'_>, log: &PartitionLog, producer: Producer, since_m
     let last_offset = state.last_marker_offset().filter(|_| state.last_marker_ms() > Some(since_ms))?;
     let first = log.offset_for_timestamp(since_ms, log.log_end_offset()).ok()?;
     let offset = first.map_or(last_offset, |first| first.offset.min(last_offset));
-    if offset > 0 && offset <= log.log_start_offset().max(log.compacted_end_offset().ok()?) {
+    let whole_offset = log.log_start_offset().max(log.compacted_end_offset().ok()?);
+    let mut is_whole = whole_offset == 0;
+    // Only a marker proves the time from which the log is whole, because a producer chooses any timestamp.
+    logs.scan(log, whole_offset, &mut |batch| {
+        is_whole |= batch.is_control() && batch.max_timestamp() < since_ms;
+        Ok(!is_whole && !batch.is_control())
+    });
+    if !is_whole {
         return None;
     }
     let mut found = None;
@@ -156,8 +184,7 @@ fn first_marker(logs: &Logs<'_>, log: &PartitionLog, producer: Producer, since_m
 
 fn end(logs: &Logs<'_>, open: &Open<'_>, commits: Option<bool>) -> Result<(), RecoveryError> {
     let Open { log, first_offset, coordinator_epoch, .. } = *open;
-    let OpenRecords { producer: Producer { id: producer_id, epoch: producer_epoch }, ref topic, partition, .. } =
-        open.search.open;
+    let OpenRecords { producer: Producer { id: producer_id, epoch }, ref topic, partition, .. } = open.search.open;
     match commits {
         Some(commits) => {
             warn!(topic, partition, first_offset, producer_id, commits, "the node ends an open transaction")
@@ -171,7 +198,8 @@ fn end(logs: &Logs<'_>, open: &Open<'_>, commits: Option<bool>) -> Result<(), Re
              copy its records with a read_uncommitted consumer"
         ),
     }
-    let commit = commits == Some(true);
+    // The epoch fences the producer also where its batches are not verified.
+    let (commit, producer_epoch) = (commits == Some(true), epoch.saturating_add(1));
     logs.append_marker(log, &Marker { producer_id, producer_epoch, coordinator_epoch, commit, transaction_version: 0 })
 }
 

@@ -13,6 +13,7 @@ use chronik_state::group::streams::StreamsRecord;
 use chronik_state::group::{Append, Effects, GroupConfig, GroupError, GroupRecord, Groups, Reply, Ticket};
 use chronik_state::ids::{Offset, TimestampMs, TopicId};
 use chronik_state::metadata::Image;
+use chronik_state::partition::producers::ProducerError;
 
 use super::codec::{self, Found};
 use crate::group_config::GroupConfigManager;
@@ -188,7 +189,7 @@ fn topic_of(record: &GroupRecord, image: &Image) -> Option<TopicId> {
     }
 }
 
-pub(crate) fn build(records: &[GroupRecord], image: &Image, timestamp_ms: TimestampMs) -> BatchBuilder {
+pub(super) fn build(records: &[GroupRecord], image: &Image, timestamp_ms: TimestampMs) -> BatchBuilder {
     let mut builder = BatchBuilder::new();
     for record in records {
         let (key, value) = codec::encode(record, topic_of(record, image));
@@ -202,6 +203,9 @@ pub(crate) fn build(records: &[GroupRecord], image: &Image, timestamp_ms: Timest
 pub(super) fn refused(error: &ProduceError) -> GroupError {
     match error {
         ProduceError::Log(AppendError::Full | AppendError::NoDescriptor) | ProduceError::NotEnoughReplicas(_) => {
+            GroupError::CoordinatorNotAvailable
+        }
+        ProduceError::Log(AppendError::Producer(ProducerError::LacksMarker { .. })) => {
             GroupError::CoordinatorNotAvailable
         }
         ProduceError::NotLeader | ProduceError::Log(AppendError::Deleted | AppendError::Fatal(_)) => {

@@ -10,4 +10,3 @@ mod tests;
 mod transactional;
 
 pub use self::coordinator::{GroupCoordinator, GroupStats};
-pub(crate) use self::group::build;

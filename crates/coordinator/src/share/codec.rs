@@ -31,7 +31,7 @@ const STATES: [DeliveryState; 7] = [
 ];
 const WAITING: i8 = 1;
 
-pub(super) fn encode_key(record: &StateRecord) -> Vec<u8> {
+pub(crate) fn encode_key(record: &StateRecord) -> Vec<u8> {
     let LogId { topic, partition } = record.partition;
     Writer::key(SNAPSHOT).string(&record.group_id).topic_id(topic).i32(partition).finish()
 }

@@ -1,7 +1,7 @@
 //! Share groups on a node (ADR 0032): the sessions of their members, the delivery of records from the partitions that
 //! the node leads, and the share coordinator. `chronik_state::share` takes the decisions.
 
-mod codec;
+pub(crate) mod codec;
 pub mod coordinator;
 mod dead_letters;
 pub mod fetch;

@@ -9,15 +9,15 @@ use crate::disk::{OpenMode, is_full};
 use crate::storage::Storage;
 
 /// Creates a file durably if a store has lost the end of its log without an operator's consent, unless the disk has no room
-/// even for its name. `first` is the storage of `data_dir`. A node that `leads_alone` may have lost configs with it, and no
-/// consent covers the intact records that an earlier retention would delete.
+/// even for its name. `first` is the storage of `data_dir`. A node that `leads_alone` also reports an accepted loss: no replica
+/// brings its records back, and an earlier retention could delete more.
 ///
 /// # Errors
 /// The disk has failed otherwise.
 pub fn mark(first: &Storage, leads_alone: bool, judge: impl FnOnce() -> LostRecords) -> io::Result<()> {
     let (disk, data_dir) = (first.disk(), first.directory());
-    let may_lack_configs = leads_alone && set_back::is_first_marked(disk, data_dir)?;
-    if !may_lack_configs && !set_back::has_unaccepted_loss(disk, data_dir)? {
+    let has_given_up = leads_alone && set_back::logs(first, data_dir, set_back::Cause::Accepted)?.is_some();
+    if !has_given_up && !set_back::has_unaccepted_loss(disk, data_dir)? {
         return Ok(());
     }
     match disk.open(&data_dir.join(judge().file()), OpenMode::Write).and_then(|_| disk.sync_directory(data_dir)) {

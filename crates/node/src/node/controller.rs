@@ -54,13 +54,14 @@ impl ControllerLayer {
         };
         let directory_id = directory_id(&identity.directory_id);
         let leads_alone = config.cluster.is_none() && !config.follows();
+        let lost = if leads_alone { lost_ends::find(&runtime.stores.directories)? } else { None };
         if leads_alone {
-            lost_partitions::check(&runtime.stores.directories, identity)?;
+            lost_partitions::check(&runtime.stores.directories, identity, lost.as_ref())?;
         }
         let handles = MetadataHandles { config, settings, storage, shutdown, metrics, maintenance };
         let metadata = Metadata::load(handles, identity, &cluster_id, outbox)?;
         if leads_alone {
-            lost_ends::recover(&runtime.stores.directories, &metadata.image())?;
+            lost_ends::recover(&runtime.stores.directories, &metadata.image(), lost.as_ref())?;
         }
         let addresses = config.cluster.iter().flat_map(|cluster| &cluster.peers);
         let addresses = addresses.map(|peer| (peer.id, peer.raft.clone())).collect();

@@ -192,7 +192,7 @@ async fn check_successor(worker: &Worker, keys: &Keys) -> Result<(), TierError> 
         });
         marked.inspect_err(|_| worker.tier.board.set_hold(Some(held_by(&keys.successor))))?;
     }
-    if has_rival || found.is_none_or(|found| found.epoch < own.epoch) {
+    if has_rival || found.is_none_or(|found| found.epoch != own.epoch) {
         // The next round repeats it. A full store needs its deletions.
         let _ = keys.write_successor(&worker.store, &own).await;
     }

@@ -103,6 +103,9 @@ pub enum ProducerError {
     /// The batch would open a transaction that its coordinator does not know: INVALID_TXN_STATE.
     #[error("the partition is not part of an ongoing transaction of producer {producer_id}")]
     NotInTransaction { producer_id: ProducerId },
+    /// The batch would join a transaction that its coordinator has ended: to be sent again.
+    #[error("an earlier transaction of producer {producer_id} lacks its marker here. Retry, or see `transaction list --hanging`")]
+    LacksMarker { producer_id: ProducerId },
     /// A newer coordinator has written a marker for this producer: TRANSACTION_COORDINATOR_FENCED.
     #[error("coordinator epoch {found} for producer {producer_id} is smaller than the last seen epoch {current}")]
     CoordinatorFenced { producer_id: ProducerId, found: i32, current: i32 },

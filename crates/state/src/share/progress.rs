@@ -171,6 +171,17 @@ impl Progress {
         self.with_loss(loss)
     }
 
+    /// Returns the progress in a log that has lost its records from `end_offset` on. New records take these offsets.
+    pub fn truncated(mut self, end_offset: Offset) -> Self {
+        self.parked.retain(|(offset, _)| *offset < end_offset);
+        self.ranges.retain(|range| range.first_offset < end_offset);
+        self.ranges.iter_mut().for_each(|range| range.last_offset = range.last_offset.min(end_offset - 1));
+        for offset in [&mut self.window_offset, &mut self.loss.counted_offset, &mut self.loss.counted_end_offset] {
+            *offset = end_offset.min(*offset);
+        }
+        self
+    }
+
     /// Builds the progress from the parked records, and the status of each offset from `window_offset` on.
     pub(super) fn of_offsets(
         parked: Vec<(Offset, Status)>,

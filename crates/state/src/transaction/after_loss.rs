@@ -19,6 +19,8 @@ pub struct OpenRecords {
     /// The time of the producer's last marker there, or `i64::MIN` if these are the first records of its epoch.
     /// `None` if the partition has forgotten an earlier one.
     pub after_ms: Option<TimestampMs>,
+    /// The time of the first record if this node has chosen it, else `i64::MIN`. No earlier decision counts.
+    pub written_ms: TimestampMs,
 }
 
 /// The result of a [`Search`].
@@ -69,6 +71,11 @@ impl Search {
         if added_ms < after_ms && upheld(Rule::OutcomesFollowTheLastMarker) {
             return;
         }
+        let after_ms = after_ms.max(self.open.written_ms);
+        if record.state.is_prepared() && time_ms < self.open.written_ms {
+            self.outcome = Outcome::Unknown;
+            return;
+        }
         // With transaction version 2, an epoch has one transaction.
         let is_only = record.state == TransactionState::PrepareCommit && record.has_bumped_epoch;
         let is_first = gap_ms.is_none_or(|gap_ms| gap_ms < after_ms.max(self.initialized_ms))
@@ -78,7 +85,9 @@ impl Search {
         (self.outcome, self.is_over) = match record.state.commits() {
             _ if is_only => (Outcome::Committed, true),
             _ if !is_first => (Outcome::Unknown, false),
-            None => (Outcome::Undecided { since_ms: time_ms, partitions: record.partitions.clone() }, false),
+            None => {
+                (Outcome::Undecided { since_ms: time_ms.max(after_ms), partitions: record.partitions.clone() }, false)
+            }
             Some(true) if is_later => (Outcome::Committed, true),
             Some(false) if is_later => (Outcome::Aborted, true),
             Some(commits) => (Outcome::Unknown, !commits),
@@ -101,11 +110,15 @@ impl Search {
 impl Transaction {
     /// Returns the record that follows a loss; `None` deletes the ID, and so fences its producer, whose records or epoch may
     /// be lost. An ID stays if it owes a marker to an offline partition.
-    pub fn after_loss(&self, owes_marker: bool, now_ms: TimestampMs) -> Option<Transaction> {
-        owes_marker.then(|| match self.state {
-            TransactionState::Ongoing => decide::fence(self, None, now_ms),
-            _ => self.clone(),
-        })
+    pub fn after_loss(&self, owes_marker: bool, is_intact: bool, now_ms: TimestampMs) -> Option<Transaction> {
+        // Without an epoch of its own, an outdated decision would end a later transaction.
+        let is_certain = self.state.is_prepared() && (is_intact || self.has_bumped_epoch);
+        owes_marker.then(|| if is_certain { self.clone() } else { decide::fence(self, None, now_ms) })
+    }
+
+    /// Returns the record that aborts an undecided transaction, as its timeout would.
+    pub fn aborted(&self, now_ms: TimestampMs) -> Option<Transaction> {
+        (self.state == TransactionState::Ongoing).then(|| decide::fence(self, Some(self.producer), now_ms))
     }
 
     /// Returns the producer with the epoch of the transaction's batches.

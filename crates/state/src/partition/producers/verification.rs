@@ -41,10 +41,10 @@ impl Producers {
         if self.begin_verification(batch, bumps_epoch)?.is_some_and(|current| Some(current) != guard) {
             return Err(ProducerError::NotInTransaction { producer_id });
         }
-        // The coordinator has confirmed a later epoch, so the marker of the open transaction is lost.
+        // The coordinator has confirmed a later epoch, so the marker of the open transaction is lost, or has gone to a newer leader.
         let hangs = |state: &ProducerState| state.transaction_first_offset.is_some() && state.producer_epoch < epoch;
         if self.states.get(&producer_id).is_some_and(|state| hangs(state)) && upheld(Rule::NewEpochsJoinNoTransaction) {
-            return Err(ProducerError::NotInTransaction { producer_id });
+            return Err(ProducerError::LacksMarker { producer_id });
         }
         if bumps_epoch && found > 0 && !self.knows(producer_id) {
             return Err(ProducerError::NewEpochNotAtZero { producer_id, epoch, found });
