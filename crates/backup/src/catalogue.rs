@@ -103,9 +103,10 @@ pub async fn of_other_topics(repository: &Repository, newest: &Summary) -> Resul
     Ok(manifests)
 }
 
-/// Marks a base as incomplete if the store has no journal. The base shows that there was one, with later points.
+/// Marks a base as incomplete if the store lacks its journal, or the end of that. The base shows that there were later points.
 pub async fn note_lost_journal(repository: &Repository, summary: &mut Summary) -> Result<(), Error> {
-    if summary.journal_number.is_some() && Journal::new(&repository.store).last_number().await? == 0 {
+    let Some(number) = summary.journal_number else { return Ok(()) };
+    if Journal::new(&repository.store).last_number().await? < number.max(1) {
         summary.lacks.push(format!(
             "any changes after backup {}, which is the base of a journal whose entries the store lacks",
             summary.id

@@ -338,7 +338,7 @@ def a_copied_label_does_not_choose_the_point(cx):
     # No point has this topic, so its name of a command counts for nothing.
     cx.topic(name="copy.other", configs={UNFINISHED: "other " + label.split(" ", 1)[1].rsplit(" ", 1)[0] + " 0"})
     error = journal.backups.run(*command, code=REFUSED).error
-    journal.backups(*command, "--until", re.search(r"orders --until (\S+)", error)[1])
+    journal.backups(*command, "--until", re.search(r"source with --until (\S+)", error)[1])
     equal(topic_values(cx, "copy.orders"), ["unique value"])
 
 

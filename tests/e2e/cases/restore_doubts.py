@@ -207,3 +207,64 @@ def until_names_a_moved_group_and_an_unseen_topic_of_a_pattern(cx):
     backups("create")
     warnings = backups.run("restore", "o*", "--prefix", "old.", "--until", until_ms).error
     assert "`billing`" in warnings and "namesake of topic `offers`" in warnings, warnings
+
+
+@case(**OWN)
+def a_backup_does_not_hide_a_later_pause_of_the_journal(cx):
+    journal = start_with_base(cx)
+    with journal.switched_off():
+        produce_lines(cx, cx.topic(name="offers"), "saved")
+        journal.backups("create")
+        produce_lines(cx, "offers", "lost")
+        commands.run(cx, "topic", "delete", "offers", "--yes")
+    cx.broker.stop()
+    journal.start().wait()
+    restored = journal.backups.run("restore", "offers", "--set", "cleanup.policy=compact", code=INCOMPLETE)
+    assert "after this backup" in restored.out and "without a key" in restored.error, restored
+
+
+@case(**OWN)
+def a_late_record_hides_no_expired_tombstone(cx):
+    backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs=COMPACT), cx.producer()
+    produce_all(producer, topic, [("a", "value")])
+    backups("create")
+    until_ms = passed_ms()
+    produce_all(producer, topic, [("a", None)])
+    producer.produce(topic, "late", "b", timestamp=until_ms)
+    equal(producer.flush(60), 0)
+    eventually(lambda: (compact(cx, cx.broker), len(records(cx, topic)))[1] == 1, "the tombstone expires")
+    backups("create")
+    assert "compacted away" in backups("restore", "--prefix", "old.", "--until", until_ms, code=INCOMPLETE)["lacks"][0]
+
+
+@case(**OWN)
+def a_later_base_shows_that_the_journal_has_lost_its_end(cx):
+    journal = start_with_base(cx)
+    cx.broker.stop()
+    store, entries = journal.store, set(journal.keys())
+    journal.attach(cx.broker, base_interval="1s").start()
+    produce_lines(cx, "orders", "later")
+    busy, count = cx.topic(), len(store.keys("backups/manifests/"))
+    eventually(lambda: produce_lines(cx, busy, "a") or len(store.keys("backups/manifests/")) > count + 2, "bases follow", 90)
+    with journal.switched_off():
+        for key in set(journal.keys()) - entries:
+            store.delete(key)
+        assert "went on" in str(journal.backups.run("verify", code=1))
+        journal.backups("restore", "orders", "--prefix", "old.", code=INCOMPLETE)
+        equal(topic_values(cx, "old.orders"), ["base", "journal", "later"])
+
+
+@case(**OWN)
+def an_undone_compaction_of_uncopied_records_is_a_gap(cx):
+    journal = start_with_base(cx)
+    topic = cx.topic(configs=COMPACT | {"cleanup.policy": "delete"})
+    journal.wait()
+    with journal.switched_off():
+        produce_all(cx.producer(), topic, [("key", "value")] * 3)
+        commands.run(cx, "topic", "set", topic, "cleanup.policy=compact")
+        eventually(lambda: (compact(cx, cx.broker), len(records(cx, topic)))[1] == 1, "the old values are gone")
+        commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
+    cx.broker.stop()
+    journal.start().wait()
+    [gap] = journal.gaps_besides_pause()
+    assert "policy compact" in gap, gap

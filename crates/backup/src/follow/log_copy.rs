@@ -158,6 +158,12 @@ impl<'a> LogCopy<'a> {
             self.end_history(
                 "was compacted while the copy was further behind than its delete.retention.ms is or may have been",
             );
+        } else if self.keeps_all_records() && expiry.is_some_and(|expiry| expiry.retention_ms.is_some()) {
+            let gap = format!(
+                "{} had the policy compact for a while, which removed uncopied records from offset {offset} on",
+                self.name()
+            );
+            self.gap.get_or_insert(gap);
         }
     }
 
@@ -229,6 +235,11 @@ impl<'a> LogCopy<'a> {
         }
     }
 
+    /// Returns whether the journal has followed the partition, and its policy removes no single records.
+    fn keeps_all_records(&self) -> bool {
+        self.before.is_some() && self.compaction.is_none() && !self.is_mirror
+    }
+
     /// Returns whether the remaining records are left to a later entry.
     fn is_postponed(&self) -> bool {
         self.only_compares && !self.needs_check
@@ -262,7 +273,7 @@ impl<'a> LogCopy<'a> {
             batch.last_offset() >= next_offset && (batch.is_compacted() || batch.base_offset() > next_offset);
         let is_wanted = self.target.is_some_and(|target| next_offset < target.end_offset);
         // The topic may have had another `cleanup.policy` for a while.
-        if is_compacted && is_wanted && next_offset > self.log.start_offset {
+        if is_compacted && is_wanted && (next_offset > self.log.start_offset || self.keeps_all_records()) {
             self.thinned.get_or_insert_with(|| (next_offset, BTreeSet::new())).1.insert(self.source);
         }
         let Some((caught_up_ms, retention_ms)) = self.compaction.filter(|_| is_compacted && is_wanted) else {

@@ -62,7 +62,7 @@ impl Changes {
     /// Warns of all, and returns the lines for `Summary::lacks`.
     pub(super) fn report(&self, observer: &dyn Observer) -> Vec<String> {
         observer
-            .remark("note: without a journal, --until cuts only records; partitions, schemas, configs and access are those of the backup");
+            .remark("note: without a journal, --until cuts only records; partitions, schemas, configs, access and the offsets of groups without a warning are those of the backup");
         self.warnings.iter().for_each(|warning| observer.remark(&harmless(warning)));
         self.lacks.clone()
     }

@@ -269,8 +269,17 @@ impl Earlier {
             for (place, saved) in places(std::slice::from_ref(topic)) {
                 let may_lack_values = match self.uncompacted.get(&place) {
                     None if topic.is_compacted() && !shortened.contains(&place) => {
-                        self.ends.get(&place).is_none_or(|(end_offset, _)| *end_offset < saved.end_offset)
-                            && ends_in_gap(repository, &place, saved).await?
+                        let earlier_end = self.ends.get(&place).map_or(0, |(end_offset, _)| *end_offset);
+                        // A late record with an earlier timestamp can follow the gap of a tombstone.
+                        let may_be_late =
+                            saved.chunks.last().is_some_and(|last| last.max_timestamp_ms > until_ms - DISORDER_MS_MAX);
+                        if earlier_end > 0 && may_be_late {
+                            let added =
+                                Partition { start_offset: earlier_end.max(saved.start_offset), ..saved.clone() };
+                            earlier_end < saved.end_offset && has_gap(repository, &place, &added).await?
+                        } else {
+                            earlier_end < saved.end_offset && ends_in_gap(repository, &place, saved).await?
+                        }
                     }
                     _ if topic.is_compacted() && shortened.contains(&place) => {
                         has_gap(repository, &place, saved).await?

@@ -1,11 +1,13 @@
 //! Collects the gaps of the deleted topics that a restore wants, from the journal and from the cluster.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use chronik_client::Cluster;
 use chronik_operations::backup_query::journal_status;
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_tier::backup::journal::Entry;
+use chronik_tier::backup::{Manifest, Repository};
 
 use crate::chain::Chain;
 use crate::error::Error;
@@ -121,6 +123,24 @@ impl<'a> Sources<'a> {
         });
         Ok((gaps.chain(pause).collect(), is_cut))
     }
+}
+
+/// Returns a line for each gap that the journal has got since a backup of its cluster, and that may concern its topics.
+pub(super) async fn after_backup(repository: &Repository, backup: &Manifest) -> Result<BTreeSet<String>, Error> {
+    let (chain, mut lines) = (Chain::new(repository), BTreeSet::new());
+    let is_saved = |name: &str| backup.contents.topics.iter().any(|topic| topic.name == name);
+    let mut entry = chain.last_readable().await?.1.entry;
+    for _ in 0..EARLIER_ENTRIES_MAX {
+        if entry.head.time_ms <= backup.summary.point_ms || entry.head.cluster_id != backup.summary.cluster_id {
+            break;
+        }
+        let gaps = entry.gaps.iter().filter(|gap| *gap == PAUSE_GAP || topic_of_gap(gap).is_some_and(is_saved));
+        lines.extend(gaps.map(|gap| format!("a gap of the journal after this backup: {gap}")));
+        let Some(number) = entry.gap_number else { break };
+        let Some(earlier) = chain.try_read(number).await? else { break };
+        entry = earlier.entry;
+    }
+    Ok(lines)
 }
 
 #[cfg(test)]

@@ -69,6 +69,12 @@ pub async fn run(
     }
     let part_bytes = tail.parts.iter().map(|part| part.name.size_bytes).collect();
     let missing = topics::missing(cluster, &contents.topics, options).await?;
+    if missing.len() < contents.topics.len() && !options.is_whole() {
+        observer.remark(
+            "warning: this command completes an earlier restore. If that had further parts, such as quotas, or another \
+             --group-prefix, they are restored only if this one has them too",
+        );
+    }
     topics::validate(cluster, &missing).await?;
     state::write(cluster, &contents.state.records, true).await?;
     // Manifests have only the newest timestamp of a chunk, and entries the time of arrival. The copy finds the older batches.

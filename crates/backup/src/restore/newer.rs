@@ -22,6 +22,7 @@ use crate::schemas::is_registry;
 
 /// Each costs the download of a manifest.
 const EARLIER_BACKUPS_MAX: usize = 8;
+const OR_JOURNAL: &str = "(if the store has a journal, an --until before that change may have more)";
 
 /// Every backup of an idle cluster is newer than its journal, so one replaces the journal only if it has all that is wanted.
 /// `is_current`: the cluster writes the journal, and is not behind.
@@ -182,7 +183,7 @@ pub(super) async fn warn_of_earlier(
         let Ok(backup) = repository.manifest(id).await else { continue };
         let emptied = backup.contents.topics.iter().filter(|topic| has_records(topic) && empty_ids.remove(&topic.id));
         if let Some(topics) = list("topic", &Vec::from_iter(emptied.map(|topic| topic.name.clone()))) {
-            warn(format!("{topics}: emptied after backup {id}; for the old records, add --backup {id}"));
+            warn(format!("{topics}: emptied after backup {id}; for the old records, add --backup {id} {OR_JOURNAL}"));
         }
         if !has_longer && order(chosen, &Tail::default(), &backup) == Order::Backup {
             has_longer = true;
@@ -199,7 +200,7 @@ pub(super) async fn warn_of_earlier(
             gone.into_iter().partition(|name| restored.contains(name.as_str()));
         if let Some(topics) = list("topic", &recreated) {
             warn(format!(
-                "{topics}: deleted and created again after backup {id}; for the old records, add --backup {id}"
+                "{topics}: deleted and created again after backup {id}; for the old records, add --backup {id} {OR_JOURNAL}"
             ));
         }
         if let Some(topics) = list("topic", &deleted).filter(|_| has_pattern) {
@@ -286,9 +287,12 @@ fn longer_topics<'a>(backup: &'a Manifest, point: &Manifest) -> Vec<&'a Topic> {
     backup.contents.topics.iter().filter(is_longer).collect()
 }
 
-/// Returns whether a backup of the journal's cluster is no base, has the wanted topics in its scope, and is not after the wanted time.
+/// Returns whether a backup of the journal's cluster is no base of its entries, has the wanted topics in its scope, and is not after the wanted time.
 fn is_rival(summary: &Summary, last: &Head, options: &RestoreOptions) -> bool {
     let covers = Patterns::new(&summary.selection).covers_all(&options.transfer.topics);
     let is_in_time = summary.point_ms <= options.until_ms.unwrap_or(i64::MAX);
-    covers && is_in_time && summary.journal_number.is_none() && summary.cluster_id == last.cluster_id
+    // A base after the last entry shows that the store has lost entries.
+    let is_outside =
+        summary.journal_number.is_none_or(|number| last.owns_base(summary.journal_id) && number > last.number);
+    covers && is_in_time && is_outside && summary.cluster_id == last.cluster_id
 }

@@ -17,7 +17,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use super::choice::{self, Choice};
 use super::earlier::{DISORDER_MS_MAX, Earlier, Place, has_records, places};
 use super::tail::Tail;
-use super::{newer, omitted, others, reach, retention, retired, schema_ids, skipped, state};
+use super::{gaps, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state};
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
@@ -74,6 +74,8 @@ pub(super) async fn make(
     }
     if wants_last && label.is_none() {
         catalogue::note_lost_journal(repository, &mut manifest.summary).await?;
+        let lacks = Box::pin(gaps::after_backup(repository, &manifest)).await?;
+        manifest.summary.lacks.extend(lacks);
     }
     if wants_last {
         let lacks = Box::pin(newer::left_out((&manifest, &tail), options, repository)).await?;
@@ -189,6 +191,7 @@ async fn reduce(
         }
     }
     crate::configs::inherit_retention(&mut contents.topics, &contents.settings);
+    retention::warn_of_compaction(options, &contents.topics, observer);
     retired::adapt_topics(&mut contents.topics, observer);
     let until = options.until_ms.map(|time_ms| format!(" --until {}", rfc3339(time_ms))).unwrap_or_default();
     for topic in &mut contents.topics {

@@ -84,6 +84,19 @@ pub(super) fn warn<'a>(topics: impl Iterator<Item = &'a Topic>, remedy: &str, ob
     }
 }
 
+/// Names the topics that `--set` makes compacted.
+pub(super) fn warn_of_compaction(options: &RestoreOptions, topics: &[Topic], observer: &dyn Observer) {
+    let compacts = options.set.iter().any(|(name, value)| name == "cleanup.policy" && value.contains("compact"));
+    let changed = topics.iter().filter(|topic| compacts && !topic.is_compacted());
+    let names = Vec::from_iter(changed.map(|topic| topic.name.as_str()));
+    if !names.is_empty() {
+        let names = listed("topic", &names);
+        observer.remark(&format!(
+            "warning: {names}: compaction will remove the earlier values of each key, and all records without a key"
+        ));
+    }
+}
+
 /// Names the topics that have lost records to retention before they open. Returns that as a line for `Summary::lacks` if `--set`
 /// has chosen another retention, which may have come too late for the records of an earlier run.
 pub(super) async fn check_starts(

@@ -65,6 +65,14 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
         verification.check_entries(&last.entry.head, last_number).await
     };
     progress.during(observer, Box::pin(work)).await?;
+    let bases = verification.backups.values().flatten().filter(|base| last.entry.head.owns_base(base.journal_id));
+    if let Some(base) =
+        bases.max_by_key(|base| base.journal_number).filter(|base| base.journal_number > Some(last_number))
+        && base.journal_number > Some(chain.journal.last_number().await?)
+    {
+        let why = format!("the journal ends before it, and the base {} shows that it went on", base.id);
+        verification.verdict.damage.push(BackupError::damaged(&Journal::key(last_number + 1), why));
+    }
     // The status reports such a topic, and a scheduled check must not fail for each restore.
     if let Some(point) = &mut verification.verdict.last_good {
         for line in point.lacks.extract_if(.., |line| unfinished_topic(line).is_some()) {
