@@ -12,7 +12,7 @@
 //! - `index`, `record`
 //! - `message`, `state`
 //! - `gap`, `parsed`, `resolve`
-//! - `decide`
+//! - `decide`, `topic_subjects`
 //! - `api`
 //! - `registry`
 
@@ -34,6 +34,7 @@ mod rights;
 mod settings;
 mod state;
 mod subject;
+mod topic_subjects;
 
 pub use api::{Access, ROUTES, Route, Target};
 pub use error::{ApiError, Code};
@@ -42,6 +43,6 @@ pub use options::Options;
 pub use parsed::REFERENCES_MAX;
 pub use record::{InvalidRecord, Record, TOPIC};
 pub use registry::{BATCH_BYTES_MAX, Registry};
-pub use resolve::{Relation, TopicSubjects};
 pub use rights::{Operation, Resource, Rights};
 pub use subject::Subject;
+pub use topic_subjects::{Naming, Relation, TopicSubjects};

@@ -11,10 +11,11 @@ use crate::message::{Outcome, Request, Response};
 use crate::options::Options;
 use crate::parsed::{Cache, reach};
 use crate::record::{Change, InvalidRecord, Record};
-use crate::resolve::{Holders, Relation, TopicSubjects, alias_target};
+use crate::resolve::{Holders, alias_target};
 use crate::rights::Rights;
 use crate::state::{Entry, State, Wanted};
 use crate::subject::Subject;
+use crate::topic_subjects::{Relation, TopicSubjects};
 
 /// The keys and values of one [`Outcome::Append`]. The topic must accept a batch of this size, with its framing.
 pub const BATCH_BYTES_MAX: usize = 8 << 20;
@@ -138,8 +139,10 @@ impl Registry {
         };
         // The topic's own holder comes first, so that all readers and the index decode a record alike.
         let is_own = |entry: &Entry| entry.subject.topic() == subject.topic();
-        let target = alias_target(&self.state, subject);
-        let entry = Holders::find(&self.state, id, target.as_ref().unwrap_or(subject)).and_then(|holders| {
+        let aliased = alias_target(&self.state, subject).and_then(|target| Holders::find(&self.state, id, &target));
+        let holders =
+            aliased.filter(|holders| holders.named.is_some()).or_else(|| Holders::find(&self.state, id, subject));
+        let entry = holders.and_then(|holders| {
             holders
                 .named
                 .filter(is_own)

@@ -2,7 +2,7 @@
 
 use chronik_schema::SchemaId;
 
-use crate::state::{Entry, State, Wanted};
+use crate::state::{Entry, State};
 use crate::subject::{DEFAULT_CONTEXT, Subject};
 
 /// The versions that have an id.
@@ -48,72 +48,4 @@ pub(crate) fn alias_target(state: &State, subject: &Subject) -> Option<Subject> 
     let alias =
         state.configs.get(subject)?.alias.as_deref().filter(|alias| !alias.is_empty() && !subject.is_context())?;
     Subject::parse_in(&subject.context, alias).ok()
-}
-
-/// The subjects of a topic's values, for a reader that does not know the context of their producer.
-#[derive(Debug, Default)]
-pub struct TopicSubjects {
-    /// They count in every context.
-    pub named: Vec<Subject>,
-    /// Those of them whose context an operator has chosen.
-    pub chosen: Vec<Subject>,
-    /// Without it, only subjects with the ACLs of a named one are used.
-    pub may_read_all: bool,
-}
-
-/// The relation of a subject to a topic, the closest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Relation {
-    /// By an operator, or as the target of an alias.
-    Chosen,
-    Named,
-    /// `TOPIC-RECORD`, or `TOPIC-key`.
-    SameTopic,
-    /// The name of a record.
-    NoTopic,
-    OtherTopic,
-}
-
-impl TopicSubjects {
-    /// Returns the closest version with an id; `None` if equally close ones in two contexts differ.
-    pub(crate) fn closest<'a>(&self, state: &'a State, id: SchemaId) -> Option<(Entry<'a>, Relation)> {
-        let holders = match id {
-            SchemaId::Id(number) => {
-                Vec::from_iter(state.all_contexts().flat_map(|context| state.with_id(context, number)))
-            }
-            SchemaId::Guid(guid) => Vec::from_iter(state.with_guid(guid)),
-        };
-        let targets = Vec::from_iter(self.named.iter().filter_map(|subject| alias_target(state, subject)));
-        let relation = |entry: &Entry| self.relation(entry.subject, &targets);
-        let best = *holders.iter().min_by_key(|entry| relation(entry))?;
-        let is_same =
-            |entry: &Entry| entry.subject.context == best.subject.context || entry.version.guid == best.version.guid;
-        let is_certain = holders.iter().all(|entry| is_same(entry) || relation(entry) > relation(&best));
-        let readable = holders.iter().filter(|entry| is_certain && is_same(entry) && self.may_read(entry.subject));
-        Some((*readable.min_by_key(|entry| relation(entry))?, relation(&best)))
-    }
-
-    /// Returns the latest version of the first subject that has one.
-    pub(crate) fn latest<'a>(&self, state: &'a State) -> Option<Entry<'a>> {
-        self.chosen.iter().chain(&self.named).find_map(|subject| {
-            let target = alias_target(state, subject).filter(|target| self.may_read(target));
-            state.find(target.as_ref().unwrap_or(subject), Wanted::Latest, false).ok()
-        })
-    }
-
-    fn may_read(&self, subject: &Subject) -> bool {
-        self.may_read_all || self.named.iter().any(|named| named.topic() == subject.topic())
-    }
-
-    fn relation(&self, subject: &Subject, targets: &[Subject]) -> Relation {
-        // The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic.
-        let topic = subject.name.rsplit_once('-').map(|(topic, _)| topic);
-        match () {
-            () if self.chosen.contains(subject) || targets.contains(subject) => Relation::Chosen,
-            () if self.named.iter().any(|named| named.name == subject.name) => Relation::Named,
-            () if self.named.iter().any(|named| Some(named.topic()) == topic) => Relation::SameTopic,
-            () if subject.topic() == &*subject.name => Relation::NoTopic,
-            () => Relation::OtherTopic,
-        }
-    }
 }

@@ -39,6 +39,7 @@ mod values;
 pub use accepted::SchemaCheck;
 pub use chronik_schema::{Format, RecordError, SchemaId};
 pub use chronik_schema_registry::ApiError;
+pub use chronik_schema_registry::{Naming, Relation};
 pub use decoder::TopicDecoder;
 pub use messages::is_log_frame;
 pub use records::{Decoded, EncodeError, Part};

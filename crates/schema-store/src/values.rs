@@ -32,10 +32,14 @@ impl SchemaStore {
 impl ValueSchemas {
     /// Returns a schema with its numeric id. The error says why the registry cannot be read to its end.
     pub fn by_id(&mut self, id: SchemaId) -> Result<Option<Numbered>, String> {
-        let look_up = |registry: &Registry, subjects: &TopicSubjects| registry.closest_schema(id, subjects);
-        match self.find(&look_up) {
-            Ok(Some((known, Relation::Chosen | Relation::Named))) => Ok(Some(known)),
-            _ => Ok(self.find_current(&look_up)?.map(|(found, _)| found)),
+        // A version that this node has not read yet could be closer than any other.
+        let own = |registry: &Registry, subjects: &TopicSubjects| {
+            let (found, relation) = registry.closest_schema(id, subjects)?;
+            (subjects.chosen.is_empty() && matches!(relation, Relation::Named(0, _))).then_some(found)
+        };
+        match self.find(&own) {
+            Ok(Some(known)) => Ok(Some(known)),
+            _ => self.find_current(&|registry, subjects| Some(registry.closest_schema(id, subjects)?.0)),
         }
     }
 
@@ -62,10 +66,12 @@ impl ValueSchemas {
         Ok(found.map(|(_, schema)| schema))
     }
 
-    /// Returns whether a schema has only subjects `TOPIC-value` and `TOPIC-key` of other topics.
-    pub fn is_of_other_topics(&mut self, id: SchemaId) -> Result<bool, String> {
-        let found = self.find_current(&|registry, subjects| registry.closest_schema(id, subjects))?;
-        Ok(found.is_some_and(|(_, relation)| relation == Relation::OtherTopic))
+    /// Returns the relation of a schema's closest subject to the topic. One that the topic cannot use counts as another's.
+    pub fn relation(&mut self, id: SchemaId) -> Result<Option<Relation>, String> {
+        self.find_current(&|registry, subjects| match registry.closest_schema(id, subjects) {
+            Some((_, relation)) => Some(relation),
+            None => registry.subject_names(id, subjects.named.first()?).first().map(|_| Relation::OtherTopic),
+        })
     }
 
     fn find_current<T>(

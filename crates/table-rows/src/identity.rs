@@ -122,8 +122,8 @@ impl Scope<'_> {
         // A rename speaks only for its own record or message: other types of event in the topic may have a field of that name.
         let is_stranger = || {
             let own = self.record_names(field);
-            (field.number.is_some() && !origin.numbers.is_empty())
-                || (!own.is_empty() && !origin.records.is_empty() && own.is_disjoint(&origin.records))
+            !origin.numbers.is_empty()
+                || (origin.records.last() > Some(&OTHER_RECORDS) && own.is_disjoint(&origin.records))
         };
         let is_shared = || {
             self.message.is_some()
@@ -184,8 +184,8 @@ impl Scope<'_> {
         let is_newer = self.schema_id > origin.schema;
         let renames = origin.name != field.name
             && match evidence {
-                // A column that several messages fill keeps the name that the others have.
-                Some(Evidence::Number) => is_newer && origin.numbers.len() == 1,
+                // A column that several messages or formats fill keeps the name that the others have.
+                Some(Evidence::Number) => is_newer && origin.numbers.len() == 1 && origin.records.is_empty(),
                 Some(Evidence::Alias) => is_newer || !origin.former.contains_key(&field.name),
                 _ => false,
             };
@@ -213,7 +213,7 @@ impl Scope<'_> {
             origin.records.insert(OTHER_RECORDS);
         } else if evidence.is_none() || !records.is_disjoint(&origin.records) {
             origin.records.extend(records);
-        } else if !origin.records.is_empty() {
+        } else if !origin.records.is_empty() || (field.number.is_none() && !origin.numbers.is_empty()) {
             origin.records.insert(OTHER_RECORDS);
         }
         origin.schema = origin.schema.max(self.schema_id);

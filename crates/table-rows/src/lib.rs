@@ -51,5 +51,5 @@ pub use limits::HEADERS_MAX;
 pub use mapping::{ERROR_FIELD_ID, MAPPING_PROPERTY, Mapping, TIMESTAMP_FIELD_ID};
 pub use merge::Merger;
 pub use placeholder::Unchanged;
-pub use record::{Record, Registered, Schemas, Unavailable};
+pub use record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 pub use writer::{Options, Pushed, RowWriter};

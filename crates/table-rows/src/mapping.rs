@@ -60,7 +60,7 @@ pub(crate) struct Origin {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) numbers: BTreeMap<String, u32>,
     /// The hashed names and aliases of the first record with the field, and 0 if others have it too.
-    /// Empty for a column of an earlier version, or of Protobuf.
+    /// Empty for a column of an earlier version, or of Protobuf alone.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) records: BTreeSet<u32>,
     /// The strings of the column are JSON.

@@ -12,7 +12,7 @@ use serde::de::IgnoredAny;
 
 use crate::evolve::{Source, evolve};
 use crate::mapping::Mapping;
-use crate::record::{Record, Registered, Schemas, Unavailable};
+use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::shred::{Counter, Place, Shredder};
 use crate::step::Step;
 
@@ -124,9 +124,12 @@ impl Plans {
         lookup: &mut Lookup<'_>,
     ) -> Result<(Arc<Plan>, Payload<'v>), Obstacle> {
         let known = self.by_id(framed.id, lookup)?;
+        if known.is_none() && lookup.schemas.owner(framed.id)? == SchemaOwner::OtherTopic {
+            return self.framed(framed, lookup);
+        }
         match known.filter(|known| known.schema.decode(framed, &mut String::new()).is_ok()) {
             None if !self.unwraps_debezium => Err(Obstacle::Binary),
-            Some(Registered { id, .. }) if lookup.schemas.is_of_other_topics(framed.id)? => Err(RecordError::new(format!(
+            Some(Registered { id, .. }) if lookup.schemas.owner(framed.id)? == SchemaOwner::OtherTopic => Err(RecordError::new(format!(
                 "the 8 bytes are a number, or a record of schema {id} of another topic: for a record, add its subject to \
                  chronik.table.subjects"
             ))
@@ -160,7 +163,7 @@ impl Plans {
         let Some(registered) = self.by_id(framed.id, lookup)? else {
             lookup.schema_id = if let SchemaId::Id(id) = framed.id { Some(id) } else { None };
             return Err(RecordError::new(format!(
-                "the registry has no schema with the ID {} for this topic, or several in different contexts",
+                "the registry has no schema with the ID {} for this topic, or several: see chronik.table.subjects",
                 framed.id
             ))
             .into());
@@ -171,10 +174,13 @@ impl Plans {
             let is_numbered = matches!(framed.id, SchemaId::Id(_));
             if is_numbered
                 && self.mapping.had_other_schema(registered.id, &registered.schema)
-                && lookup.schemas.is_of_other_topics(framed.id)?
+                && lookup.schemas.owner(framed.id)? != SchemaOwner::Chosen
             {
-                let reason =
-                    format!("the registry has lost schema {}, and has given its ID to another topic", framed.id);
+                let reason = format!(
+                    "the ID {} has named another schema in earlier records: name the right subject with its context in \
+                     chronik.table.subjects",
+                    framed.id
+                );
                 return Err(RecordError::new(reason).into());
             }
             // Bytes that only look like a record of the schema must not add its columns for good.

@@ -36,6 +36,15 @@ pub struct Registered {
     pub schema: Arc<Schema>,
 }
 
+/// The topic that the closest subject of a schema names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SchemaOwner {
+    /// An operator has named the subject with its context.
+    Chosen,
+    ThisTopicOrNone,
+    OtherTopic,
+}
+
 /// The registry cannot be read at present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unavailable;
@@ -45,8 +54,8 @@ pub trait Schemas {
     /// Returns `None` only if the registry certainly lacks the ID: that makes the record a bad row for good.
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable>;
 
-    /// Returns whether all subjects of a schema belong to other topics.
-    fn is_of_other_topics(&mut self, id: SchemaId) -> Result<bool, Unavailable>;
+    /// Tells whose subjects have a schema. An unknown one has no topic.
+    fn owner(&mut self, id: SchemaId) -> Result<SchemaOwner, Unavailable>;
 
     /// Returns the latest version of the subject for the topic's values.
     fn latest(&mut self) -> Result<Option<Registered>, Unavailable>;

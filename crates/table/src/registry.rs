@@ -1,9 +1,9 @@
 //! The schemas of a table's keys and values, from the schema registry.
 
 use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
-use chronik_schema_store::ValueSchemas;
+use chronik_schema_store::{Naming, Relation, ValueSchemas};
 use chronik_state::table::{NO_KEY_SCHEMA, NUMBER_KEYS, is_plain_key};
-use chronik_table_rows::{Record, Registered, Schemas, Unavailable};
+use chronik_table_rows::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 
 use crate::error::Trouble;
 
@@ -105,8 +105,12 @@ impl Schemas for Registry {
         if self.lacks_schema { Err(Unavailable) } else { Ok(found.map(|(id, schema)| Registered { id, schema })) }
     }
 
-    fn is_of_other_topics(&mut self, id: SchemaId) -> Result<bool, Unavailable> {
-        self.schemas.is_of_other_topics(id).map_err(|cause| self.fail(&cause))
+    fn owner(&mut self, id: SchemaId) -> Result<SchemaOwner, Unavailable> {
+        Ok(match self.schemas.relation(id).map_err(|cause| self.fail(&cause))? {
+            Some(Relation::Named(_, Naming::Chosen)) => SchemaOwner::Chosen,
+            Some(Relation::OtherTopic) => SchemaOwner::OtherTopic,
+            _ => SchemaOwner::ThisTopicOrNone,
+        })
     }
 
     fn latest(&mut self) -> Result<Option<Registered>, Unavailable> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chronik_iceberg::TableMetadata;
 use chronik_runtime::blocking::on_another_thread;
 use chronik_schema::SchemaId;
-use chronik_schema_store::ValueSchemas;
+use chronik_schema_store::{Naming, Relation, ValueSchemas};
 use chronik_state::metadata::Topic;
 use chronik_state::table::Command;
 use chronik_table_rows::{MAPPING_PROPERTY, Mapping};
@@ -59,7 +59,8 @@ impl Tables {
             Ok(false) => Ok(()),
             Ok(true) => {
                 Err("the registry no longer has the schemas that have typed its columns, so the records would \
-                             become bad rows, text or wrong values. Restore the schemas first"
+                             become bad rows, text or wrong values. Restore the schemas first, or if their IDs are \
+                             ambiguous, name the subject with its context in chronik.table.subjects"
                     .to_owned())
             }
             Err(cause) => Err(format!("the schemas of the records cannot be read: {cause}")),
@@ -84,7 +85,11 @@ fn has_lost_schemas(json: &[u8], mut schemas: ValueSchemas) -> Result<bool, Stri
     let mapping =
         Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property).unwrap_or_default();
     for id in mapping.noted_schema_ids() {
-        if schemas.by_id(SchemaId::Id(id))?.is_some_and(|(_, schema)| mapping.had_other_schema(id, &schema)) {
+        // An operator who names the context corrects the table.
+        let is_chosen = matches!(schemas.relation(SchemaId::Id(id))?, Some(Relation::Named(_, Naming::Chosen)));
+        if !is_chosen
+            && schemas.by_id(SchemaId::Id(id))?.is_some_and(|(_, schema)| mapping.had_other_schema(id, &schema))
+        {
             return Ok(true);
         }
     }

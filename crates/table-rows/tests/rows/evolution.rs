@@ -78,6 +78,25 @@ fn an_alias_moves_no_field_of_another_format() {
 }
 
 #[test]
+fn json_has_no_part_in_the_rename_of_another_format() {
+    let protobuf = ["a", "b"].map(|name| format!("syntax = 'proto3'; message M {{ string {name} = 1; }}"));
+    for (format, texts) in
+        [(Format::Protobuf, protobuf), (Format::Avro, ["a: 'string'", "b: 'string','aliases':['a']"].map(avro))]
+    {
+        for order in [[1, 2, 3, 1], [2, 1, 3, 1], [2, 3, 1, 1]] {
+            let mut table = Table::of(Format::Json, &["{'type':'object','properties':{'a':{'type':'string'}}}"]);
+            texts.iter().for_each(|text| table.register(format, text));
+            for id in order {
+                let field = if id == 3 { "b" } else { "a" };
+                table.send(id, json!({field: id.to_string()}));
+                table.commit();
+            }
+            assert_eq!(table.values()[3], json!({"a": "1"}), "{format}, {order:?}");
+        }
+    }
+}
+
+#[test]
 fn a_record_that_shares_a_renamed_column_gets_none_of_its_former_names() {
     let other = |fields| avro(fields).replace("'R'", "'Other'");
     let schemas = [avro("a: 'int'"), other("a: 'int'"), avro("b: 'int','aliases':['a']"), other("b: 'int'")];

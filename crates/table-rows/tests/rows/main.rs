@@ -13,7 +13,7 @@ use std::sync::Arc;
 use chronik_iceberg::{Field, Type};
 use chronik_schema::{Format, Schema, SchemaId, Validation, decimal_text};
 use chronik_table_rows::{
-    Mapping, Merger, Options, ParquetFile, Pushed, Record, Registered, RowWriter, Schemas, Unavailable,
+    Mapping, Merger, Options, ParquetFile, Pushed, Record, Registered, RowWriter, SchemaOwner, Schemas, Unavailable,
 };
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::record::Field as Cell;
@@ -29,8 +29,8 @@ struct Registry {
 }
 
 impl Schemas for Registry {
-    fn is_of_other_topics(&mut self, _: SchemaId) -> Result<bool, Unavailable> {
-        Ok(false)
+    fn owner(&mut self, _: SchemaId) -> Result<SchemaOwner, Unavailable> {
+        Ok(SchemaOwner::ThisTopicOrNone)
     }
 
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {
