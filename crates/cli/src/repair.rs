@@ -41,7 +41,7 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     let (problem, exit) = match repair_stopped(&config, *accept_data_loss) {
         Ok(examined) => {
             tell(&examined, output.output);
-            if *accept_data_loss && !examined.wal_losses.is_empty() && !config.followers().is_empty() {
+            if *accept_data_loss && !examined.wal_losses.is_empty() && examined.has_followers {
                 print::remark(
                     "warning: the followers may have these records, and delete them when this leader starts. To keep them, \
                      make a follower the leader instead",
@@ -89,9 +89,16 @@ fn first_line(error: &str) -> &str {
 }
 
 fn tell(examined: &Examined, output: Output) {
-    let Examined { damaged: found, failures, wal_losses, tiered_topics } = examined;
+    let Examined { damaged: found, failures, wal_losses, tiered_topics, .. } = examined;
+    for Damage { directory, .. } in found.iter().filter(|damage| damage.has_doubtful_transactions) {
+        print::remark(&format!(
+            "warning: a transaction at the lost offsets of {} is still open, or may take the outcome of its producer's next one. \
+             Restart the transactional producers before the node, and check the records around these offsets",
+            directory.display()
+        ));
+    }
     if output != Output::Table {
-        let segment = |Damage { directory, offset, cause, discarded }: &Damage| {
+        let segment = |Damage { directory, offset, cause, discarded, .. }: &Damage| {
             let discarded: Vec<_> = discarded
                 .iter()
                 .map(|lost| json!({ "first_offset": lost.start, "last_offset": lost.end - 1 }))

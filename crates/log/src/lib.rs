@@ -51,7 +51,7 @@ pub use guard::GuardedDisk;
 pub use options::StorageOptions;
 pub use partition::{Admission, MemoryRead, NonEmptyBatches, first_in_batch};
 pub use partition::{Append, Appended, Behind, Checked, FileRange, LogConfig, MendError, PartitionLog, Piece, Place, ReadOutcome, ReadRequest, Replicate, TimestampOffset};
-pub use partition::{Compact, CompactError, Compacted, Inspected, RepairTerms, SegmentCopy, Throttle};
+pub use partition::{Compact, CompactError, Compacted, Discarder, Inspected, RepairTerms, SegmentCopy, Throttle};
 #[cfg(feature = "mutations")]
 pub use mutation::Mutation;
 pub use storage::{CopyStep, LogCopy, LogCopyError, Pressure, Recovered, Storage, wal_file_bytes};

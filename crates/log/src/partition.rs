@@ -64,7 +64,7 @@ mod transactions;
 
 pub use append::{Append, Appended, Replicate};
 pub use behind::Behind;
-pub use compact::{Compact, CompactError, Compacted, SegmentCopy, Throttle};
+pub use compact::{Compact, CompactError, Compacted, Discarder, SegmentCopy, Throttle};
 pub use empty::NonEmptyBatches;
 pub use inventory::Inspected;
 pub use memory_read::MemoryRead;

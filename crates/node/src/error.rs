@@ -50,11 +50,11 @@ pub enum StartError {
     LostPartitions { directories: String, file: String },
     /// A single node needs all its disks once after a loss.
     #[error(
-        "a log has lost its end, and the directory {directory} is offline. Without it, groups could skip new records, and \
+        "a log has lost its end, and a disk is offline: {directories}. Without it, groups could skip new records, and \
          committed transactions could be aborted\n\n\
          Fix: mount or accept that disk, as the lines above say, and start the node again. To start without it, create the file {file}"
     )]
-    OfflineAfterLoss { directory: String, file: String },
+    OfflineAfterLoss { directories: String, file: String },
     /// The disk has refused the records that follow the loss of a log's end.
     #[error(
         "a log has lost its end, and the node cannot store the outcome for its transactions and groups: {0}\n\n\

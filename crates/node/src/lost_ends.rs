@@ -30,7 +30,7 @@ pub(crate) fn recover(
     image: &Image,
     lost: Option<&BTreeSet<LogId>>,
 ) -> Result<(), StartError> {
-    if let Some(lost) = lost.filter(|lost| !lost.is_empty()) {
+    if let Some(lost) = lost {
         after_loss::recover(&Logs::new(image, directories, lost))?;
     } else if !directories.missing().is_empty()
         && let Err(error) = after_loss::abort_with_offline_partitions(&Logs::new(image, directories, &BTreeSet::new()))

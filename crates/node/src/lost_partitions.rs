@@ -32,24 +32,26 @@ pub(crate) fn check(
     }
     let Some(lost) = lost else { return Ok(()) };
     let (image, file) = (read_stored(&first.storage, data_dir, identity)?, consent.display().to_string());
+    let needed = needed_directories(directories, &image, lost);
     if set_back::is_first_marked(disk, data_dir).map_err(StartError::Mark)?
-        && let Some(directories) = unknown_partitions(directories, &image)
+        && let Some(mut directories) = unknown_partitions(directories, &image)
     {
+        // The consent covers both.
+        directories
+            .extend(needed.iter().map(|path| format!("\n{path} (offline, and needed for groups and transactions)")));
         return Err(StartError::LostPartitions { directories, file });
     }
-    let is_coordinator = |id: &LogId| {
-        let topic = image.topic_by_id(id.topic);
-        topic.is_some_and(|topic| [CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE].contains(&&*topic.name))
+    if needed.is_empty() { Ok(()) } else { Err(StartError::OfflineAfterLoss { directories: needed.join(", "), file }) }
+}
+
+/// Returns the offline directories without which groups and transactions cannot be compared with the `lost` logs.
+fn needed_directories(directories: &Directories, image: &Image, lost: &BTreeSet<LogId>) -> Vec<String> {
+    let is_needed = |id: &LogId| {
+        let has_groups = |name: &&str| image.topic(name).is_some_and(|topic| topic.id == id.topic || lost.contains(id));
+        image.topic(TRANSACTION_STATE).is_some() || [CONSUMER_OFFSETS, SHARE_GROUP_STATE].iter().any(has_groups)
     };
-    let offline = directories.missing();
-    let offline_logs = BTreeSet::from_iter(offline.iter().flat_map(|(_, logs)| logs).copied());
-    let has_transactions = image.topic(TRANSACTION_STATE).is_some();
-    match offline.iter().find(|(_, logs)| logs.iter().any(|id| has_transactions || is_coordinator(id))) {
-        Some((path, _)) if !lost.is_subset(&offline_logs) => {
-            Err(StartError::OfflineAfterLoss { directory: path.display().to_string(), file })
-        }
-        _ => Ok(()),
-    }
+    let needed = directories.missing().into_iter().filter(|(_, logs)| !lost.is_empty() && logs.iter().any(is_needed));
+    needed.map(|(path, _)| path.display().to_string()).collect()
 }
 
 /// Returns a line for each directory with records of a partition whose creation the metadata has lost.

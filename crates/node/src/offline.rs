@@ -16,6 +16,7 @@ use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::settings::Settings;
+use chronik_state::metadata::topic_name::TRANSACTION_STATE;
 
 use crate::error::{CompactError, StartError};
 use crate::{control_socket, directory};
@@ -31,6 +32,8 @@ pub struct Examined {
     pub wal_losses: Vec<WalLoss>,
     /// The topics with records in the object store, which is not read.
     pub tiered_topics: usize,
+    /// The node has last run as the leader of read-only followers.
+    pub has_followers: bool,
 }
 
 /// Asks the node that runs in `data_dir` to move its write-ahead log into segments. Returns none if no node runs there.
@@ -102,21 +105,33 @@ pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, Compa
     let (storage, recovered) = opened?;
     let accepted_loss = if discards { AcceptedLoss::AllAfterDamage } else { AcceptedLoss::Nothing };
     let stores = open_stores(config, &identity, &storage, accepted_loss)?;
-    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards);
+    let image = read_stored(&storage, &config.data_dir, &identity);
+    // The next start then ends the transactions, and skips schema IDs, as after a lost end.
+    let mark = |log: &chronik_log::PartitionLog| {
+        let topic = image.as_ref().ok().and_then(|image| image.topic_by_id(log.id().topic));
+        let has_decisions = topic.is_some_and(|topic| topic.stores_schemas() || &*topic.name == TRANSACTION_STATE);
+        match has_decisions || log.oldest_open_transaction().is_some() {
+            true => set_back::mark_log(disk.as_ref(), &config.data_dir, log.id()),
+            false => Ok(()),
+        }
+    };
+    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards, &mark);
     let mut wal_losses = Vec::from_iter(recovered.wal_loss);
     for Directory { path, storage, recovered, .. } in &stores.open[1..] {
-        let (found, failed) = find_damage(storage, path, discards);
+        let (found, failed) = find_damage(storage, path, discards, &mark);
         damaged.extend(found);
         failures.extend(failed.into_iter().chain(storage.close(now_ms()).err().map(|error| error.to_string())));
         wal_losses.extend(recovered.wal_loss.clone());
     }
     failures.extend(unread(&stores));
-    let image = read_stored(&storage, &config.data_dir, &identity);
     let tiered_topics = image.as_ref().map_or(0, |image| image.tier().topic_count());
+    let own = chronik_controller::metadata::directory_id(&identity.directory_id);
+    let has_followers =
+        image.as_ref().is_ok_and(|image| image.succession().last() == Some(&own) && image.brokers().count() > 1);
     failures.extend(image.err().map(|error| error.to_string()));
     failures.extend(directory::check_marks(&storage, config, &identity).err().map(|error| error.to_string()));
     failures.extend(storage.close(now_ms()).err().map(|error| error.to_string()));
-    Ok(Examined { damaged, failures, wal_losses, tiered_topics })
+    Ok(Examined { damaged, failures, wal_losses, tiered_topics, has_followers })
 }
 
 /// Returns one sentence for each directory that the next start could not use.

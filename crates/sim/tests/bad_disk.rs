@@ -402,7 +402,7 @@ fn spoil(disk: &SimDisk, path: &Path, block: u64) {
 fn discard(storage: &Storage) -> usize {
     let log = storage.log(LOG).unwrap();
     let lost = |base| match log.check(Place::start_of(base), u64::MAX, NOW_MS).unwrap() {
-        Checked::Damaged(place) => log.discard_damaged(place, NOW_MS).unwrap(),
+        Checked::Damaged(place) => log.discarder().discard(place, NOW_MS).unwrap(),
         _ => Vec::new(),
     };
     log.segments(NOW_MS).unwrap().into_iter().flat_map(lost).flatten().count()

@@ -123,7 +123,11 @@ fn only_the_batches_on_a_bad_sector_are_given_up() {
     for (value_bytes, block) in CASES {
         let Damaged { log, written, batch_bytes, place, .. } = &damaged(value_bytes, block);
         let lost = place.offset..((block + 1) * BLOCK_BYTES).div_ceil(*batch_bytes) as i64;
-        assert_eq!(log.discard_damaged(*place, NOW_MS).unwrap(), std::slice::from_ref(&lost), "{value_bytes}, {block}");
+        assert_eq!(
+            log.discarder().discard(*place, NOW_MS).unwrap(),
+            std::slice::from_ref(&lost),
+            "{value_bytes}, {block}"
+        );
         let read = read_all(log);
         let kept = batches(&read).flatten().filter(|batch| !batch.is_filler());
         let expected = batches(written).flatten().filter(|batch| !lost.contains(&batch.base_offset()));

@@ -2,7 +2,9 @@
 
 use chronik_sim::random::Random;
 use chronik_state::group::Ticket;
-use chronik_state::partition::producers::{Appended, ProducerBatch, Producers};
+use chronik_state::partition::producers::{
+    AbortedRanges, Appended, IntactBatch, LostMarkers, Marker, ProducerBatch, Producers,
+};
 use chronik_state::rule::{Rule, without};
 use chronik_state::transaction::after_loss::{OpenRecords, Outcome, Search};
 use chronik_state::transaction::{
@@ -134,4 +136,56 @@ fn a_new_epoch_continues_no_transaction_that_has_lost_its_marker() {
         producers.check_guard(&new, producers.begin_verification(&new, true).unwrap()).is_ok()
     };
     assert!(!continues() && without(Rule::NewEpochsJoinNoTransaction, continues));
+}
+
+/// Returns the state after these batches, and the outcome of each of the `asked` ones.
+fn outcomes(log: &[IntactBatch], asked: &[IntactBatch]) -> (Producers, Vec<Option<bool>>) {
+    let mut producers = Producers::default();
+    for &IntactBatch { producer_id, producer_epoch, offset, commit, .. } in log {
+        let at = Appended { base_offset: offset, last_offset: offset, timestamp: 0 };
+        let batch =
+            ProducerBatch { producer_id, producer_epoch, first_sequence: 0, last_sequence: 0, is_transactional: true };
+        match commit {
+            Some(commit) => producers.apply_marker(
+                &Marker { producer_id, producer_epoch, coordinator_epoch: 0, commit, transaction_version: 0 },
+                at,
+                0,
+            ),
+            None => producers.apply(&batch, at, 0),
+        }
+    }
+    let aborted = AbortedRanges::new(producers.aborted(0, i64::MAX).collect());
+    let outcome = |batch: &IntactBatch| {
+        let first_open = producers.iter().find(|(id, _)| *id == batch.producer_id)?.1.transaction_first_offset();
+        first_open.is_none_or(|first| batch.offset < first).then(|| !aborted.contains(batch.producer_id, batch.offset))
+    };
+    let found = asked.iter().filter(|batch| batch.commit.is_none()).map(outcome).collect();
+    (producers, found)
+}
+
+#[test]
+fn a_repair_changes_the_outcome_of_no_intact_record() {
+    for seed in 0..5000 {
+        let mut random = Random::new(seed);
+        let log = Vec::from_iter((0..30).map(|offset| {
+            let (producer_id, commit) = (random.below(4) as i64, random.chance(40).then(|| random.chance(60)));
+            IntactBatch { producer_id, producer_epoch: 0, offset, timestamp_ms: 0, commit }
+        }));
+        let (start, count) = (random.below(24) as usize, 1 + random.below(6) as usize);
+        let (before, after) = (&log[..start], &log[start + count..]);
+        let intact = [before, after].concat();
+        let (producers, wanted) = outcomes(&log, &intact);
+        let mut lost = LostMarkers::new(&producers, producers.aborted(0, i64::MAX).collect());
+        before.iter().for_each(|batch| lost.pass(*batch));
+        let markers = lost.fill(start as i64..(start + count) as i64, |has_room, visit| {
+            _ = (has_room && seed % 2 == 0) || after.iter().copied().all(visit)
+        });
+        let written = Vec::from_iter(markers.into_iter().map(|(offset, (marker, _))| IntactBatch {
+            producer_id: marker.producer_id,
+            offset,
+            commit: Some(marker.commit),
+            ..log[0]
+        }));
+        assert_eq!(outcomes(&[before, &written, after].concat(), &intact).1, wanted, "seed {seed}");
+    }
 }

@@ -1,15 +1,17 @@
-"""One of a single node's disks loses its last writes, and transactions and groups agree with what is left."""
+"""One of a single node's disks loses records, and transactions and groups agree with what is left."""
 
 import contextlib
 import shutil
+import struct
 
 from confluent_kafka import KafkaException
-from harness import disks, share, transactions
+from harness import commands, disks, share, transactions
 from harness.backups import commit, committed
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.node_log import wait_for_log
 from harness.records import produce_all
 from harness.registry import case
+from harness.schema_registry import Registry
 from harness.starts import assert_refused
 from harness.status import wait_for_problem
 
@@ -151,3 +153,43 @@ def a_start_without_a_disk_aborts_its_transactions(cx):
     # Those whose coordinator was on that disk go on.
     assert 0 < len(kept) < len(NAMES), kept
     equal(values(cx, topic), sorted(kept * 2))
+
+
+@own_node
+def a_repair_writes_damaged_markers_again(cx):
+    node, topic = cx.broker, cx.topic()
+    producers, kept = [writer(cx, name) for name in NAMES[:3]], []
+    for turn, outcomes in enumerate(["ccc", "aca", "cac", "aac"]):
+        for index, producer in enumerate(producers):
+            transactions.begin(producer, topic, f"value {turn} {index}")
+        for index, producer in enumerate(producers):
+            end(producer, outcomes[index] == "c")
+        kept += [f"value {turn} {index}".encode() for index in range(3) if outcomes[index] == "c"]
+        eventually(lambda turn=turn: transactions.replica_view(node, topic)[0] == 6 * (turn + 1), "the markers are written")
+    node.stop()
+    (segment,) = (path for path in node.data_dir.glob("topics/*/*/*.log") if b"value 0" in path.read_bytes())
+    stored, position = bytearray(segment.read_bytes()), 0
+    # Each turn has three batches and then three markers.
+    for offset in range(24):
+        position += 12 + struct.unpack_from(">i", stored, position + 8)[0]
+        stored[position - 2] ^= offset in (3, 9, 10, 11, 16, 23)
+    segment.write_bytes(stored)
+    assert "a transaction" not in commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).error
+    node.start()
+    equal((transactions.read(cx, topic), transactions.replica_view(node, topic)[0]), (kept, 24))
+
+
+@own_node
+def a_repair_of_internal_topics_splits_no_transaction_and_repeats_no_id(cx):
+    node, topic = cx.broker, cx.topic(partitions=2)
+    ids = [Registry(node).register(f"{NAMES[0]}-{kind}", f'"{kind}"') for kind in ("int", "long")]
+    producer = begin(writer(cx, NAMES[0]), topic, "half")
+    node.stop()
+    for segment in node.data_dir.glob("topics/*/*/*.log"):
+        if NAMES[0].encode() in (stored := segment.read_bytes()):
+            segment.write_bytes(stored[:-1] + bytes([stored[-1] ^ 1]))
+    commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
+    node.start()
+    with contextlib.suppress(KafkaException):
+        end(producer, True)
+    equal((values(cx, topic), Registry(node).register("new", '"string"') in ids), ([], False))

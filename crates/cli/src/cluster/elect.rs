@@ -84,6 +84,12 @@ async fn elect(arguments: &ElectArguments, cluster: &Cluster) -> Result<Exit, Fa
         let leader = if arguments.unclean { "a leader" } else { "its preferred leader" };
         print::remark(&format!("no election is needed: each of these partitions has {leader}"));
     } else if !arguments.dry_run {
+        if arguments.unclean {
+            print::remark(
+                "warning: new records take the offsets of lost ones, and a group beyond the new end skips them. Stop the \
+                 producers, and after the election run `chronik-server group reset` for the groups of these topics",
+            );
+        }
         let change =
             format!("elect leaders that may lack acknowledged records for {}", partitions::named(before.keys()));
         confirm(cluster, &change, arguments.yes || !arguments.unclean).await?;

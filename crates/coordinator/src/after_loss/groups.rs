@@ -14,7 +14,7 @@ use crate::runtime::Machine;
 use crate::{groups, share};
 
 pub(super) fn rewind_consumer_groups(logs: &Logs<'_>, ends: &BTreeMap<LogId, Offset>) -> Result<(), RecoveryError> {
-    let end_of = |topic: &str, partition| ends.get(&logs.id(topic, partition)?).copied();
+    let end_of = |topic: &str, partition| new_end(logs, ends, logs.id(topic, partition)?);
     for log in logs.of_topic(CONSUMER_OFFSETS) {
         let (mut shard, mut records) = (Groups::new(GroupConfig::default()), Vec::new());
         if !logs.scan(log, 0, &mut |batch| shard.replay_batch(batch, logs.image).map(|()| true)) {
@@ -39,7 +39,7 @@ pub(super) fn rewind_share_groups(logs: &Logs<'_>, ends: &BTreeMap<LogId, Offset
             continue;
         }
         for (group, id, stored) in shard.entries() {
-            let Some(&offset) = ends.get(&id) else { continue };
+            let Some(offset) = new_end(logs, ends, id) else { continue };
             let entry = Entry { progress: stored.progress.clone().truncated(offset), ..*stored };
             if entry != *stored {
                 let topic = logs.image.topic_by_id(id.topic).map(|topic| &*topic.name);
@@ -57,4 +57,10 @@ pub(super) fn rewind_share_groups(logs: &Logs<'_>, ends: &BTreeMap<LogId, Offset
         logs.append(log, &records)?;
     }
     Ok(())
+}
+
+/// A partition whose addition the metadata has lost is empty when an operator adds it again.
+fn new_end(logs: &Logs<'_>, ends: &BTreeMap<LogId, Offset>, id: LogId) -> Option<Offset> {
+    let is_gone = !logs.image.topic_by_id(id.topic)?.partitions.contains_key(&id.partition);
+    ends.get(&id).copied().or(is_gone.then_some(0))
 }

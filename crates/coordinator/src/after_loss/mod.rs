@@ -20,7 +20,7 @@ pub fn recover(logs: &Logs<'_>) -> Result<(), RecoveryError> {
         warn!(topic, ends = ends.join(" "), "partitions may lack the records from these offsets on");
     }
     // A marker can commit offsets, so the groups come second.
-    transactions::end_all(logs)?;
+    if ends.is_empty() { abort_with_offline_partitions(logs) } else { transactions::end_all(logs) }?;
     groups::rewind_consumer_groups(logs, &ends)?;
     groups::rewind_share_groups(logs, &ends)?;
     logs.commit()

@@ -149,9 +149,12 @@ fn commits(logs: &Logs<'_>, open: &Open<'_>) -> Option<bool> {
         Outcome::Committed => Some(true),
         Outcome::Aborted => Some(false),
         Outcome::Undecided { .. } if *is_intact => Some(false),
-        Outcome::Undecided { since_ms, partitions } => each(&partitions).find_map(|(topic, partition)| {
-            first_marker(logs, logs.find(topic, partition)?, open.search.open.producer, since_ms)
-        }),
+        // A commit counts first, because an interrupted start may have written the abort.
+        Outcome::Undecided { since_ms, partitions } => each(&partitions)
+            .filter_map(|(topic, partition)| {
+                first_marker(logs, logs.find(topic, partition)?, open.search.open.producer, since_ms)
+            })
+            .max(),
         Outcome::Unknown => None,
     }
 }

@@ -1,4 +1,5 @@
 //! The empty files `metadata/set-back-STORE` and `metadata/lost-end-STORE` in `data_dir`: a store has given up records.
+//! `metadata/set-back-TOPIC-PARTITION` says that of one log.
 //!
 //! A file stays until the metadata has the loss.
 
@@ -50,7 +51,16 @@ pub fn mark_first(disk: &dyn Disk, data_dir: &Path) -> io::Result<()> {
     mark(disk, data_dir, FIRST_STORE_ID, Cause::Accepted)
 }
 
-/// Returns the replicas in the marked stores; `None` without a mark. `first` is the storage of `data_dir`.
+/// Creates the file of one log durably.
+///
+/// # Errors
+/// The disk has failed.
+pub fn mark_log(disk: &dyn Disk, data_dir: &Path, log: LogId) -> io::Result<()> {
+    let directory = data_dir.join(DIRECTORY);
+    disk.open(&directory.join(log_name(log)), OpenMode::Write).and_then(|_| disk.sync_directory(&directory))
+}
+
+/// Returns the marked replicas, and those in the marked stores; `None` without a mark. `first` is the storage of `data_dir`.
 ///
 /// # Errors
 /// The marks or the ledger cannot be read.
@@ -60,9 +70,14 @@ pub fn logs(first: &Storage, data_dir: &Path, cause: Cause) -> io::Result<Option
         return Ok(None);
     }
     let ledger = twin::read(first.disk(), &data_dir.join(LEDGER))?.and_then(|bytes| codec::decode_ledger(&bytes));
-    let Some(ledger) = ledger else { return Ok(Some(first.log_ids())) };
-    let marked = ledger.replicas.iter().filter(|(_, store)| marks.contains(&name(cause.prefix(), **store)));
-    Ok(Some(marked.map(|(log, _)| *log).collect()))
+    let replicas = match ledger {
+        Some(ledger) => Vec::from_iter(ledger.replicas.iter().map(|(log, store)| (*log, *store))),
+        None => first.log_ids().into_iter().map(|log| (log, FIRST_STORE_ID)).collect(),
+    };
+    let is_marked = |(log, store): &(LogId, StoreId)| {
+        marks.contains(&name(cause.prefix(), *store)) || marks.contains(&log_name(*log))
+    };
+    Ok(Some(replicas.into_iter().filter(is_marked).map(|(log, _)| log).collect()))
 }
 
 /// Returns whether `data_dir` itself has a mark, so that its metadata may lack entries.
@@ -101,4 +116,8 @@ fn marks(disk: &dyn Disk, data_dir: &Path, cause: Cause) -> io::Result<Vec<Strin
 
 pub(super) fn name(prefix: &str, store: StoreId) -> String {
     format!("{prefix}{:032x}", u128::from_be_bytes(store))
+}
+
+fn log_name(log: LogId) -> String {
+    format!("{}-{}", name(Cause::Accepted.prefix(), log.topic.0), log.partition)
 }

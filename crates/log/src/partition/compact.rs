@@ -24,6 +24,7 @@ use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::compaction::{SegmentFacts, Survey};
 
 pub use copy::SegmentCopy;
+pub use discard::Discarder;
 use progress::Progress;
 
 use super::segment::{ReadContext, SegmentView};

@@ -1,9 +1,11 @@
 //! Finds the damaged records of a stopped node, and gives them up if the operator accepts that (`chronik-server repair`).
 
+use std::error::Error;
+use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use chronik_log::{Checked, PartitionLog, Place, Storage};
+use chronik_log::{Checked, Discarder, PartitionLog, Place, Storage};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{LogId, Offset};
 
@@ -18,11 +20,21 @@ pub struct Damage {
     pub cause: String,
     /// The offsets that were given up.
     pub discarded: Vec<Range<Offset>>,
+    /// See [`Discarder::is_doubtful`].
+    pub has_doubtful_transactions: bool,
 }
+
+/// Stores whatever must outlast a crash, before a log gives up its first records.
+pub type BeforeDiscard<'a> = dyn Fn(&PartitionLog) -> io::Result<()> + 'a;
 
 /// Reads all records in the storage of a stopped node. With `discards`, empty batches take the place of the damaged ones.
 /// Returns the damage, and the errors of the partitions and segments that could not be read or written.
-pub fn find_damage(storage: &Storage, data_dir: &Path, discards: bool) -> (Vec<Damage>, Vec<String>) {
+pub fn find_damage(
+    storage: &Storage,
+    data_dir: &Path,
+    discards: bool,
+    before_discard: &BeforeDiscard<'_>,
+) -> (Vec<Damage>, Vec<String>) {
     storage.load_damaged_segments();
     let mut ids = storage.log_ids();
     ids.sort_unstable();
@@ -31,10 +43,20 @@ pub fn find_damage(storage: &Storage, data_dir: &Path, discards: bool) -> (Vec<D
         let id = log.id();
         let directory = data_dir.join("topics").join(id.topic.to_string()).join(id.partition.to_string());
         let bases = log.segments(now_ms()).inspect_err(|error| failures.push(error.to_string()));
+        let (mut discarder, failures_before) = (None, failures.len());
         for base in bases.unwrap_or_default() {
-            match examine(storage, &log, base, discards) {
+            // The markers of a segment depend on all batches before it.
+            let discards = discards && failures.len() == failures_before;
+            match examine(storage, &log, base, discards.then_some(&mut discarder), before_discard) {
                 Ok(Some((offset, cause, discarded))) => {
-                    found.push(Damage { directory: directory.clone(), offset, cause, discarded })
+                    let has_doubtful_transactions = discarder.as_ref().is_some_and(Discarder::is_doubtful);
+                    found.push(Damage {
+                        directory: directory.clone(),
+                        offset,
+                        cause,
+                        discarded,
+                        has_doubtful_transactions,
+                    })
                 }
                 Ok(None) => {}
                 Err(error) => failures.push(format!("segment {base} in {}: {error}", directory.display())),
@@ -49,22 +71,27 @@ pub fn find_damage(storage: &Storage, data_dir: &Path, discards: bool) -> (Vec<D
 
 type Finding = (Offset, String, Vec<Range<Offset>>);
 
-fn examine(
+/// Only with a place for the log's `discarder` does it give records up.
+fn examine<'a>(
     storage: &Storage,
-    log: &PartitionLog,
+    log: &'a PartitionLog,
     base: Offset,
-    discards: bool,
-) -> Result<Option<Finding>, chronik_log::CompactError> {
+    discarder: Option<&mut Option<Discarder<'a>>>,
+    before_discard: &BeforeDiscard<'_>,
+) -> Result<Option<Finding>, Box<dyn Error>> {
     let Checked::Damaged(place) = log.check(Place::start_of(base), u64::MAX, now_ms())? else {
         storage.forget_damaged(log.id(), base);
         return Ok(None);
     };
     let (offset, cause) = (log.needed_offset(place), log.describe_damage(place, now_ms()).unwrap_or_default().0);
-    if !discards {
+    let Some(discarder) = discarder else {
         storage.note_damaged(log.id(), base);
         return Ok(Some((offset, cause, Vec::new())));
+    };
+    if discarder.is_none() {
+        before_discard(log)?;
     }
-    let discarded = log.discard_damaged(place, now_ms())?;
+    let discarded = discarder.get_or_insert_with(|| log.discarder()).discard(place, now_ms())?;
     storage.forget_damaged(log.id(), base);
     Ok(Some((offset, cause, discarded)))
 }

@@ -189,7 +189,7 @@ fn discarding_damage_keeps_every_intact_batch() {
     let (node, mut lost) = (Node::open(disk), Vec::new());
     for base in node.log.segments(1).unwrap() {
         if let Checked::Damaged(place) = node.log.check(Place::start_of(base), u64::MAX, 1).unwrap() {
-            lost.extend(node.log.discard_damaged(place, 1).unwrap());
+            lost.extend(node.log.discarder().discard(place, 1).unwrap());
         }
     }
     assert_eq!(lost, [2..3, 11..22, 34..40]);

@@ -52,11 +52,12 @@ impl Examination {
                 "partitions may lack acknowledged records",
                 " Produce the missing records again. In a cluster, first reset the groups whose offsets were beyond the new ends, \
                  and run chronik-server transaction list --hanging. On a single node, restart the consumers and transactional \
-                 producers, and repeat the last changes of configs, users and ACLs: its retention and compaction wait for that.",
+                 producers, and repeat the last deletions, and changes of configs, users and ACLs: its retention and compaction wait for that.",
             )
         };
-        let title =
-            format!("a start of node {node} has found the end of a write-ahead log missing or unreadable: {effect}");
+        let title = format!(
+            "a start of node {node} has found the end of a write-ahead log missing, unreadable or given up: {effect}"
+        );
         let fix = format!(
             "read the log of that start, and check the disk.{steps} Then delete the file {} in the node's data_dir",
             lost.file()

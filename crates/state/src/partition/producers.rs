@@ -13,6 +13,7 @@
 mod aborted;
 mod changed;
 mod late;
+mod lost_markers;
 mod memory;
 mod stored;
 mod transactions;
@@ -24,6 +25,7 @@ use alloc::collections::BTreeMap;
 pub use aborted::{AbortedFile, AbortedIndex, AbortedRanges, AbortedTransaction, FILE_TRANSACTIONS};
 use changed::Changed;
 pub use late::LateBeginnings;
+pub use lost_markers::{IntactBatch, LostMarkers};
 pub use memory::ProducerMemory;
 use transactions::Transactions;
 pub use transactions::{Marker, OpenTransaction};

@@ -1,0 +1,108 @@
+//! Finds the markers among offsets that a repair gives up. Without its marker, a transaction would take the outcome of the next one.
+//!
+//! The aborted and the open transactions from before the repair tell each outcome: all others are committed.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use super::{AbortedRanges, AbortedTransaction, Marker, ProducerState, Producers};
+use crate::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
+
+/// An intact batch of a transaction, or its marker.
+#[derive(Clone, Copy, Debug)]
+pub struct IntactBatch {
+    pub producer_id: ProducerId,
+    pub producer_epoch: ProducerEpoch,
+    pub offset: Offset,
+    pub timestamp_ms: TimestampMs,
+    /// Of a marker: whether it commits.
+    pub commit: Option<bool>,
+}
+
+/// Follows the intact batches of a log in their order.
+#[derive(Debug)]
+pub struct LostMarkers {
+    aborted: AbortedRanges,
+    abort_markers: BTreeMap<Offset, AbortedTransaction>,
+    /// The first offsets of the transactions that are open at the end of the log.
+    undecided: BTreeMap<ProducerId, Offset>,
+    last_markers: BTreeMap<ProducerId, IntactBatch>,
+    /// The last batch of each transaction that has had no marker so far.
+    open: BTreeMap<ProducerId, IntactBatch>,
+    /// A transaction may lack its marker, or may still commit without some of its records.
+    pub is_doubtful: bool,
+}
+
+impl LostMarkers {
+    pub fn new(producers: &Producers, aborted: Vec<AbortedTransaction>) -> LostMarkers {
+        let last_marker = |(producer_id, state): (ProducerId, &ProducerState)| {
+            let (producer_epoch, offset, timestamp_ms) =
+                (state.producer_epoch, state.last_marker_offset()?, state.marker_timestamp);
+            Some((producer_id, IntactBatch { producer_id, producer_epoch, offset, timestamp_ms, commit: None }))
+        };
+        LostMarkers {
+            last_markers: producers.iter().filter_map(last_marker).collect(),
+            abort_markers: aborted.iter().map(|one| (one.last_offset, *one)).collect(),
+            aborted: AbortedRanges::new(aborted),
+            undecided: producers.iter().filter_map(|(id, state)| Some((id, state.transaction_first_offset?))).collect(),
+            open: BTreeMap::new(),
+            is_doubtful: false,
+        }
+    }
+
+    pub fn pass(&mut self, batch: IntactBatch) {
+        match batch.commit {
+            Some(_) => self.open.remove(&batch.producer_id),
+            None => self.open.insert(batch.producer_id, batch),
+        };
+    }
+
+    /// Returns the markers for a gap by their offsets, each with a timestamp. `look_ahead` shows the markers and the batches with
+    /// records after the gap, while its second argument returns true. It may end sooner if the first says that the gap has room for
+    /// all markers: a commit marker then comes earlier than the real one, which ends the rest.
+    pub fn fill(
+        &mut self,
+        gap: Range<Offset>,
+        look_ahead: impl FnOnce(bool, &mut dyn FnMut(IntactBatch) -> bool),
+    ) -> BTreeMap<Offset, (Marker, TimestampMs)> {
+        let aborts = self.abort_markers.range(gap.clone()).filter(|(_, aborted)| aborted.first_offset < gap.start);
+        let mut markers = BTreeMap::from_iter(
+            aborts.map(|(offset, aborted)| (*offset, self.marker(aborted.producer_id, false, &gap))),
+        );
+        let room = (gap.end - gap.start) as usize - markers.len();
+        let mut committed =
+            BTreeSet::from_iter(self.open.values().filter(|last| self.commits(last)).map(|last| last.producer_id));
+        let mut unseen = committed.clone();
+        if !unseen.is_empty() {
+            look_ahead(committed.len() <= room, &mut |next| {
+                if unseen.remove(&next.producer_id) && self.commits(&next) {
+                    committed.remove(&next.producer_id);
+                }
+                !unseen.is_empty()
+            });
+        }
+        self.is_doubtful |= committed.len() > room || self.undecided.values().any(|first| *first < gap.end);
+        let free = Vec::from_iter(gap.clone().filter(|offset| !markers.contains_key(offset)).take(committed.len()));
+        // The marker of an unseen producer may follow further damage.
+        let by_need = committed.difference(&unseen).chain(&unseen);
+        markers.extend(free.into_iter().zip(by_need.map(|id| self.marker(*id, true, &gap))));
+        for (marker, _) in markers.values() {
+            self.open.remove(&marker.producer_id);
+        }
+        markers
+    }
+
+    fn commits(&self, batch: &IntactBatch) -> bool {
+        let is_decided = self.undecided.get(&batch.producer_id).is_none_or(|first| batch.offset < *first);
+        batch.commit.unwrap_or(is_decided && !self.aborted.contains(batch.producer_id, batch.offset))
+    }
+
+    /// A producer's last marker keeps its epoch and its time. The records of an aborted transaction may be only in the tiered store.
+    fn marker(&self, producer_id: ProducerId, commit: bool, gap: &Range<Offset>) -> (Marker, TimestampMs) {
+        let (batch, last) = (self.open.get(&producer_id), self.last_markers.get(&producer_id));
+        let model = last.filter(|last| gap.contains(&last.offset)).or(batch);
+        let (producer_epoch, timestamp_ms) = model.map_or((0, 0), |model| (model.producer_epoch, model.timestamp_ms));
+        (Marker { producer_id, producer_epoch, coordinator_epoch: 0, commit, transaction_version: 0 }, timestamp_ms)
+    }
+}
