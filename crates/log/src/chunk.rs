@@ -334,19 +334,24 @@ impl SealedBlock {
         self.length
     }
 
-    /// The whole block, once everyone has filled his range: those are copies in memory, so it spins.
+    /// The whole block, once everyone has filled his range: those are copies in memory, so it polls.
     pub(crate) fn wait(self) -> ChunkSlice {
         await_filled(&self.outstanding, 0);
         ChunkSlice { chunk: self.chunk, start: self.start, length: self.length }
     }
 }
 
-/// Spins until only `left` ranges are outstanding.
+/// Waits until only `left` ranges are outstanding. A copy that outlasts the spins and yields has lost its processor, and further
+/// yields would burn this one until it is back.
 fn await_filled(outstanding: &AtomicU32, left: u32) {
     let mut turns = 0_u32;
     while outstanding.load(Ordering::Acquire) != left {
         turns += 1;
-        if turns < 64 { std::hint::spin_loop() } else { std::thread::yield_now() }
+        match turns {
+            ..64 => std::hint::spin_loop(),
+            64..80 => std::thread::yield_now(),
+            _ => std::thread::sleep(std::time::Duration::from_micros(50)),
+        }
     }
 }
 
