@@ -115,7 +115,7 @@ def no_group_stays_beyond_the_new_end(cx):
     away.rename(other)
     cx.broker.start()
     wait_for_problem(cx, "RECORDS_LOST")
-    wait_for_log(cx.broker, "0:2")
+    wait_for_log(cx.broker, '"0:2"')
     equal({committed(cx, group, topic) for group in NAMES}, {(1, "note"), (2, "note")})
 
 
@@ -155,8 +155,7 @@ def a_start_without_a_disk_aborts_its_transactions(cx):
     equal(values(cx, topic), sorted(kept * 2))
 
 
-@own_node
-def a_repair_writes_damaged_markers_again(cx):
+def check_damaged_markers(cx, damaged, warns):
     node, topic = cx.broker, cx.topic()
     producers, kept = [writer(cx, name) for name in NAMES[:3]], []
     for turn, outcomes in enumerate(["ccc", "aca", "cac", "aac"]):
@@ -172,11 +171,21 @@ def a_repair_writes_damaged_markers_again(cx):
     # Each turn has three batches and then three markers.
     for offset in range(24):
         position += 12 + struct.unpack_from(">i", stored, position + 8)[0]
-        stored[position - 2] ^= offset in (3, 9, 10, 11, 16, 23)
+        stored[position - 2] ^= offset in damaged
     segment.write_bytes(stored)
-    assert "a transaction" not in commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).error
+    equal("a transaction" in commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).error, warns)
     node.start()
     equal((transactions.read(cx, topic), transactions.replica_view(node, topic)[0]), (kept, 24))
+
+
+@own_node
+def a_repair_writes_damaged_markers_again(cx):
+    check_damaged_markers(cx, (3, 9, 10, 11, 16, 23), warns=False)
+
+
+@own_node
+def a_repair_warns_if_further_damage_hides_whose_marker_is_lost(cx):
+    check_damaged_markers(cx, (3, 5, 9, 10, 11, 16, 23), warns=True)
 
 
 @own_node

@@ -11,7 +11,7 @@ use chronik_state::partition::stream::BatchBounds;
 
 use super::scan::Scan;
 use super::{CompactError, SegmentCopy};
-use crate::batch::batches;
+use crate::batch::{assign, batches};
 use crate::disk::{BLOCK_BYTES, DiskFile};
 use crate::partition::mend::Extent;
 use crate::partition::segment::{Bounds, SegmentView};
@@ -128,9 +128,7 @@ impl SegmentCopy<'_> {
         self.fill(offset);
         let (epochs, mut bytes) = (&self.extent.context.epochs, marker_batch(marker, timestamp_ms).bytes().to_vec());
         let epoch = epochs.epoch_at(offset).or(epochs.entries().first().map(|first| first.epoch)).unwrap_or(0);
-        // The checksum covers neither.
-        bytes[..8].copy_from_slice(&offset.to_be_bytes());
-        bytes[12..16].copy_from_slice(&epoch.to_be_bytes());
+        assign(&mut bytes, offset, epoch);
         batches(&bytes).flatten().try_for_each(|batch| self.output.keep(&batch, &mut |_| true))
     }
 
