@@ -475,7 +475,7 @@ pub(crate) const WAL_DIR: Key = Key {
 pub(crate) const DISK_TIMEOUT: Key = Key {
     kind: Kind::Duration { min_ms: 1_000, max_ms: 3_600_000 },
     default: Some("10s"),
-    about: "A directory of `data_dirs` other than `data_dir` goes offline when its disk has not answered a write for so long.",
+    about: "A directory of `data_dirs` other than `data_dir` goes offline when its disk has not answered a write for so long. For half of this time, the other partitions of any directory take records beside a stalled background write or sync.",
     ..key("storage", "disk_timeout")
 };
 pub(crate) const WAL_FILE_SIZE: Key = Key {

@@ -43,7 +43,7 @@ pub use chronik_state::disk::schedule::IoClass;
 pub use presence::Presence;
 pub use real::RealDisk;
 pub use scheduled::ScheduledDisk;
-pub use scheduler::{ClassUsage, DiskUsage, Scheduler};
+pub use scheduler::{ClassUsage, DiskUsage, STALLED_AFTER, Scheduler};
 pub use scope::{as_class, as_class_unless_commit, from_cache_only, is_cache_only, unscheduled};
 pub use sectors::{change_despite_bad_sector, read_despite_bad_sectors, write_despite_bad_sector};
 
@@ -165,6 +165,10 @@ pub trait DiskFile: Send + Sync {
     fn start_writeback(&self, _bytes_max: u64) {}
     /// Waits for the writeback that has been started.
     fn await_writeback(&self) {}
+    /// Returns whether another thread waits for a writeback or a sync of this file, so that a sync would wait for that thread.
+    fn is_awaited(&self) -> bool {
+        false
+    }
     /// Writes, and returns when what was written here is durable. Says nothing about earlier writes.
     fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Makes everything written so far durable, and the length with it (`fdatasync`).

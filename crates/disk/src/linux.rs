@@ -91,6 +91,10 @@ impl DiskFile for BufferedFile {
         self.dirty.await_writeback(&self.file);
     }
 
+    fn is_awaited(&self) -> bool {
+        self.dirty.is_awaited()
+    }
+
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         let written = write_all(&self.file, buffers, position, ReadWriteFlags::empty());
         self.dirty.note_written(position, total_bytes(buffers));
@@ -200,6 +204,10 @@ impl DiskFile for CachedFile {
 
     fn await_writeback(&self) {
         self.cached.await_writeback();
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.cached.is_awaited()
     }
 
     fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {

@@ -260,6 +260,10 @@ impl DirtyPages {
         await_range(file, 0, 0, &mut self.failure.lock());
     }
 
+    pub(super) fn is_awaited(&self) -> bool {
+        self.failure.is_locked()
+    }
+
     pub(super) fn sync(&self, file: &File) -> io::Result<()> {
         let mut failure = self.failure.lock();
         self.range.lock().bytes = 0;

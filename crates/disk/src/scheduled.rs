@@ -276,6 +276,10 @@ impl DiskFile for ScheduledFile {
         self.file.await_writeback();
     }
 
+    fn is_awaited(&self) -> bool {
+        self.file.is_awaited()
+    }
+
     fn sync(&self) -> io::Result<()> {
         if self.is_wal {
             return self.commit(self.file.dirty_bytes(), || self.file.sync());

@@ -1,13 +1,16 @@
 //! Drives the disk's two machines of `chronik_state::disk` with the clock and the threads of this process.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use chronik_state::disk::commits::{CommitPlan, CommitPolicy, SMALL_COMMIT_BYTES};
-use chronik_state::disk::schedule::{DiskScheduler, IoClass, Turn, Wait};
+use chronik_state::disk::schedule::{DiskScheduler, IoClass, Ticket, Turn, Wait};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+/// A background call counts as stalled after this time, and other work stops waiting for it (ADR 0123).
+pub const STALLED_AFTER: Duration = Duration::from_millis(200);
 /// A commit may meet more background work for so long after the last request of it.
 const BACKGROUND_LASTS_US: u64 = 50_000;
 /// More small commits are expected for so long after the last one.
@@ -25,9 +28,18 @@ pub struct Scheduler {
 #[derive(Default)]
 struct Machines {
     queue: DiskScheduler<Arc<Condvar>>,
+    /// The turns that take room in the window, oldest first.
+    turns: VecDeque<OpenTurn>,
     policy: CommitPolicy,
     small_commits_until_us: u64,
     classes: [ClassUsage; IoClass::ALL.len()],
+}
+
+struct OpenTurn {
+    ticket: Ticket,
+    turn: Turn,
+    is_transfer: bool,
+    stalled_from_us: u64,
 }
 
 /// The use of the disk by one class since the start.
@@ -54,24 +66,34 @@ pub struct DiskUsage {
     pub plan: CommitPlan,
 }
 
-/// A turn that ends when this is dropped.
+/// A turn that ends when this is dropped, or earlier if its call stalls.
 pub(super) struct HeldTurn<'a> {
     scheduler: &'a Scheduler,
-    turn: Option<Turn>,
-    is_transfer: bool,
+    ticket: Ticket,
 }
 
 impl Drop for HeldTurn<'_> {
     fn drop(&mut self) {
         let (mut machines, now_us) = self.scheduler.lock();
-        if let Some(turn) = self.turn.take() {
-            machines.queue.finish(turn, self.is_transfer, now_us);
+        let index = machines.turns.iter().position(|open| open.ticket == self.ticket);
+        if let Some(open) = index.and_then(|index| machines.turns.remove(index)) {
+            machines.end_turn(open, now_us);
         }
-        machines.wake_next();
     }
 }
 
 impl Machines {
+    fn end_turn(&mut self, open: OpenTurn, now_us: u64) {
+        self.queue.finish(open.turn, open.is_transfer, now_us);
+        self.wake_next();
+    }
+
+    fn end_stalled_turns(&mut self, now_us: u64) {
+        while let Some(open) = self.turns.pop_front_if(|open| now_us >= open.stalled_from_us) {
+            self.end_turn(open, now_us);
+        }
+    }
+
     fn wake_next(&self) {
         if let Some(waiter) = self.queue.next_waiter() {
             waiter.notify_one();
@@ -211,16 +233,27 @@ impl Scheduler {
         let ticket = machines.queue.enqueue(class, bytes, Arc::clone(&woken));
         let mut now_us = asked_us;
         let turn = loop {
-            match machines.queue.begin(ticket, now_us) {
+            machines.end_stalled_turns(now_us);
+            let until_us = match machines.queue.begin(ticket, now_us) {
                 Ok(turn) => break turn,
-                Err(Wait::ForOthers) => woken.wait(&mut machines),
-                Err(Wait::Until(time_us)) => _ = woken.wait_for(&mut machines, Duration::from_micros(time_us - now_us)),
+                // The others are woken when they become the first.
+                Err(Wait::ForOthers) if !machines.queue.next_waiter().is_some_and(|next| Arc::ptr_eq(next, &woken)) => {
+                    None
+                }
+                Err(Wait::ForOthers) => machines.turns.front().map(|oldest| oldest.stalled_from_us),
+                Err(Wait::Until(time_us)) => Some(time_us),
+            };
+            match until_us {
+                Some(until_us) => _ = woken.wait_for(&mut machines, Duration::from_micros(until_us - now_us)),
+                None => woken.wait(&mut machines),
             }
             now_us = self.now_us();
         };
         machines.count(class, bytes, now_us - asked_us);
         machines.wake_next();
-        Some(HeldTurn { scheduler: self, turn: Some(turn), is_transfer })
+        let stalled_from_us = now_us + STALLED_AFTER.as_micros() as u64;
+        machines.turns.push_back(OpenTurn { ticket, turn, is_transfer, stalled_from_us });
+        Some(HeldTurn { scheduler: self, ticket })
     }
 
     fn publish(&self, plan: CommitPlan) {
@@ -237,5 +270,34 @@ impl Scheduler {
     /// Returns the time on the scheduler's clock.
     pub fn now_us(&self) -> u64 {
         self.started.elapsed().as_micros() as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn a_stalled_call_leaves_the_window_to_a_cold_read() {
+        let scheduler = Arc::new(Scheduler::new());
+        let (bytes, began) = (scheduler.usage().window_bytes, Instant::now());
+        let stalled = scheduler.turn(IoClass::Compaction, bytes, true, true);
+        let (tell, told) = mpsc::channel();
+        for _ in 0..3 {
+            let (scheduler, tell) = (Arc::clone(&scheduler), tell.clone());
+            std::thread::spawn(move || {
+                drop(scheduler.turn(IoClass::ColdRead, bytes, true, true));
+                tell.send(began.elapsed())
+            });
+        }
+        for _ in 0..3 {
+            let waited = told.recv_timeout(Duration::from_secs(60)).expect("the read waits for the stalled call");
+            assert!(waited > STALLED_AFTER / 2, "the window was full");
+        }
+        let _next = scheduler.turn(IoClass::ColdRead, bytes, true, true);
+        drop(stalled);
+        assert!(scheduler.turn(IoClass::Scrub, 4 * bytes, true, false).is_none(), "a turn has ended twice");
     }
 }

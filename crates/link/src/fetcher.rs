@@ -382,7 +382,11 @@ impl Fetcher {
 
     async fn append(&self, copy: &PartitionCopy, asked: Asked, batches: &Batches<'_>) -> Option<Report> {
         if batches.bytes() > 0 {
-            self.link.appender.store(copy.partition.store).wait_for_room(batches.bytes().min(1 << 20)).await;
+            self.link
+                .appender
+                .store(copy.partition.store)
+                .wait_for_room(copy.partition.id, batches.bytes().min(1 << 20))
+                .await;
         }
         let image = self.link.image();
         copy.expects(&image, asked).then(|| copy.on_fetched(&self.link, &image, asked, batches))?

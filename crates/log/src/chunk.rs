@@ -150,6 +150,19 @@ impl ChunkPool {
     pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> ChunkWriter {
         let pooled = if bytes <= self.chunk_bytes { self.pop() } else { None };
         let memory = pooled.unwrap_or_else(|| self.map(bytes.max(self.chunk_bytes).next_multiple_of(BLOCK_BYTES)));
+        self.writer_of(memory)
+    }
+
+    /// Returns a chunk of which `bytes` fill at least half, apart from the rest of a block.
+    pub(crate) fn take_fitting(self: &Arc<Self>, bytes: usize) -> ChunkWriter {
+        if bytes > self.chunk_bytes / 2 {
+            self.take(bytes)
+        } else {
+            self.writer_of(Memory::new(bytes.next_multiple_of(BLOCK_BYTES)))
+        }
+    }
+
+    fn writer_of(self: &Arc<Self>, memory: Memory) -> ChunkWriter {
         self.live_bytes.fetch_add(memory.length, Ordering::Relaxed);
         ChunkWriter { chunk: Arc::new(Chunk { memory, pool: Arc::downgrade(self) }), next: 0 }
     }

@@ -56,6 +56,7 @@ mod retain;
 mod roll;
 mod segment;
 mod segments_lock;
+mod set_aside;
 pub(crate) mod shared;
 mod sizes;
 mod tier;

@@ -34,6 +34,7 @@ mod overwritten;
 mod references;
 mod remove;
 mod replay;
+mod standby;
 mod upkeep;
 
 pub use compact::wal_file_bytes;
@@ -181,8 +182,8 @@ impl Storage {
     /// The numbers of the calls that acknowledgements wait for and that the disk has not answered yet: one of the write-ahead log,
     /// a write of large batches, and their sync.
     pub fn open_disk_calls(&self) -> [Option<u64>; 3] {
-        let references = &self.shared.references;
-        [self.shared.wal.open_disk_call(), references.write_calls.open(), references.sync_calls.open()]
+        let [write, sync] = self.shared.open_segment_calls();
+        [self.shared.wal.open_disk_call(), write, sync]
     }
 
     /// How far the write-ahead log alone is `durable`, or else written. The batches of its references may be behind.

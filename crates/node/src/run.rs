@@ -79,7 +79,7 @@ fn run_node(
     // First, because a reactor never commits for these stores itself.
     let stores = node.spawn_stores(runtime).map_err(StartError::System)?;
     let (mut threads, dealt) = node.spawn_reactors().map_err(StartError::System)?;
-    let writers = node.runtime.commit.spawn_writers().map_err(StartError::System)?;
+    let writers = node.runtime.commit.spawn_writers(node.runtime.config.disk_timeout_ms).map_err(StartError::System)?;
     threads.extend(node.spawn_background_threads().map_err(StartError::System)?);
     let (starting, serving) = oneshot::channel();
     threads.extend(node.spawn_links(sources, serving).map_err(StartError::System)?);

@@ -8,6 +8,7 @@ use chronik_log::directories::{Directories, Directory, lost_records};
 use chronik_log::disk::DiskSpace;
 use chronik_log::{DamagedSegment, Lsn, Storage};
 use chronik_state::health::{LostRecords, Shortage};
+use chronik_state::ids::LogId;
 use chronik_state::metadata::record::Room;
 use tokio::sync::watch;
 
@@ -249,17 +250,26 @@ impl Store {
         }
     }
 
-    /// Returns whether an append of `bytes` has to wait for [`Store::wait_for_room`].
+    /// Returns whether an append of `bytes` to `log` has to wait for [`Store::wait_for_room`].
     #[inline]
-    pub fn lacks_room(&self, bytes: usize) -> bool {
-        !self.storage.has_room(bytes) && !self.is_offline()
+    pub fn lacks_room(&self, log: LogId, bytes: usize) -> bool {
+        !self.storage.has_room_in(log, bytes) && !self.is_offline()
     }
 
-    /// Returns when the store can take `bytes` more, or is offline.
-    pub async fn wait_for_room(&self, bytes: usize) {
+    /// As [`Store::wait_for_room`], but it also returns once a call for `log` has stalled: other logs may then have room.
+    pub async fn wait_for_room_or_stall(&self, log: LogId, bytes: usize) {
         tokio::select! {
             biased;
-            () = self.commit.wait_for_room(bytes) => {}
+            () = self.commit.until_stalled(log) => {}
+            () = self.wait_for_room(log, bytes) => {}
+        }
+    }
+
+    /// Returns when `log` can take `bytes` more, or the store is offline.
+    pub async fn wait_for_room(&self, log: LogId, bytes: usize) {
+        tokio::select! {
+            biased;
+            () = self.commit.wait_for_room(log, bytes) => {}
             () = self.until_offline(), if self.index != FIRST_STORE => {}
         }
     }

@@ -22,6 +22,7 @@ use chronik_security::Protocol;
 use chronik_security::tls::TlsSession;
 use chronik_state::access::session::SessionError;
 use chronik_state::health::Limit;
+use chronik_state::ids::LogId;
 use chronik_wire::ApiKey;
 use rustix::net::{RecvFlags, Shutdown};
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
@@ -219,7 +220,7 @@ enum Blocked {
     /// The parked answers must leave first.
     Release,
     /// The log takes nothing more for the moment.
-    Room { bytes: usize, store: StoreIndex },
+    Room { bytes: usize, store: StoreIndex, log: LogId },
     /// The client has exceeded a quota.
     Muted,
 }
@@ -346,8 +347,8 @@ impl<'a> Connection<'a> {
                     Box::pin(self.wait_while_muted()).await?;
                     continue;
                 }
-                Blocked::Room { bytes, store } => {
-                    self.wait_for_room(bytes, store).await?;
+                Blocked::Room { bytes, store, log } => {
+                    self.wait_for_room(bytes, store, log).await?;
                     continue;
                 }
             };
@@ -484,9 +485,9 @@ impl<'a> Connection<'a> {
                 self.parked.push_back(Parked::Committing { committing, taken });
             }
             Ok(Produced::NoAnswer) => self.dispatcher.thread().metrics().count_request(ApiKey::Produce, outcome, taken.elapsed()),
-            Ok(Produced::NoRoom(partial, store)) => {
+            Ok(Produced::NoRoom(partial, store, log)) => {
                 self.partial = partial;
-                return Ok(Step::Blocked(Blocked::Room { bytes: length, store }));
+                return Ok(Step::Blocked(Blocked::Room { bytes: length, store, log }));
             }
             Err(error) => {
                 self.dispatcher.thread().metrics().count_request(ApiKey::Produce, outcome, taken.elapsed());
@@ -634,12 +635,12 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    async fn wait_for_room(&mut self, bytes: usize, store: StoreIndex) -> Result<(), Closed> {
+    async fn wait_for_room(&mut self, bytes: usize, store: StoreIndex, log: LogId) -> Result<(), Closed> {
         self.wait_for_release().await?;
         self.settle();
         let store = Arc::clone(self.dispatcher.thread().store(store));
         tokio::select! {
-            () = store.wait_for_room(bytes) => Ok(()),
+            () = store.wait_for_room(log, bytes) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
         }
     }

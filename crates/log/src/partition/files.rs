@@ -157,6 +157,12 @@ impl SegmentFiles {
         (slot.is_retired, slot.open) = (true, None);
     }
 
+    /// Returns whether another thread may be opening, closing or syncing the files, or waits for their writeback.
+    pub(super) fn is_busy(&self) -> bool {
+        let is_awaited = |slot: &Slot| slot.open.as_ref().is_some_and(|open| open.data.is_awaited());
+        self.has_failed.is_locked() || self.slot.try_lock_for(LOCK_PATIENCE).is_none_or(|slot| is_awaited(&slot))
+    }
+
     pub(super) fn is_retired(&self) -> bool {
         self.slot.lock().is_retired
     }
@@ -270,9 +276,13 @@ impl SegmentFiles {
         self.sync_locked(disk, with_index, &mut has_failed)
     }
 
-    /// Syncs the records, unless another thread is syncing them.
-    fn sync_unless_busy(self: &Arc<Self>, disk: &dyn Disk) -> io::Result<()> {
-        self.has_failed.try_lock().map_or(Ok(()), |mut has_failed| self.sync_locked(disk, false, &mut has_failed))
+    /// Syncs the records, unless another thread waits for the disk with them. Returns whether it has done so.
+    pub(super) fn sync_unless_busy(self: &Arc<Self>, disk: &dyn Disk) -> io::Result<bool> {
+        if self.is_busy() {
+            return Ok(false);
+        }
+        let Some(mut has_failed) = self.has_failed.try_lock() else { return Ok(false) };
+        self.sync_locked(disk, false, &mut has_failed).map(|()| true)
     }
 
     fn sync_locked(self: &Arc<Self>, disk: &dyn Disk, with_index: bool, has_failed: &mut bool) -> io::Result<()> {
@@ -410,7 +420,7 @@ impl OpenFiles {
         if !self.closes_unsynced() {
             let mut unsynced: Vec<_> = self.segments.lock().iter().filter_map(Weak::upgrade).collect();
             unsynced.retain(|files| !is_spared(files));
-            let synced = disk.for_each(unsynced.len(), &|index| unsynced[index].sync_unless_busy(disk));
+            let synced = disk.for_each(unsynced.len(), &|index| unsynced[index].sync_unless_busy(disk).map(drop));
             synced.map_err(|(index, error)| (unsynced[index].path.clone(), error))?;
         }
         self.close_all();

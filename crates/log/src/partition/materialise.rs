@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::io::IoSlice;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{Offset, TimestampMs};
 use parking_lot::MutexGuard;
@@ -79,6 +80,12 @@ impl PartitionLog {
         self.move_tail(self.log_end_offset(), u64::MAX, now_ms, false).map(drop)
     }
 
+    /// Moves the tail, unless that would wait for other work on the log's segments. Returns whether it has done so.
+    pub(crate) fn try_materialise(&self, now_ms: TimestampMs) -> Result<bool, UpkeepError> {
+        let Some(_writer) = self.try_lock_segments() else { return Ok(false) };
+        self.move_tail(self.log_end_offset(), u64::MAX, now_ms, false).map(|_| true)
+    }
+
     /// Moves the batches before `until`, and no others. The caller holds the segments' lock.
     pub(super) fn move_tail(
         &self,
@@ -122,6 +129,9 @@ impl PartitionLog {
             drop(state);
             let Some(entries) = self.write(&mut step, is_taken)? else { continue };
             bytes += self.publish(&mut self.state.lock(), step, entries, now_ms);
+            if is_taken {
+                self.shared.stalls.upkeep_steps.fetch_add(1, Ordering::Relaxed);
+            }
             limit_open(&self.shared)?;
         }
     }

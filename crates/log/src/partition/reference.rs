@@ -44,6 +44,10 @@ const COUNTED_MS: i64 = 1_000;
 pub(super) struct Referring {
     /// End of the log's last reference.
     pub(super) last_lsn: Lsn,
+    /// The batches of its references up to here were synced beside a stalled call, ahead of their turn.
+    synced_lsn: Lsn,
+    /// The last such sync has skipped the log's segment.
+    was_skipped: bool,
     /// The log does not ask for space before this time.
     asks_from_ms: TimestampMs,
     /// The time and the size of the last reservation.
@@ -92,6 +96,25 @@ impl PartitionLog {
     /// behind a torn reference of the same log. References of other logs do not matter.
     pub fn needs_segments_before(&self, lsn: Lsn) -> bool {
         self.state.lock().referring.last_lsn.min(lsn) > self.shared.wal.segment_marks.synced_lsn()
+    }
+
+    /// Returns whether a power cut would tear none of the log's references. Acknowledgements do not go by this.
+    pub(crate) fn has_durable_references(&self) -> bool {
+        let state = self.state.lock();
+        state.referring.last_lsn <= state.referring.synced_lsn || !self.needs_segments(&state, SyncClass::Commit)
+    }
+
+    /// Returns whether the log has references that a sync beside a stalled call cannot make durable.
+    pub(crate) fn has_stalled_references(&self) -> bool {
+        let state = self.state.lock();
+        self.needs_segments(&state, if state.referring.was_skipped { SyncClass::Commit } else { SyncClass::Interval })
+    }
+
+    /// Notes up to where such a sync has made the references durable, or that it has skipped them.
+    pub(super) fn note_sync_beside_stall(&self, synced_lsn: Option<Lsn>) {
+        let referring = &mut self.state.lock().referring;
+        referring.synced_lsn = synced_lsn.unwrap_or(referring.synced_lsn);
+        referring.was_skipped = synced_lsn.is_none();
     }
 
     /// Whether the log's last append has to wait for segments, beside its entry.
@@ -241,6 +264,7 @@ impl PartitionLog {
             || !shared.wal.allows_references()
             || self.is_suspended()
             || shared.is_detoured(append.sync, batch.catches_up)
+            || shared.bypasses_rounds()
             || self.id == LogId::METADATA
         {
             return false;

@@ -49,6 +49,21 @@ impl PartitionLog {
         SegmentsGuard { _writer: self.segments_writer.lock(), _suspension: suspension, upkeep }
     }
 
+    /// Takes the same lock only if no other thread changes, opens or syncs the segments, and no round has to write them first.
+    /// The records behind a stalled sync then stay in the tail, whose limit bounds their loss.
+    pub(super) fn try_lock_segments(&self) -> Option<SegmentsGuard<'_>> {
+        let upkeep = self.upkeep.try_lock()?;
+        let suspension = self.suspend();
+        let state = self.state.lock();
+        let active = state.active_segment().cloned();
+        let has_unwritten = self.needs_segments(&state, SyncClass::Interval);
+        drop(state);
+        if has_unwritten || self.opener.is_locked() || active.is_some_and(|active| active.files().is_busy()) {
+            return None;
+        }
+        Some(SegmentsGuard { _writer: self.segments_writer.try_lock()?, _suspension: suspension, upkeep })
+    }
+
     /// Suspends references, and makes the batches of earlier ones durable. To be called before the log is cut or deleted, and
     /// before any of its locks is taken.
     pub(crate) fn suspend_references(&self) -> Result<Suspension<'_>, UpkeepError> {

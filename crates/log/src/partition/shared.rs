@@ -10,6 +10,7 @@ pub(crate) mod release;
 pub(crate) mod remove;
 mod rounds;
 mod segment_syncs;
+mod stalls;
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -34,6 +35,7 @@ use checkpointer::Checkpointer;
 use ease::Ease;
 use references::References;
 use release::Removed;
+use stalls::Stalls;
 
 /// What all logs share.
 pub(crate) struct Shared {
@@ -42,6 +44,7 @@ pub(crate) struct Shared {
     pub(crate) wal: Wal,
     pub(crate) pool: Arc<ChunkPool>,
     pub(crate) references: References,
+    pub(crate) stalls: Stalls,
     /// Batches that are in segments and still in memory, by log, in the order in which they moved.
     pub(crate) recent: Mutex<VecDeque<(LogId, usize)>>,
     /// Held by whoever writes a checkpoint, before any lock of a log.
@@ -242,12 +245,13 @@ pub(crate) struct Leaving {
 }
 
 impl Shared {
-    /// Memory that tails hold at most: what has been placed in the write-ahead log since they were last moved.
+    /// Memory that tails hold at most: what has been placed in the write-ahead log since they were last moved, and the
+    /// batches that were set aside then.
     pub(crate) fn tail_memory(&self) -> u64 {
         if self.tail_bytes.load(Ordering::Relaxed) == 0 {
             return 0;
         }
-        self.wal.placed_bytes().saturating_sub(self.moved_at.load(Ordering::Relaxed))
+        self.wal.placed_bytes().saturating_sub(self.moved_at.load(Ordering::Relaxed)) + self.set_aside_bytes()
     }
 
     /// What replay would have to read.

@@ -126,6 +126,7 @@ impl Storage {
         let slots: Vec<_> = logs.iter().map(|log| (log, Mutex::new(Captured::default()))).collect();
         let written = shared.write_side_by_side(&slots, shared.options.writer_threads, &|(log, slot)| {
             *slot.lock() = log.capture(may_update(log.id()), now_ms)?;
+            shared.stalls.upkeep_steps.fetch_add(1, Ordering::Relaxed);
             Ok(())
         });
         captured.extend(slots.into_iter().map(|(_, slot)| slot.into_inner()));

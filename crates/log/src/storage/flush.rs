@@ -49,7 +49,7 @@ impl Storage {
         Ok(())
     }
 
-    fn has_unflushed_entries(&self) -> bool {
+    pub(super) fn has_unflushed_entries(&self) -> bool {
         self.shared.wal.written_lsn() >= self.shared.wal.durable_lsn() + ENTRY_BYTES
     }
 

@@ -109,6 +109,7 @@ impl Storage {
             replayed: replayed.bytes,
             open_files,
             references: Default::default(),
+            stalls: Default::default(),
             lists: Mutex::default(),
             ease: Mutex::default(),
             removed_one: Condvar::new(),

@@ -10,7 +10,6 @@ use super::Storage;
 use crate::disk::{IoClass, as_class, as_class_unless_commit};
 use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::mutation::Mutation;
-use crate::options::TAIL_PASSES;
 use crate::wal::Lsn;
 
 /// A tail is urgent, and a checkpoint, when it is so many times as large as when it is due.
@@ -36,10 +35,26 @@ impl Storage {
     /// Whether `bytes` more may be appended: false while memory and write-ahead log are taken by what upkeep has not
     /// moved yet. Nobody is to wait for a full disk: true then, and the append is refused. Takes no lock.
     pub fn has_room(&self, bytes: usize) -> bool {
-        !self.shared.needs_round_for(bytes as u64)
-            && !self.needs_flush_for(bytes)
-            && !self.needs_upkeep_for(bytes)
+        !self.waits_for_references(bytes) && !self.needs_upkeep_for(bytes) && !self.needs_wal_file_for(bytes)
+    }
+
+    /// Returns the same for one log. It has more room while a call for another one has stalled (ADR 0123).
+    pub fn has_room_in(&self, log: LogId, bytes: usize) -> bool {
+        if self.has_room(bytes) {
+            return true;
+        }
+        let shared = &self.shared;
+        let tail_bytes_max =
+            if self.is_set_aside(log) { shared.tail_memory_max() } else { shared.tail_memory_max_beside_stall() };
+        // A power cut takes the entries behind a torn reference, and the loss of `interval` is bounded.
+        let may_bypass = || shared.bypasses_rounds() && self.log(log).is_none_or(|log| log.has_durable_references());
+        (!self.waits_for_references(bytes) || may_bypass())
+            && !self.needs_upkeep_below(bytes, tail_bytes_max)
             && !self.needs_wal_file_for(bytes)
+    }
+
+    fn waits_for_references(&self, bytes: usize) -> bool {
+        self.shared.needs_round_for(bytes as u64) || self.needs_flush_for(bytes)
     }
 
     /// Whether [`Storage::allocate_wal_file`] has to make room for `bytes`. Takes no lock.
@@ -67,9 +82,13 @@ impl Storage {
 
     /// Whether [`Storage::upkeep`] has to make room for `bytes`. Otherwise [`Storage::flush`] or a round makes it.
     pub fn needs_upkeep_for(&self, bytes: usize) -> bool {
+        self.needs_upkeep_below(bytes, self.shared.tail_memory_max())
+    }
+
+    fn needs_upkeep_below(&self, bytes: usize, tail_bytes_max: u64) -> bool {
         let (shared, options) = (&self.shared, &self.shared.options);
         let (tail, _) = shared.since_start();
-        let has_room = fits(tail, bytes, options.tail_bytes_max.max(TAIL_PASSES * shared.pass_bytes()))
+        let has_room = fits(tail, bytes, tail_bytes_max)
             && fits(
                 shared.checkpoint_distance(),
                 bytes,
@@ -98,6 +117,13 @@ impl Storage {
             wants_memory: shared.pool.is_short(),
             dirty: self.is_unsettled() || !shared.rested.load(Ordering::Relaxed),
         }
+    }
+
+    /// Widens the scheduler's window for work that producers will soon wait for, and returns the class of that work.
+    pub fn hurry(&self) -> IoClass {
+        let scheduler = self.disk().scheduler().inspect(|scheduler| scheduler.hurry());
+        // Turns would be too few beside large commits, and producers would stop until all of it is written.
+        if scheduler.is_some_and(|scheduler| scheduler.is_busy()) { IoClass::Commit } else { IoClass::SegmentWrite }
     }
 
     /// True when a checkpoint is due, whatever its age.
@@ -309,6 +335,9 @@ impl Storage {
 
     /// Lets go of what a busy node need not hold in memory.
     pub(super) fn limit_memory(&self, now_ms: TimestampMs) {
+        if self.shared.set_aside_bytes() > 0 {
+            self.count_set_aside();
+        }
         self.forget_recent(self.shared.options.recent_bytes_max);
         self.shared.pool.trim_spare(now_ms);
     }

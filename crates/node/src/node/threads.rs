@@ -150,7 +150,7 @@ impl Node {
         let (publisher, disk) = (Arc::clone(&self.observed.publisher), Arc::clone(&self.controller.disk));
         let mut watch = StoreWatch::new(Arc::clone(&self.runtime.stores), publisher, disk);
         for (store, upkeep) in self.runtime.stores.iter().zip(&self.replica.log_maintenance).skip(1) {
-            let writers = store.commit.spawn_writers()?;
+            let writers = store.commit.spawn_writers(self.runtime.config.disk_timeout_ms)?;
             watch.add(main, store, vec![upkeep.spawn()?, self.spawn_repair(store)?], writers)?;
         }
         if !self.runtime.stores.others().is_empty() {

@@ -2,6 +2,7 @@
 //!
 //! A save of the source or the purged offset, and a reset for a spanning batch, have to be durable before the next records of their
 //! log. The session goes on meanwhile: a new one could bring a later purged offset, and with it the next save (ADR 0117).
+//! The frames of a log that a stalled call has left without room wait here too (ADR 0123).
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -128,8 +129,8 @@ impl Backlog {
     ) {
         let (leader, store, needed_bytes) =
             (self.leader, thread.stores.at(partition.store), HEADER_BYTES + bytes.len());
-        if store.lacks_room(needed_bytes) {
-            store.wait_for_room(needed_bytes).await;
+        if store.lacks_room(partition.id, needed_bytes) {
+            store.wait_for_room(partition.id, needed_bytes).await;
         }
         let batches = batches_of(&bytes, &mut frame);
         if !partition.syncs_before_append(&frame, &batches) {

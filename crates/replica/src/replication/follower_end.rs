@@ -140,12 +140,14 @@ impl FollowerEnd {
     ) {
         let (leader, store, needed_bytes) =
             (self.connection.peer, thread.stores.at(partition.store), frame::HEADER_BYTES + bytes.len());
-        if store.lacks_room(needed_bytes) {
+        let mut waits_alone = false;
+        if store.lacks_room(partition.id, needed_bytes) {
             // No record is dropped: the leader waits.
-            store.wait_for_room(needed_bytes).await;
+            store.wait_for_room_or_stall(partition.id, needed_bytes).await;
+            waits_alone = store.lacks_room(partition.id, needed_bytes);
             *time_ms = now_ms();
         }
-        if self.backlog.contains(partition.id) || partition.syncs_before_append(frame, batches) {
+        if waits_alone || self.backlog.contains(partition.id) || partition.syncs_before_append(frame, batches) {
             let records = thread.backlog_memory.copy(frame, bytes).await;
             *time_ms = now_ms();
             return self.backlog.push(thread, partition.id, records);

@@ -93,7 +93,7 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         let Some(tiered) = partition.tiered().filter(|tiered| offset < tiered.log.end_offset()) else { break };
         let pieces = next_batches(worker, &tiered, offset).await?.pieces;
         let bytes = pieces.iter().map(|piece| piece.length()).sum();
-        timeout(ROOM_TIMEOUT, worker.manager.stores.at(partition.store).wait_for_room(bytes))
+        timeout(ROOM_TIMEOUT, worker.manager.stores.at(partition.store).wait_for_room(partition.id, bytes))
             .await
             .map_err(|_| Unavailable)?;
         let (shared, is_empty) = (Arc::clone(partition), partition.log.log_start_offset() == offset);

@@ -148,7 +148,7 @@ fn hand_over_large_batches(with_references: bool) {
     const ROUNDS: usize = 40;
     let data_dir = tempfile::tempdir().unwrap();
     let fixture = bring_up(&data_dir, REACTORS);
-    let (upkeep, writers) = (fixture.log_maintenance.spawn().unwrap(), fixture.commit.spawn_writers().unwrap());
+    let (upkeep, writers) = (fixture.log_maintenance.spawn().unwrap(), fixture.commit.spawn_writers(10_000).unwrap());
     let partitions: Vec<_> = on_reactor(&fixture, 0, async |reactor| {
         let mut partitions = Vec::new();
         for (name, sync) in [("a", "commit"), ("b", "commit"), ("c", "interval")] {
@@ -209,7 +209,7 @@ fn a_retry_is_answered_though_nobody_syncs_what_it_repeats() {
 fn a_retry_is_answered_though_large_groups_keep_coming() {
     let data_dir = tempfile::tempdir().unwrap();
     let fixture = bring_up(&data_dir, 1);
-    let writers = fixture.commit.spawn_writers().unwrap();
+    let writers = fixture.commit.spawn_writers(10_000).unwrap();
     let (partition, durable, large) = on_reactor(&fixture, 0, async |reactor| {
         let partition = create(&fixture, reactor, "t", "interval").await;
         (partition, create(&fixture, reactor, "u", "commit").await, create(&fixture, reactor, "v", "interval").await)
@@ -287,7 +287,9 @@ fn a_very_large_request_gets_its_room_at_once() {
         assert!(reaches(reactor, position).await);
         // More than there can be beside anything else. Long before the next checkpoint, which would make room too.
         let deadline = tokio::time::Instant::now() + Duration::from_secs(4);
-        assert!(tokio::time::timeout_at(deadline, fixture.commit.wait_for_room(100 << 20)).await.is_ok());
+        assert!(
+            tokio::time::timeout_at(deadline, fixture.commit.wait_for_room(LogId::METADATA, 100 << 20)).await.is_ok()
+        );
     });
     fixture.shutdown.stop();
     upkeep.join().unwrap();
@@ -301,7 +303,11 @@ fn a_wait_for_room_shows_progress_with_each_pass_of_upkeep() {
         let partition = create(&fixture, reactor, "t", "commit").await;
         assert!(reaches(reactor, append(&partition, 0)).await);
         // No maintenance thread runs.
-        assert!(tokio::time::timeout(Duration::from_millis(1), fixture.commit.wait_for_room(100 << 20)).await.is_err());
+        assert!(
+            tokio::time::timeout(Duration::from_millis(1), fixture.commit.wait_for_room(LogId::METADATA, 100 << 20))
+                .await
+                .is_err()
+        );
     });
     let open = || fixture.commit.open_wait_for_room().expect("there is no room");
     let waiting = open();

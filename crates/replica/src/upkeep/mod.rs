@@ -227,10 +227,7 @@ impl Schedule {
         let room_wanted = upkeep.maintenance.take_room_wanted();
         let is_old = self.is_old(now, upkeep.storage.checkpoint_age(CHECKPOINT_AGE), upkeep.storage.appended_lsn());
         if pressure.urgent || room_wanted || self.retry.is_some() {
-            let scheduler = upkeep.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());
-            // Turns would be too few beside large commits, and producers would stop until all of it is written.
-            let is_busy = scheduler.is_some_and(|scheduler| scheduler.is_busy());
-            let class = if is_busy { IoClass::Commit } else { IoClass::SegmentWrite };
+            let class = upkeep.storage.hurry();
             // What little there is may be in the way of a very large request.
             as_class(class, || self.store(upkeep, now, is_old || room_wanted && !pressure.urgent));
         } else if pressure.due || is_old || self.step.is_some() {

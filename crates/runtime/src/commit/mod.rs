@@ -1,16 +1,19 @@
 //! Group commit: the threads of a node share the writes and syncs of one write-ahead log.
 
 pub(crate) mod signal;
+mod standby;
 pub(crate) mod writer;
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use chronik_log::disk::IoClass;
 use chronik_log::{Lsn, Storage};
 use chronik_state::health::Shortage;
+use chronik_state::ids::LogId;
 use tokio::sync::Notify;
 
 use self::writer::WriterThread;
@@ -38,6 +41,8 @@ pub struct GroupCommit {
     allocator: WriterThread,
     /// Syncs the records that have asked for no sync: early, or for a task that needs them durable.
     pub(crate) flusher: WriterThread,
+    /// Makes room while a background call has stalled.
+    standby: WriterThread,
     /// Notified whenever the storage may have room again.
     room: Notify,
     /// Notified after each attempt of the flusher to sync all appends.
@@ -71,6 +76,7 @@ impl GroupCommit {
             reserver: WriterThread::default(),
             allocator: WriterThread::default(),
             flusher: WriterThread::default(),
+            standby: WriterThread::default(),
             room: Notify::new(),
             synced: Notify::new(),
             wanted_bytes: AtomicUsize::new(0),
@@ -94,13 +100,14 @@ impl GroupCommit {
     }
 
     /// Starts the writer threads. Without them, the reactors write everything themselves.
-    pub fn spawn_writers(self: &Arc<Self>) -> io::Result<Vec<JoinHandle<()>>> {
-        writer::spawn_all(self)
+    pub fn spawn_writers(self: &Arc<Self>, disk_timeout_ms: u64) -> io::Result<Vec<JoinHandle<()>>> {
+        writer::spawn_all(self, Duration::from_millis(disk_timeout_ms))
     }
 
     /// Lets the writer threads end. Call it only when no reactor waits for a commit.
     pub fn stop_writers(&self) {
-        let writers = [&self.committer, &self.segment_writer, &self.reserver, &self.allocator, &self.flusher];
+        let writers =
+            [&self.committer, &self.segment_writer, &self.reserver, &self.allocator, &self.flusher, &self.standby];
         writers.into_iter().for_each(WriterThread::stop);
     }
 
@@ -120,19 +127,33 @@ impl GroupCommit {
         }
     }
 
-    /// Returns when the storage can take `bytes` more.
-    pub async fn wait_for_room(&self, bytes: usize) {
-        while !self.storage.has_room(bytes) {
+    /// Returns when `log` can take `bytes` more.
+    pub async fn wait_for_room(&self, log: LogId, bytes: usize) {
+        while !self.storage.has_room_in(log, bytes) {
             let room = self.room.notified();
             // Room that was made before this task began to listen is not announced again.
-            if self.storage.has_room(bytes) {
+            if self.storage.has_room_in(log, bytes) {
                 break;
             }
             self.wanted_bytes.store(bytes, Ordering::Relaxed);
             self.ask_for_room(bytes);
             room.await;
         }
-        self.note_room();
+        // A log whose call has stalled may wait on.
+        if self.storage.has_room(bytes) {
+            self.note_room();
+        }
+    }
+
+    /// Returns when batches of `log` wait for a stalled call.
+    pub(crate) async fn until_stalled(&self, log: LogId) {
+        loop {
+            let room = self.room.notified();
+            if self.storage.has_stalled(log) {
+                return;
+            }
+            room.await;
+        }
     }
 
     /// Returns a number that stays the same while appends find no room and no thread works on that; none if they find room.
@@ -209,6 +230,7 @@ impl GroupCommit {
             // The thread may be at work already, and wait for its turns at the disk.
             self.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());
             self.maintenance.ask_for_room();
+            self.standby.ask(false);
         }
     }
 

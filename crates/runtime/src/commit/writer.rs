@@ -7,6 +7,7 @@
 //! | `reserve` | space in segments for such batches |
 //! | `wal-file` | the next file of the write-ahead log, if upkeep has not prepared one in time (ADR 0095) |
 //! | `flush` | early syncs of records that do not wait for one, and syncs of such records for tasks that need them (ADR 0117) |
+//! | `standby` | room for appends while a background call has stalled (`standby.rs`) |
 //!
 //! The storage wakes the reactors whenever a position has advanced (see `signal.rs`).
 
@@ -20,7 +21,7 @@ use chronik_log::{Commit, Fatal, UpkeepError};
 use chronik_state::disk::commits::OVERLAPPING_COMMITS_MAX;
 use parking_lot::{Condvar, Mutex};
 
-use super::GroupCommit;
+use super::{GroupCommit, standby};
 use crate::clock::now_ms;
 
 /// Groups of at least so many bytes are handed over, however fast the disk is: the client that sends them would fill its
@@ -69,8 +70,15 @@ impl WriterThread {
         self.changed.notify_all();
     }
 
+    /// Sleeps for `time`, whoever asks meanwhile. Returns false at once if the thread is to end.
+    pub(super) fn pause(&self, time: Duration) -> bool {
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, |state| !state.stops, time);
+        !state.stops
+    }
+
     /// Waits until somebody asks, and says whether for a sync as well; none if it is to end.
-    fn asked(&self) -> Option<bool> {
+    pub(super) fn asked(&self) -> Option<bool> {
         let mut state = self.state.lock();
         while !state.asked && !state.stops {
             self.changed.wait(&mut state);
@@ -81,12 +89,13 @@ impl WriterThread {
 }
 
 /// Starts the threads of all kinds.
-pub(super) fn spawn_all(commit: &Arc<GroupCommit>) -> std::io::Result<Vec<JoinHandle<()>>> {
+pub(super) fn spawn_all(commit: &Arc<GroupCommit>, disk_timeout: Duration) -> std::io::Result<Vec<JoinHandle<()>>> {
     let mut threads = vec![
         spawn_thread(commit, "segments", |commit| &commit.segment_writer, write_segments)?,
         spawn_thread(commit, "reserve", |commit| &commit.reserver, reserve_space)?,
         spawn_thread(commit, "wal-file", |commit| &commit.allocator, allocate_wal_files)?,
         spawn_thread(commit, "flush", |commit| &commit.flusher, flush)?,
+        spawn_thread(commit, "standby", |commit| &commit.standby, move |commit| standby::run(commit, disk_timeout))?,
     ];
     for _ in 0..OVERLAPPING_COMMITS_MAX {
         threads.push(spawn_thread(commit, "commit", |commit| &commit.committer, commit_groups)?);
@@ -104,6 +113,13 @@ pub(crate) fn after_commit(commit: &GroupCommit) -> Result<(), Fatal> {
     }
     if commit.storage.wants_flush() {
         commit.flusher.ask(false);
+    }
+    if standby::is_wanted(commit) {
+        commit.standby.ask(false);
+        if commit.storage.wants_flush_beside_stall() {
+            commit.storage.ask_for_sync(commit.storage.appended_lsn());
+            commit.committer.ask(false);
+        }
     }
     commit.maintenance.wake_if_needed(&commit.storage);
     Ok(())
@@ -153,7 +169,7 @@ fn spawn_thread(
     commit: &Arc<GroupCommit>,
     name: &'static str,
     of: fn(&GroupCommit) -> &WriterThread,
-    run: fn(&GroupCommit) -> Result<(), Fatal>,
+    run: impl FnOnce(&GroupCommit) -> Result<(), Fatal> + Send + 'static,
 ) -> std::io::Result<JoinHandle<()>> {
     of(commit).state.lock().threads += 1;
     let shared = Arc::clone(commit);

@@ -2,6 +2,7 @@
 //! finish, and the log has to be whole afterwards, also after a power cut.
 
 mod disk;
+mod standby;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, mpsc};
@@ -32,7 +33,7 @@ struct Node {
     storage: Arc<Storage>,
     log: Arc<PartitionLog>,
     mutation: Option<Mutation>,
-    open_files_max: usize,
+    limit: fn(&mut StorageOptions),
 }
 
 fn config(segment_bytes: u64) -> LogConfig {
@@ -41,31 +42,31 @@ fn config(segment_bytes: u64) -> LogConfig {
 
 impl Node {
     fn open(disk: SimDisk, mutation: Option<Mutation>) -> Node {
-        Node::open_with(disk, mutation, StorageOptions::new("/data").open_files_max)
+        Node::open_with(disk, mutation, |_| {})
     }
 
-    fn open_with(disk: SimDisk, mutation: Option<Mutation>, open_files_max: usize) -> Node {
-        let options = StorageOptions {
+    fn open_with(disk: SimDisk, mutation: Option<Mutation>, limit: fn(&mut StorageOptions)) -> Node {
+        let mut options = StorageOptions {
             wal_file_bytes: 64 << 10,
             wal_reserve_bytes: 4_096,
             chunk_bytes: 32 << 10,
             disk_reserve_bytes: 0,
             reference_bytes_min: 4_000,
             recent_bytes_max: 0,
-            open_files_max,
             mutation,
             ..StorageOptions::new("/data")
         };
+        limit(&mut options);
         let hold = Arc::<Hold>::default();
         let holding = HoldingDisk { disk: disk.clone(), hold: Arc::clone(&hold) };
         let (storage, _) = Storage::open(Arc::new(holding), options, 1).unwrap();
         storage.allow_references(true);
         let log = storage.create(LOG, config(1_500)).unwrap();
-        Node { disk, hold, storage, log, mutation, open_files_max }
+        Node { disk, hold, storage, log, mutation, limit }
     }
 
     fn restart(&self, stop: Stop) -> Node {
-        Node::open_with(self.disk.restart(stop), self.mutation, self.open_files_max)
+        Node::open_with(self.disk.restart(stop), self.mutation, self.limit)
     }
 
     /// A node that has just started, with four segments of two batches that it has not opened.
@@ -405,7 +406,7 @@ fn large_batches_wait_for_no_sync_of_a_pass_that_closes_files() {
         survives_once_committed(node);
     };
     // The descriptors of one segment.
-    let first = Node { open_files_max: 3, ..Node::with_segments(None) };
+    let first = Node { limit: |options| options.open_files_max = 3, ..Node::with_segments(None) };
     hold_each_call_after(&first, work, None, produce_to_both, check);
 }
 

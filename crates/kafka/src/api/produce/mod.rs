@@ -102,8 +102,8 @@ pub(crate) enum Produced {
     Committing(Box<Committing>),
     /// acks=0: there is none.
     NoAnswer,
-    /// Nothing was taken, or nothing more: the memory of this store is full for the moment.
-    NoRoom(Option<Box<PartialProduce>>, StoreIndex),
+    /// Nothing was taken, or nothing more: this store has no memory for this log at the moment.
+    NoRoom(Option<Box<PartialProduce>>, StoreIndex, LogId),
     /// Some of its batches have to be looked into on another thread ([`examine_rest`]); then it is to be served again.
     TakesLong(Box<PartialProduce>),
 }
@@ -195,8 +195,8 @@ pub(crate) async fn serve(
         }));
     }
     let request = ProduceRequest::parse(body, header.api_version)?;
-    if let Some(store) = store_without_room(apis, thread.stores(), &request, frame.len()) {
-        return Ok(Produced::NoRoom(partial, store));
+    if let Some((store, log)) = log_without_room(apis, thread.stores(), &request, frame.len()) {
+        return Ok(Produced::NoRoom(partial, store, log));
     }
     // The verification and the appends must see the same partitions.
     let image = apis.metadata.image();
@@ -258,17 +258,14 @@ pub(crate) async fn serve(
     work.answer(connection, &request, &header, throttle_time_ms, answers, waiter)
 }
 
-/// Returns a store that the request has to wait for. A slow disk holds up only the requests for its partitions.
-fn store_without_room(apis: &ProduceApis, stores: &Stores, request: &ProduceRequest<'_>, bytes: usize) -> Option<StoreIndex> {
-    stores.iter().find(|store| store.lacks_room(bytes))?;
-    if stores.others().is_empty() {
-        return Some(FIRST_STORE);
-    }
+/// Returns a log that the request has to wait for. A slow disk or a stalled call holds up only the requests for its partitions.
+fn log_without_room(apis: &ProduceApis, stores: &Stores, request: &ProduceRequest<'_>, bytes: usize) -> Option<(StoreIndex, LogId)> {
+    stores.iter().find(|store| !store.storage.has_room(bytes))?;
     let image = apis.metadata.image();
     request.topics().find_map(|sent| {
         let topic = topic_id(&image, &sent).ok()?;
         let held = sent.partitions().filter_map(|sent| apis.partitions.partition(LogId { topic, partition: sent.index }));
-        held.map(|partition| partition.store).find(|store| stores.at(*store).lacks_room(bytes))
+        held.map(|partition| (partition.store, partition.id)).find(|(store, log)| stores.at(*store).lacks_room(*log, bytes))
     })
 }
 

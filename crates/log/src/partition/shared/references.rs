@@ -147,7 +147,11 @@ impl Shared {
 
     /// Whether a request has to wait for a round. All large ones have the same limit, so that none starves; small ones never wait.
     pub(crate) fn needs_round_for(&self, bytes: u64) -> bool {
-        self.is_large_request(bytes) && self.references.unwritten_bytes() >= self.options.tail_bytes_max / 2
+        self.is_large_request(bytes) && self.references.unwritten_bytes() >= self.unwritten_bytes_max()
+    }
+
+    pub(super) fn unwritten_bytes_max(&self) -> u64 {
+        self.options.tail_bytes_max / 2
     }
 
     /// Whether a request has to wait for a sync of segments, because a start would have too much to verify.

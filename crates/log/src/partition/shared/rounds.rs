@@ -208,7 +208,7 @@ impl Shared {
     }
 
     /// Whether a producer waits for the sync of a reference.
-    pub(super) fn is_awaited(&self) -> bool {
+    pub(crate) fn is_awaited(&self) -> bool {
         self.references.queue.lock().awaited_lsn > self.wal.segment_marks.synced_lsn()
     }
 

@@ -136,7 +136,7 @@ pub(super) fn start(config: Config, cluster: &ClusterConfig) -> Running<ReplicaN
 
 async fn write(appender: &Appender, commit: &GroupCommit, partition: &Arc<Partition>, produce: Produce) -> Written {
     let (batch, all_replicas) = (produce.batch(), produce.acks == -1);
-    commit.wait_for_room(batch.len()).await;
+    commit.wait_for_room(partition.id, batch.len()).await;
     let origin = ProduceParams { version: 13, all_replicas, now_ms: now_ms(), budget: ValidationBudget::Unlimited };
     let taken = partition.append(&batch, origin, None, None).map_err(NotWritten::ProduceError)?.expect("there is time");
     appender.confirm_at(taken.position, partition, taken.end_offset);

@@ -108,7 +108,7 @@ fn with_held_sync(test: impl AsyncFnOnce(&ReplicaFixture, &Appender, [Arc<Partit
             assert!(!timer.is_finished(), "no segment was synced");
             std::thread::yield_now();
         }
-        let writers = fixture.commit.spawn_writers().unwrap();
+        let writers = fixture.commit.spawn_writers(10_000).unwrap();
         test(&fixture, reactor, [held, other], hold.as_ref()).await;
         timer.join().unwrap();
         fixture.commit.stop_writers();

@@ -129,7 +129,7 @@ impl Node<'_> {
             assert!(!timer.is_finished(), "no segment was synced");
             std::thread::yield_now();
         }
-        let writers = self.fixture.commit.spawn_writers().unwrap();
+        let writers = self.fixture.commit.spawn_writers(10_000).unwrap();
         work().await;
         self.hold.is_on.store(false, Ordering::SeqCst);
         timer.join().unwrap();

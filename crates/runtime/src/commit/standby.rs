@@ -1,0 +1,108 @@
+//! The thread `standby`: it notices a background call that has stalled, and makes room for appends meanwhile (ADR 0123).
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use chronik_log::disk::{STALLED_AFTER, as_class};
+use chronik_log::{Fatal, UpkeepError};
+
+use super::GroupCommit;
+use crate::clock::now_ms;
+
+const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Copy)]
+struct Watch {
+    /// A longer stall is a hang. Appends then wait, so that the node notices it and gives up its leaderships (ADR 0084).
+    stall_max: Duration,
+    /// The number of a call, and the time at which appends were first seen to need its end.
+    seen: Option<(u64, Instant)>,
+}
+
+impl Watch {
+    fn new(disk_timeout: Duration) -> Self {
+        Watch { stall_max: disk_timeout / 2, seen: None }
+    }
+
+    /// Returns the call if it has stalled. It stays watched when the need has gone, because this thread has met that need.
+    fn look(&mut self, call: Option<u64>, is_needed: bool, now: Instant) -> Option<u64> {
+        let same = self.seen.filter(|(seen, _)| Some(*seen) == call);
+        self.seen = same.or(call.zip(is_needed.then_some(now)));
+        self.seen.filter(|(_, since)| now - *since >= STALLED_AFTER && self.is_active(now)).map(|(call, _)| call)
+    }
+
+    fn is_active(&self, now: Instant) -> bool {
+        self.seen.is_some_and(|(_, since)| now - since < self.stall_max)
+    }
+}
+
+/// Returns whether a stall would soon leave appends without room.
+pub(super) fn is_wanted(commit: &GroupCommit) -> bool {
+    commit.storage.tails_are_filling() || commit.storage.references_are_filling()
+}
+
+pub(super) fn run(commit: &GroupCommit, disk_timeout: Duration) -> Result<(), Fatal> {
+    let mut watches = [Watch::new(disk_timeout); 3];
+    while commit.standby.asked().is_some() && !commit.shutdown.is_stopping() {
+        let now = Instant::now();
+        look(commit, &mut watches, now)?;
+        // Producers that wait make no commit that would ask again.
+        if is_wanted(commit) || watches.iter().any(|watch| watch.is_active(now)) {
+            commit.standby.ask(false);
+        }
+        if !commit.standby.pause(LOOK_INTERVAL) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn look(commit: &GroupCommit, [upkeep, write, sync]: &mut [Watch; 3], now: Instant) -> Result<(), Fatal> {
+    let storage = &commit.storage;
+    let ([open_write, open_sync], are_filling) = (storage.background_segment_calls(), storage.references_are_filling());
+    let stalled = [write.look(open_write, are_filling, now), sync.look(open_sync, are_filling, now)];
+    storage.note_stalled_segment_calls(stalled);
+    let steps = storage.upkeep_steps() + commit.upkeep_passes.load(Ordering::Relaxed);
+    let wanted_bytes = commit.wanted_bytes.load(Ordering::Relaxed);
+    let has_waiter = wanted_bytes > 0 && storage.needs_upkeep_for(wanted_bytes);
+    let has_upkeep_stalled = upkeep.look(Some(steps), has_waiter || storage.tails_are_filling(), now).is_some();
+    if stalled != [None; 2] {
+        commit.announce_room();
+        as_class(storage.hurry(), || storage.sync_beside_stall())?;
+        commit.announce_room();
+    }
+    // The waiter may be large, or the last pass has set its log aside for a lock that is free again.
+    if has_upkeep_stalled && (has_waiter || storage.wants_standby_pass()) {
+        match as_class(storage.hurry(), || storage.standby_pass(now_ms())) {
+            Err(UpkeepError::Fatal(fatal)) => return Err(fatal),
+            // Upkeep meets the same errors, and logs them.
+            Ok(()) | Err(UpkeepError::Full | UpkeepError::NoDescriptor) => commit.announce_room(),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_needed_call_counts_as_stalled_until_it_ends_or_hangs() {
+        let (mut watch, began) = (Watch::new(Duration::from_secs(10)), Instant::now());
+        for (time_ms, call, is_needed, is_stalled) in [
+            (0, Some(1), false, false),
+            (1_000, Some(1), true, false),
+            (1_199, Some(1), true, false),
+            (1_200, Some(1), true, true),
+            (5_999, Some(1), false, true),
+            (6_000, Some(1), true, false),
+            (6_500, Some(1), true, false),
+            (7_000, Some(3), true, false),
+            (7_200, Some(3), true, true),
+            (7_300, None, true, false),
+        ] {
+            let stalled = watch.look(call, is_needed, began + Duration::from_millis(time_ms));
+            assert_eq!(stalled, call.filter(|_| is_stalled), "at {time_ms} ms");
+        }
+    }
+}
