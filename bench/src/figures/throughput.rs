@@ -7,6 +7,7 @@ use anyhow::Result;
 
 use crate::disk::Disk;
 use crate::figure::{Measured, Outcome};
+use crate::machine;
 use crate::peer::Peer;
 use crate::process::Broker;
 
@@ -15,6 +16,8 @@ pub(super) const RATE: usize = 0;
 const WRITTEN: usize = 1;
 const CPU: usize = 2;
 const BUSIEST: usize = 3;
+/// The memory that a run takes for one broker: its page cache, and the model of its disk.
+const PREFAULT_BYTES: usize = 1 << 30;
 
 /// The processor time that brokers had used at the start of a run.
 pub(super) struct ThreadMeter<'a> {
@@ -76,6 +79,7 @@ pub(super) fn until_on_disk(
     let disks = brokers.iter().map(|broker| Disk::under(broker.directory())).collect::<Result<Vec<_>>>()?;
     let written = || disks.iter().map(Disk::written_when_idle).sum::<Result<f64>>();
     let before = written()?;
+    machine::prefault((brokers.len() * PREFAULT_BYTES).min(machine::available_bytes()? / 2));
     let (meter, started) = (ThreadMeter::start(brokers)?, Instant::now());
     let bytes = produce()?;
     disks.iter().try_for_each(Disk::sync)?;
