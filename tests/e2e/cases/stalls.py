@@ -155,5 +155,6 @@ def a_stall_that_lasts_is_reported_as_a_hang(cx):
                     writer.write()
                     time.sleep(0.002)
             eventually(lambda: "upkeep" in http.get(node, "/livez")[-1], "/livez names the thread")
+            equal(node.log_tail().count("so producers wait until it ends"), 1, "the warnings of the stall")
         writer.sent, writer.is_waiting = writer.sent - 1, False
         check_after_kill(node, [writer])

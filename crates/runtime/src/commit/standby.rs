@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use chronik_log::disk::{STALLED_AFTER, as_class};
 use chronik_log::{Fatal, UpkeepError};
+use tracing::warn;
 
 use super::GroupCommit;
 use crate::clock::now_ms;
@@ -42,10 +43,20 @@ pub(super) fn is_wanted(commit: &GroupCommit) -> bool {
 }
 
 pub(super) fn run(commit: &GroupCommit, disk_timeout: Duration) -> Result<(), Fatal> {
-    let mut watches = [Watch::new(disk_timeout); 3];
+    let (mut watches, mut reported) = ([Watch::new(disk_timeout); 3], None);
     while commit.standby.asked().is_some() && !commit.shutdown.is_stopping() {
         let now = Instant::now();
         look(commit, &mut watches, now)?;
+        let hang = watches.iter().filter(|watch| !watch.is_active(now)).find_map(|watch| watch.seen);
+        if let Some((_, since)) = hang.filter(|_| hang != reported && waiting_bytes(commit).is_some()) {
+            reported = hang;
+            warn!(
+                "a background write or sync in {} has made no progress for {} ms, so producers wait until it ends. \
+                 Fix: check that disk (iostat, dmesg)",
+                commit.storage.directory().display(),
+                (now - since).as_millis()
+            );
+        }
         // Producers that wait make no commit that would ask again.
         if is_wanted(commit) || watches.iter().any(|watch| watch.is_active(now)) {
             commit.standby.ask(false);
@@ -63,8 +74,7 @@ fn look(commit: &GroupCommit, [upkeep, write, sync]: &mut [Watch; 3], now: Insta
     let stalled = [write.look(open_write, are_filling, now), sync.look(open_sync, are_filling, now)];
     storage.note_stalled_segment_calls(stalled);
     let steps = storage.upkeep_steps() + commit.upkeep_passes.load(Ordering::Relaxed);
-    let wanted_bytes = commit.wanted_bytes.load(Ordering::Relaxed);
-    let has_waiter = wanted_bytes > 0 && storage.needs_upkeep_for(wanted_bytes);
+    let has_waiter = waiting_bytes(commit).is_some_and(|bytes| storage.needs_upkeep_for(bytes));
     let has_upkeep_stalled = upkeep.look(Some(steps), has_waiter || storage.tails_are_filling(), now).is_some();
     if stalled != [None; 2] {
         commit.announce_room();
@@ -80,6 +90,11 @@ fn look(commit: &GroupCommit, [upkeep, write, sync]: &mut [Watch; 3], now: Insta
         }
     }
     Ok(())
+}
+
+/// Returns the size of an append that waits for room.
+fn waiting_bytes(commit: &GroupCommit) -> Option<usize> {
+    Some(commit.wanted_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0 && !commit.storage.has_room(*bytes))
 }
 
 #[cfg(test)]
