@@ -46,8 +46,8 @@ pub(super) struct Referring {
     pub(super) last_lsn: Lsn,
     /// The batches of its references up to here were synced beside a stalled call, ahead of their turn.
     synced_lsn: Lsn,
-    /// The last such sync has skipped the log's segment.
-    was_skipped: bool,
+    /// Set while such syncs skip the log's segment.
+    skipped: Option<Skipped>,
     /// The log does not ask for space before this time.
     asks_from_ms: TimestampMs,
     /// The time and the size of the last reservation.
@@ -64,6 +64,14 @@ pub(super) struct Referring {
     has_overflowed: bool,
     /// The last reference waits for no sync, so no write of the tail may wait for the disk.
     pub(super) is_cached: bool,
+}
+
+/// The state at the first sync beside a stalled call that has skipped a log.
+#[derive(Clone, Copy)]
+struct Skipped {
+    /// The mark of the synced references. The stall is over when it moves.
+    mark: Lsn,
+    segments_bytes: u64,
 }
 
 /// A batch that is about to be appended.
@@ -107,14 +115,26 @@ impl PartitionLog {
     /// Returns whether the log has references that a sync beside a stalled call cannot make durable.
     pub(crate) fn has_stalled_references(&self) -> bool {
         let state = self.state.lock();
-        self.needs_segments(&state, if state.referring.was_skipped { SyncClass::Commit } else { SyncClass::Interval })
+        self.skipped(&state).is_some() || self.needs_segments(&state, SyncClass::Interval)
+    }
+
+    /// Returns the bytes that have gone to the segments since such syncs skip the log. A power cut may take them.
+    pub(crate) fn bytes_behind_stall(&self) -> u64 {
+        let state = self.state.lock();
+        self.skipped(&state).map_or(0, |skipped| state.segments_bytes.saturating_sub(skipped.segments_bytes))
     }
 
     /// Notes up to where such a sync has made the references durable, or that it has skipped them.
     pub(super) fn note_sync_beside_stall(&self, synced_lsn: Option<Lsn>) {
-        let referring = &mut self.state.lock().referring;
-        referring.synced_lsn = synced_lsn.unwrap_or(referring.synced_lsn);
-        referring.was_skipped = synced_lsn.is_none();
+        let state = &mut *self.state.lock();
+        let now = Skipped { mark: self.shared.wal.segment_marks.synced_lsn(), segments_bytes: state.segments_bytes };
+        let is_skipped = synced_lsn.is_none() && state.referring.last_lsn > now.mark;
+        state.referring.skipped = is_skipped.then(|| self.skipped(state).unwrap_or(now));
+        state.referring.synced_lsn = synced_lsn.unwrap_or(state.referring.synced_lsn);
+    }
+
+    fn skipped(&self, state: &State) -> Option<Skipped> {
+        state.referring.skipped.filter(|skipped| skipped.mark == self.shared.wal.segment_marks.synced_lsn())
     }
 
     /// Whether the log's last append has to wait for segments, beside its entry.

@@ -37,6 +37,11 @@ impl Storage {
         }
     }
 
+    /// Notes whether the stall of upkeep has become a hang. No log has more room than the others then.
+    pub fn note_upkeep_hang(&self, hangs: bool) {
+        self.shared.stalls.upkeep_hangs.store(hangs, Ordering::Relaxed);
+    }
+
     /// Syncs the other segments and the write-ahead log, in place of a sync that has stalled in one segment.
     ///
     /// # Errors
@@ -66,10 +71,17 @@ impl Storage {
     pub fn standby_pass(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         let (shared, copied) = (&self.shared, Mutex::new(Vec::new()));
         let placed = shared.wal.placed_bytes();
+        // The pass makes room for entries that a power cut would take with a torn reference before them.
+        shared.wal.check()?;
+        shared.sync_segments_beside_stall()?;
         // A stalled pass has taken its logs from the list of those with a tail.
         let mut logs = self.log_list(self.log_ids());
+        // Rounds move the small batches between the references of a skipped log, so its tail does not bound them.
+        if logs.iter().any(|log| log.bytes_behind_stall() / 2 > shared.options.checkpoint_distance_bytes) {
+            return Ok(());
+        }
         logs.retain(|log| log.tail_bytes() > 0);
-        shared.write_side_by_side(&logs, shared.options.writer_threads, &|log| {
+        let moved = shared.write_side_by_side(&logs, shared.options.writer_threads, &|log| {
             if !log.try_materialise(now_ms)? {
                 let copied_lsn = shared.stalls.set_aside.lock().get(&log.id()).copied().unwrap_or(0);
                 let end_lsn = log.last_lsn();
@@ -77,9 +89,10 @@ impl Storage {
                 copied.lock().push((log.id(), end_lsn));
             }
             Ok(())
-        })?;
+        });
         shared.stalls.set_aside.lock().extend(copied.into_inner());
         self.count_set_aside();
+        moved?;
         shared.moved_at.fetch_max(placed, Ordering::Relaxed);
         self.limit_memory(now_ms);
         Ok(())

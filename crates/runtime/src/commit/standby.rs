@@ -32,6 +32,10 @@ impl Watch {
         self.seen.filter(|(_, since)| now - *since >= STALLED_AFTER && self.is_active(now)).map(|(call, _)| call)
     }
 
+    fn hang(&self, now: Instant) -> Option<(u64, Instant)> {
+        self.seen.filter(|_| !self.is_active(now))
+    }
+
     fn is_active(&self, now: Instant) -> bool {
         self.seen.is_some_and(|(_, since)| now - since < self.stall_max)
     }
@@ -47,7 +51,7 @@ pub(super) fn run(commit: &GroupCommit, disk_timeout: Duration) -> Result<(), Fa
     while commit.standby.asked().is_some() && !commit.shutdown.is_stopping() {
         let now = Instant::now();
         look(commit, &mut watches, now)?;
-        let hang = watches.iter().filter(|watch| !watch.is_active(now)).find_map(|watch| watch.seen);
+        let hang = watches.iter().find_map(|watch| watch.hang(now));
         if let Some((_, since)) = hang.filter(|_| hang != reported && waiting_bytes(commit).is_some()) {
             reported = hang;
             warn!(
@@ -76,6 +80,7 @@ fn look(commit: &GroupCommit, [upkeep, write, sync]: &mut [Watch; 3], now: Insta
     let steps = storage.upkeep_steps() + commit.upkeep_passes.load(Ordering::Relaxed);
     let has_waiter = waiting_bytes(commit).is_some_and(|bytes| storage.needs_upkeep_for(bytes));
     let has_upkeep_stalled = upkeep.look(Some(steps), has_waiter || storage.tails_are_filling(), now).is_some();
+    storage.note_upkeep_hang(upkeep.hang(now).is_some());
     if stalled != [None; 2] {
         commit.announce_room();
         as_class(storage.hurry(), || storage.sync_beside_stall())?;

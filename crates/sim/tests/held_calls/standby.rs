@@ -81,7 +81,11 @@ fn a_quiet_log_whose_call_is_held_keeps_neither_chunks_nor_its_producer_waiting(
 
 /// Runs `meanwhile` during the sync of the first log's segment, for a batch of `interval`.
 fn hold_sync_of_interval(meanwhile: fn(&Node)) -> Node {
-    let node = limited().restart(Stop::PowerCut);
+    hold_sync_of_interval_after(&limited(), meanwhile)
+}
+
+fn hold_sync_of_interval_after(first: &Node, meanwhile: fn(&Node)) -> Node {
+    let node = first.restart(Stop::PowerCut);
     (SYNC_OF_INTERVAL.prepare)(&node);
     let held = node.clone();
     node.hold.set(0, Box::new(move || meanwhile(&held)));
@@ -132,5 +136,55 @@ fn small_batches_behind_a_held_sync_stop_at_the_limit_of_the_tails() {
         }
         let taken_bytes = node.log.size_bytes() - size_bytes;
         assert!((TAIL_BYTES_MAX / 2..TAIL_BYTES_MAX + 1_000).contains(&taken_bytes), "{taken_bytes} bytes");
+    });
+}
+
+#[test]
+fn a_pass_makes_room_only_behind_durable_references() {
+    hold_sync_of_interval(|node| {
+        let other = node.other();
+        assert!(other.append_as(MEDIUM, SyncClass::Interval).needs_segments);
+        node.storage.write_round(false, 1).unwrap();
+        other.append(SMALL);
+        node.storage.commit().unwrap();
+        node.storage.standby_pass(1).unwrap();
+        for _ in 0..20 {
+            assert_eq!(node.restart(Stop::PowerCut).other().verify(), (0, 4));
+        }
+    });
+}
+
+#[test]
+fn passes_end_when_rounds_keep_moving_small_batches_behind_a_held_sync() {
+    let limit = |options: &mut StorageOptions| options.checkpoint_distance_bytes = 1_000;
+    let node = Node { limit, ..Node::with_segments(None) };
+    hold_sync_of_interval_after(&node, |node| {
+        let moves_tails = || {
+            (0..40).for_each(|_| _ = node.other().append(MEDIUM));
+            node.storage.commit().unwrap();
+            let before = node.disk.operations();
+            node.storage.standby_pass(1).unwrap();
+            node.disk.operations() > before
+        };
+        assert!(moves_tails());
+        (0..2).for_each(|_| _ = node.append(SMALL));
+        assert!(node.append_as(1_000, SyncClass::Interval).needs_segments);
+        node.storage.write_round(false, 1).unwrap();
+        assert!(!moves_tails());
+    });
+}
+
+#[test]
+fn no_log_has_more_room_once_upkeep_hangs() {
+    hold_sync_of_interval(|node| {
+        while node.log.size_bytes() < TAIL_BYTES_MAX + 40_000 {
+            node.append(SMALL);
+            node.storage.commit().unwrap();
+        }
+        node.storage.standby_pass(1).unwrap();
+        node.storage.allocate_wal_file().unwrap();
+        assert!(node.storage.has_room_in(OTHER, 1) && !node.storage.has_room_in(LOG, 1));
+        node.storage.note_upkeep_hang(true);
+        assert!(!node.storage.has_room_in(OTHER, 1));
     });
 }

@@ -1,7 +1,7 @@
 //! The state by which appends go on beside a background call that has stalled (ADR 0123).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use chronik_state::ids::LogId;
 use parking_lot::Mutex;
@@ -16,6 +16,7 @@ use crate::wal::Lsn;
 pub(crate) struct Stalls {
     /// Counts the segment writes of passes, and the logs that checkpoints have captured.
     pub(crate) upkeep_steps: AtomicU64,
+    pub(crate) upkeep_hangs: AtomicBool,
     /// The logs whose tail is set aside, each with the end of the last such entry. It is locked before a log's state.
     pub(crate) set_aside: Mutex<FxHashMap<LogId, Lsn>>,
     /// The bytes of these batches at the last count.
@@ -33,6 +34,9 @@ impl Shared {
     /// Returns that limit for a log whose own tail is not set aside. The tails that are cannot take all of its room.
     pub(crate) fn tail_memory_max_beside_stall(&self) -> u64 {
         let bytes_max = self.tail_memory_max();
+        if self.stalls.upkeep_hangs.load(Ordering::Relaxed) {
+            return bytes_max;
+        }
         bytes_max + self.set_aside_bytes().min(bytes_max / TAIL_PASSES)
     }
 
