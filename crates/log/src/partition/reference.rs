@@ -48,6 +48,8 @@ pub(super) struct Referring {
     synced_lsn: Lsn,
     /// Set while such syncs skip the log's segment.
     skipped: Option<Skipped>,
+    /// Counts the bytes of the log's batches without a reference.
+    pub(super) unreferred_bytes: u64,
     /// The log does not ask for space before this time.
     asks_from_ms: TimestampMs,
     /// The time and the size of the last reservation.
@@ -66,12 +68,13 @@ pub(super) struct Referring {
     pub(super) is_cached: bool,
 }
 
-/// The state at the first sync beside a stalled call that has skipped a log.
+/// A log whose segment a sync beside a stalled call has skipped.
 #[derive(Clone, Copy)]
 struct Skipped {
     /// The mark of the synced references. The stall is over when it moves.
     mark: Lsn,
-    segments_bytes: u64,
+    /// `Referring::unreferred_bytes` at the log's first unsynced reference.
+    unreferred_bytes: u64,
 }
 
 /// A batch that is about to be appended.
@@ -118,19 +121,21 @@ impl PartitionLog {
         self.skipped(&state).is_some() || self.needs_segments(&state, SyncClass::Interval)
     }
 
-    /// Returns the bytes that have gone to the segments since such syncs skip the log. A power cut may take them.
+    /// Returns the bytes of the other batches behind references that such a sync has skipped. A power cut may take them too.
     pub(crate) fn bytes_behind_stall(&self) -> u64 {
         let state = self.state.lock();
-        self.skipped(&state).map_or(0, |skipped| state.segments_bytes.saturating_sub(skipped.segments_bytes))
+        self.skipped(&state).map_or(0, |skipped| state.referring.unreferred_bytes - skipped.unreferred_bytes)
     }
 
-    /// Notes up to where such a sync has made the references durable, or that it has skipped them.
-    pub(super) fn note_sync_beside_stall(&self, synced_lsn: Option<Lsn>) {
-        let state = &mut *self.state.lock();
-        let now = Skipped { mark: self.shared.wal.segment_marks.synced_lsn(), segments_bytes: state.segments_bytes };
-        let is_skipped = synced_lsn.is_none() && state.referring.last_lsn > now.mark;
-        state.referring.skipped = is_skipped.then(|| self.skipped(state).unwrap_or(now));
-        state.referring.synced_lsn = synced_lsn.unwrap_or(state.referring.synced_lsn);
+    /// Notes that such a sync has made the references up to `lsn` durable.
+    pub(super) fn note_synced_beside_stall(&self, lsn: Lsn) {
+        let referring = &mut self.state.lock().referring;
+        (referring.synced_lsn, referring.skipped) = (lsn, None);
+    }
+
+    /// Notes that such a sync has skipped the references from `first` on. `mark` is that of the synced ones.
+    pub(super) fn note_skipped(&self, first: &Referred, mark: Lsn) {
+        self.state.lock().referring.skipped = Some(Skipped { mark, unreferred_bytes: first.unreferred_bytes });
     }
 
     fn skipped(&self, state: &State) -> Option<Skipped> {
@@ -198,7 +203,8 @@ impl PartitionLog {
         };
         let log = self.this.upgrade().expect("its owner calls this");
         let (end_offset, catches_up) = (incoming.last_offset + 1, incoming.catches_up);
-        let referred = Referred { log, segment, end_offset, bytes: incoming.bytes, catches_up };
+        let unreferred_bytes = state.referring.unreferred_bytes;
+        let referred = Referred { log, segment, end_offset, bytes: incoming.bytes, catches_up, unreferred_bytes };
         let Some(reserved) = self.shared.reserve_reference(&entry, referred)? else { return Ok(None) };
         let end_lsn = wal.write(reserved, &entry, &reference.encode(), |_| {}).end_lsn;
         state.referring.last_lsn = end_lsn;

@@ -50,15 +50,14 @@ impl PartitionLog {
     }
 
     /// Takes the same lock only if no other thread changes, opens or syncs the segments, and no round has to write them first.
-    /// The records behind a stalled sync then stay in the tail, whose limit bounds their loss.
     pub(super) fn try_lock_segments(&self) -> Option<SegmentsGuard<'_>> {
         let upkeep = self.upkeep.try_lock()?;
         let suspension = self.suspend();
-        let state = self.state.lock();
-        let active = state.active_segment().cloned();
-        let has_unwritten = self.needs_segments(&state, SyncClass::Interval);
-        drop(state);
-        if has_unwritten || self.opener.is_locked() || active.is_some_and(|active| active.files().is_busy()) {
+        let active = self.state.lock().active_segment().cloned();
+        if self.has_stalled_references()
+            || self.opener.is_locked()
+            || active.is_some_and(|active| active.files().is_busy())
+        {
             return None;
         }
         Some(SegmentsGuard { _writer: self.segments_writer.try_lock()?, _suspension: suspension, upkeep })

@@ -249,7 +249,7 @@ impl Shared {
     /// batches that were set aside then.
     pub(crate) fn tail_memory(&self) -> u64 {
         if self.tail_bytes.load(Ordering::Relaxed) == 0 {
-            return 0;
+            return self.set_aside_bytes();
         }
         self.wal.placed_bytes().saturating_sub(self.moved_at.load(Ordering::Relaxed)) + self.set_aside_bytes()
     }

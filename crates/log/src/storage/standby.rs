@@ -71,16 +71,11 @@ impl Storage {
     pub fn standby_pass(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         let (shared, copied) = (&self.shared, Mutex::new(Vec::new()));
         let placed = shared.wal.placed_bytes();
-        // The pass makes room for entries that a power cut would take with a torn reference before them.
-        shared.wal.check()?;
-        shared.sync_segments_beside_stall()?;
+        // The pass makes room for entries that a power cut would take as long as the earlier ones are not durable.
+        self.sync_beside_stall()?;
         // A stalled pass has taken its logs from the list of those with a tail.
         let mut logs = self.log_list(self.log_ids());
-        // Rounds move the small batches between the references of a skipped log, so its tail does not bound them.
-        if logs.iter().any(|log| log.bytes_behind_stall() / 2 > shared.options.checkpoint_distance_bytes) {
-            return Ok(());
-        }
-        logs.retain(|log| log.tail_bytes() > 0);
+        logs.retain(|log| log.tail_bytes() > 0 || log.bytes_behind_stall() > 0);
         let moved = shared.write_side_by_side(&logs, shared.options.writer_threads, &|log| {
             if !log.try_materialise(now_ms)? {
                 let copied_lsn = shared.stalls.set_aside.lock().get(&log.id()).copied().unwrap_or(0);
@@ -112,7 +107,8 @@ impl Storage {
     pub(super) fn count_set_aside(&self) {
         let (mut logs, mut total_bytes) = (self.shared.stalls.set_aside.lock(), 0);
         logs.retain(|id, lsn| {
-            let bytes = self.log(*id).map_or(0, |log| log.tail_bytes_up_to(*lsn));
+            let Some(log) = self.log(*id) else { return false };
+            let bytes = log.tail_bytes_up_to(*lsn).max(log.bytes_behind_stall().min(self.shared.tail_memory_max()));
             total_bytes += bytes;
             bytes > 0
         });

@@ -146,7 +146,6 @@ fn a_pass_makes_room_only_behind_durable_references() {
         assert!(other.append_as(MEDIUM, SyncClass::Interval).needs_segments);
         node.storage.write_round(false, 1).unwrap();
         other.append(SMALL);
-        node.storage.commit().unwrap();
         node.storage.standby_pass(1).unwrap();
         for _ in 0..20 {
             assert_eq!(node.restart(Stop::PowerCut).other().verify(), (0, 4));
@@ -155,22 +154,16 @@ fn a_pass_makes_room_only_behind_durable_references() {
 }
 
 #[test]
-fn passes_end_when_rounds_keep_moving_small_batches_behind_a_held_sync() {
-    let limit = |options: &mut StorageOptions| options.checkpoint_distance_bytes = 1_000;
-    let node = Node { limit, ..Node::with_segments(None) };
-    hold_sync_of_interval_after(&node, |node| {
-        let moves_tails = || {
-            (0..40).for_each(|_| _ = node.other().append(MEDIUM));
-            node.storage.commit().unwrap();
-            let before = node.disk.operations();
-            node.storage.standby_pass(1).unwrap();
-            node.disk.operations() > before
-        };
-        assert!(moves_tails());
-        (0..2).for_each(|_| _ = node.append(SMALL));
+fn small_batches_behind_a_held_sync_count_also_when_rounds_write_them() {
+    let limit = |options: &mut StorageOptions| {
+        (options.materialise_bytes, options.pass_bytes_max, options.tail_bytes_max) = (1 << 10, 1 << 10, 4 << 10);
+    };
+    hold_sync_of_interval_after(&Node { limit, ..Node::with_segments(None) }, |node| {
+        (0..7).for_each(|_| _ = node.append(SMALL));
         assert!(node.append_as(1_000, SyncClass::Interval).needs_segments);
         node.storage.write_round(false, 1).unwrap();
-        assert!(!moves_tails());
+        node.storage.standby_pass(1).unwrap();
+        assert!(node.storage.has_room_in(OTHER, 1) && !node.storage.has_room_in(LOG, 1));
     });
 }
 

@@ -25,6 +25,7 @@ const FLOOR_SHARE: u64 = 64;
 const INTERVAL_FLOOR_SHARE: u64 = 256;
 
 /// A batch that the write-ahead log only refers to.
+#[derive(Clone)]
 pub(crate) struct Referred {
     pub(crate) log: Arc<PartitionLog>,
     pub(crate) segment: Arc<Segment>,
@@ -32,6 +33,8 @@ pub(crate) struct Referred {
     pub(crate) bytes: u64,
     /// Its replica catches up, so no producer waits for it.
     pub(crate) catches_up: bool,
+    /// The bytes of its log's earlier batches without a reference.
+    pub(crate) unreferred_bytes: u64,
 }
 
 /// The references of all logs.

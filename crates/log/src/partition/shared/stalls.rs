@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use chronik_state::ids::LogId;
 use parking_lot::Mutex;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 
 use super::Shared;
+use super::references::Pending;
 use crate::errors::Fatal;
 use crate::options::TAIL_PASSES;
 use crate::wal::Lsn;
@@ -19,7 +20,7 @@ pub(crate) struct Stalls {
     pub(crate) upkeep_hangs: AtomicBool,
     /// The logs whose tail is set aside, each with the end of the last such entry. It is locked before a log's state.
     pub(crate) set_aside: Mutex<FxHashMap<LogId, Lsn>>,
-    /// The bytes of these batches at the last count.
+    /// The bytes of these batches at the last count. Batches behind a stalled sync count also after a round has written them.
     pub(crate) set_aside_bytes: AtomicU64,
     /// The numbers of the stalled write and the stalled sync of referred batches. No open call has the number 0.
     pub(crate) segment_calls: [AtomicU64; 2],
@@ -70,17 +71,20 @@ impl Shared {
     pub(crate) fn sync_segments_beside_stall(&self) -> Result<(), Fatal> {
         let queue = self.references.queue.lock();
         let written_lsn = queue.unwritten.front().map_or(self.wal.appended_lsn(), |first| first.lsn);
-        // The last segment of a log is enough: it takes references only when the earlier ones are durable.
-        let mut seen = FxHashSet::default();
-        let last =
-            queue.unsynced.iter().rev().map(|pending| &pending.batch).filter(|batch| seen.insert(batch.log.id()));
-        let mut segments: Vec<_> = last.map(|batch| (Arc::clone(&batch.log), Arc::clone(&batch.segment))).collect();
+        let (mark, mut logs) = (self.wal.segment_marks.synced_lsn(), FxHashMap::default());
+        for Pending { batch, .. } in &queue.unsynced {
+            // The last segment of a log is enough: it takes references only when the earlier ones are durable.
+            logs.entry(Arc::as_ptr(&batch.log)).or_insert((batch, &batch.segment)).1 = &batch.segment;
+        }
+        let mut segments: Vec<_> = logs.into_values().map(|(first, last)| (first.clone(), Arc::clone(last))).collect();
         drop(queue);
-        segments.retain(|(log, _)| !log.has_durable_references());
+        segments.retain(|(first, _)| !first.log.has_durable_references());
         let synced = self.disk.for_each(segments.len(), &|index| {
-            let (log, segment) = &segments[index];
-            let is_synced = segment.files().sync_unless_busy(self.disk.as_ref())?;
-            log.note_sync_beside_stall(is_synced.then_some(written_lsn));
+            let (first, segment) = &segments[index];
+            match segment.files().sync_unless_busy(self.disk.as_ref())? {
+                true => first.log.note_synced_beside_stall(written_lsn),
+                false => first.log.note_skipped(first, mark),
+            }
             Ok(())
         });
         synced.map_err(|(index, error)| self.wal.stop(Fatal::io("syncing", segments[index].1.path(), &error)))
