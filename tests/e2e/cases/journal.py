@@ -150,6 +150,8 @@ def a_second_cluster_leaves_a_growing_journal_alone(cx):
 def a_deleted_topic_comes_back_and_damage_names_the_last_good_point(cx):
     store = Directory(cx)
     journal, times = Journal(cx, store).start(), []
+    # Records from before the first point would be only in the base.
+    journal.wait()
     topic = cx.topic()
     for value in "abc":
         produce_lines(cx, topic, value)
