@@ -11,7 +11,7 @@ use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
     wal_file_bytes,
 };
-use chronik_replica::repair::offline::{Damage, find_damage};
+use chronik_replica::repair::offline::{BeforeDiscard, Damage, find_damage};
 use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
@@ -106,19 +106,23 @@ pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, Compa
     let accepted_loss = if discards { AcceptedLoss::AllAfterDamage } else { AcceptedLoss::Nothing };
     let stores = open_stores(config, &identity, &storage, accepted_loss)?;
     let image = read_stored(&storage, &config.data_dir, &identity);
-    // The next start then ends the transactions, and skips schema IDs, as after a lost end.
-    let mark = |log: &chronik_log::PartitionLog| {
+    let before_discard: &BeforeDiscard<'_> = &|log| {
         let topic = image.as_ref().ok().and_then(|image| image.topic_by_id(log.id().topic));
         let has_decisions = topic.is_some_and(|topic| topic.stores_schemas() || &*topic.name == TRANSACTION_STATE);
-        match has_decisions || log.oldest_open_transaction().is_some() {
-            true => set_back::mark_log(disk.as_ref(), &config.data_dir, log.id()),
-            false => Ok(()),
+        if has_decisions || log.oldest_open_transaction().is_some() {
+            // The next start then ends the transactions, and skips schema IDs, as after a lost end.
+            set_back::mark_log(disk.as_ref(), &config.data_dir, log.id())?;
         }
+        let mut discarder = log.discarder();
+        if image.as_ref().is_ok_and(|image| image.tier().log(log.id()).is_some()) {
+            discarder.include_tiered_records();
+        }
+        Ok(discarder)
     };
-    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards, &mark);
+    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards, before_discard);
     let mut wal_losses = Vec::from_iter(recovered.wal_loss);
     for Directory { path, storage, recovered, .. } in &stores.open[1..] {
-        let (found, failed) = find_damage(storage, path, discards, &mark);
+        let (found, failed) = find_damage(storage, path, discards, before_discard);
         damaged.extend(found);
         failures.extend(failed.into_iter().chain(storage.close(now_ms()).err().map(|error| error.to_string())));
         wal_losses.extend(recovered.wal_loss.clone());

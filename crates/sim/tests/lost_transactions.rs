@@ -163,29 +163,53 @@ fn outcomes(log: &[IntactBatch], asked: &[IntactBatch]) -> (Producers, Vec<Optio
     (producers, found)
 }
 
+/// Repairs a gap in a log whose first `tiered` batches are only in the store. Returns whether it has said that it is in doubt,
+/// and the offsets of the intact records with another outcome.
+fn repair(seed: u64, tiered: usize, heeds_store: bool) -> (bool, Vec<i64>) {
+    let mut random = Random::new(seed);
+    let log = Vec::from_iter((0..30).map(|offset| {
+        let (producer_id, commit) = (random.below(4) as i64, random.chance(40).then(|| random.chance(60)));
+        IntactBatch { producer_id, producer_epoch: 0, offset, timestamp_ms: 0, commit }
+    }));
+    let (start, count) = (tiered + random.below(24 - tiered as u64) as usize, 1 + random.below(6) as usize);
+    let (before, after) = (&log[..start], &log[start + count..]);
+    let intact = Vec::from_iter([before, after].concat().into_iter().filter(|batch| batch.commit.is_none()));
+    let (mut producers, wanted) = outcomes(&log, &intact);
+    let has_expired = tiered > 0 && random.chance(30) && producers.expire(1, 0) > 0;
+    let mut lost = LostMarkers::new(&producers, producers.aborted(tiered as i64, i64::MAX).collect());
+    if heeds_store {
+        lost.assume_open_before(tiered as i64);
+    }
+    before[tiered..].iter().for_each(|batch| lost.pass(*batch));
+    let markers = lost.fill(start as i64..(start + count) as i64, |has_room, visit| {
+        _ = (has_room && seed.is_multiple_of(2)) || after.iter().copied().all(visit)
+    });
+    let written = Vec::from_iter(markers.into_iter().map(|(offset, (marker, _))| IntactBatch {
+        producer_id: marker.producer_id,
+        offset,
+        commit: Some(marker.commit),
+        ..log[0]
+    }));
+    let found = outcomes(&[before, &written, after].concat(), &intact).1;
+    // An upload leaves out the producers that have expired, so their last transactions need no marker.
+    let is_left_out = |index: usize| has_expired && found[index].is_none() && intact[index].offset < tiered as i64;
+    let changed = (0..intact.len()).filter(|index| found[*index] != wanted[*index] && !is_left_out(*index));
+    (lost.is_doubtful, changed.map(|index| intact[index].offset).collect())
+}
+
 #[test]
 fn a_repair_changes_the_outcome_of_no_intact_record() {
     for seed in 0..5000 {
-        let mut random = Random::new(seed);
-        let log = Vec::from_iter((0..30).map(|offset| {
-            let (producer_id, commit) = (random.below(4) as i64, random.chance(40).then(|| random.chance(60)));
-            IntactBatch { producer_id, producer_epoch: 0, offset, timestamp_ms: 0, commit }
-        }));
-        let (start, count) = (random.below(24) as usize, 1 + random.below(6) as usize);
-        let (before, after) = (&log[..start], &log[start + count..]);
-        let intact = [before, after].concat();
-        let (producers, wanted) = outcomes(&log, &intact);
-        let mut lost = LostMarkers::new(&producers, producers.aborted(0, i64::MAX).collect());
-        before.iter().for_each(|batch| lost.pass(*batch));
-        let markers = lost.fill(start as i64..(start + count) as i64, |has_room, visit| {
-            _ = (has_room && seed % 2 == 0) || after.iter().copied().all(visit)
-        });
-        let written = Vec::from_iter(markers.into_iter().map(|(offset, (marker, _))| IntactBatch {
-            producer_id: marker.producer_id,
-            offset,
-            commit: Some(marker.commit),
-            ..log[0]
-        }));
-        assert_eq!(outcomes(&[before, &written, after].concat(), &intact).1, wanted, "seed {seed}");
+        assert_eq!(repair(seed, 0, false).1, [0_i64; 0], "seed {seed}");
     }
+}
+
+#[test]
+fn a_repair_keeps_the_outcome_of_tiered_records_or_says_that_it_cannot() {
+    let is_wrong = |seed: u64, heeds_store: bool| {
+        let (is_doubtful, changed) = repair(seed, 15, heeds_store);
+        changed.iter().any(|offset| !is_doubtful || *offset >= 15)
+    };
+    assert_eq!((0..5000).find(|seed| is_wrong(*seed, true)), None);
+    assert!((0..5000).any(|seed| is_wrong(seed, false)));
 }

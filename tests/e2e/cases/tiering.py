@@ -123,6 +123,34 @@ def aborted_records_are_skipped(cx):
 
 
 @tiering_case
+def a_repair_keeps_the_commit_of_tiered_records(cx):
+    """A replica that starts from the store has their transaction open, and would wait for its marker."""
+    node, _, topic = in_directory(cx)
+    writer = transactions.producer(cx)
+    transactions.begin(writer, topic.name, b"committed")
+    topic.seal()
+    # The marker begins the next segment.
+    topic.alter({"segment.ms": "1"})
+    writer.commit_transaction(30)
+    eventually(lambda: topic.seal() or topic.offset(EARLIEST_LOCAL) == 1, "only the marker is local")
+    topic.alter({"segment.ms": str(1 << 40)})
+    transactions.begin(writer, topic.name, b"aborted")
+    writer.abort_transaction(30)
+    eventually(lambda: transactions.stable_offset(cx, topic.name) == 4, "the last marker is written")
+    node.stop()
+    segment = node.data_dir / "topics" / topic.id / "0" / f"{1:020}.log"
+    stored = bytearray(segment.read_bytes())
+    stored[70] ^= 1
+    segment.write_bytes(stored)
+    assert "a transaction" not in commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).error
+    node.start()
+    _, batches = topic.fetch(1)
+    # The attributes of a control batch, and the key of a commit marker.
+    equal((batches[22], batches[66:70]), (0x30, b"\0\0\0\1"))
+    equal(transactions.read(cx, topic.name), [b"committed"])
+
+
+@tiering_case
 def a_dry_run_estimates_the_requests_of_the_store(cx):
     node = single_node(cx, store := S3(cx))
     topic = TieredTopic(cx, store, {"remote.storage.enable": "false", "segment.bytes": str(6 << 20)})

@@ -24,8 +24,8 @@ pub struct Damage {
     pub has_doubtful_transactions: bool,
 }
 
-/// Stores whatever must outlast a crash, before a log gives up its first records.
-pub type BeforeDiscard<'a> = dyn Fn(&PartitionLog) -> io::Result<()> + 'a;
+/// Stores whatever must outlast a crash, before a log gives up its first records. Returns the discarder for that log.
+pub type BeforeDiscard<'a> = dyn Fn(&PartitionLog) -> io::Result<Discarder<'_>> + 'a;
 
 /// Reads all records in the storage of a stopped node. With `discards`, empty batches take the place of the damaged ones.
 /// Returns the damage, and the errors of the partitions and segments that could not be read or written.
@@ -88,10 +88,11 @@ fn examine<'a>(
         storage.note_damaged(log.id(), base);
         return Ok(Some((offset, cause, Vec::new())));
     };
-    if discarder.is_none() {
-        before_discard(log)?;
-    }
-    let discarded = discarder.get_or_insert_with(|| log.discarder()).discard(place, now_ms())?;
+    let discarder = match discarder {
+        Some(discarder) => discarder,
+        None => discarder.insert(before_discard(log)?),
+    };
+    let discarded = discarder.discard(place, now_ms())?;
     storage.forget_damaged(log.id(), base);
     Ok(Some((offset, cause, discarded)))
 }

@@ -46,6 +46,13 @@ impl PartitionLog {
 }
 
 impl Discarder<'_> {
+    /// Also keeps the outcome of the records before the log's start, which are in the tiered store. Call it before a discard.
+    pub fn include_tiered_records(&mut self) {
+        if let Some(markers) = self.markers.as_mut().filter(|_| self.log.log_start_offset() > 0) {
+            markers.assume_open_before(self.log.log_start_offset());
+        }
+    }
+
     /// Writes the segment that is damaged at `place` again, with all its intact batches. Returns the offsets that it has lost.
     pub fn discard(&mut self, place: Place, now_ms: TimestampMs) -> Result<Vec<Range<Offset>>, CompactError> {
         let (log, bases) = (self.log, self.log.segments(now_ms)?);

@@ -30,6 +30,8 @@ pub struct LostMarkers {
     last_markers: BTreeMap<ProducerId, IntactBatch>,
     /// The last batch of each transaction that has had no marker so far.
     open: BTreeMap<ProducerId, IntactBatch>,
+    /// The batches in `open` before this offset are assumed, not seen.
+    local_start: Offset,
     /// A transaction may lack its marker, or may still commit without some of its records.
     pub is_doubtful: bool,
 }
@@ -47,7 +49,22 @@ impl LostMarkers {
             aborted: AbortedRanges::new(aborted),
             undecided: producers.iter().filter_map(|(id, state)| Some((id, state.transaction_first_offset?))).collect(),
             open: BTreeMap::new(),
+            local_start: Offset::MIN,
             is_doubtful: false,
+        }
+    }
+
+    /// The records before `local_start` are only in the tiered store, so each producer with a later marker or transaction may have one
+    /// that began there. A commit marker changes nothing for a producer that had none.
+    pub fn assume_open_before(&mut self, local_start: Offset) {
+        self.local_start = local_start;
+        let marked = self.last_markers.values().filter(|last| last.offset >= local_start).map(|last| last.producer_id);
+        // These may have expired since their last marker.
+        let aborted = self.abort_markers.range(local_start..).map(|(_, aborted)| aborted.producer_id);
+        for producer_id in marked.chain(aborted).chain(self.undecided.keys().copied()) {
+            let assumed =
+                IntactBatch { producer_id, producer_epoch: 0, offset: local_start - 1, timestamp_ms: 0, commit: None };
+            self.open.insert(producer_id, assumed);
         }
     }
 
@@ -85,8 +102,9 @@ impl LostMarkers {
         self.is_doubtful |= committed.len() > room || self.undecided.values().any(|first| *first < gap.end);
         let free = Vec::from_iter(gap.clone().filter(|offset| !markers.contains_key(offset)).take(committed.len()));
         // The marker of an unseen producer may follow further damage.
-        let by_need = committed.difference(&unseen).chain(&unseen);
-        markers.extend(free.into_iter().zip(by_need.map(|id| self.marker(*id, true, &gap))));
+        let mut by_need = Vec::from_iter(committed);
+        by_need.sort_by_key(|id| (self.open[id].offset < self.local_start, unseen.contains(id)));
+        markers.extend(free.into_iter().zip(by_need.into_iter().map(|id| self.marker(id, true, &gap))));
         for (marker, _) in markers.values() {
             self.open.remove(&marker.producer_id);
         }
