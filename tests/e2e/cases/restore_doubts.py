@@ -209,8 +209,8 @@ def until_names_a_moved_group_and_an_unseen_topic_of_a_pattern(cx):
     assert "`billing`" in warnings and "namesake of topic `offers`" in warnings, warnings
 
 
-@case(**OWN)
-def a_backup_does_not_hide_a_later_pause_of_the_journal(cx):
+def lose_records_in_a_pause(cx):
+    """Only a backup has the topic `offers`, and without its last record."""
     journal = start_with_base(cx)
     with journal.switched_off():
         produce_lines(cx, cx.topic(name="offers"), "saved")
@@ -219,8 +219,26 @@ def a_backup_does_not_hide_a_later_pause_of_the_journal(cx):
         commands.run(cx, "topic", "delete", "offers", "--yes")
     cx.broker.stop()
     journal.start().wait()
-    restored = journal.backups.run("restore", "offers", "--set", "cleanup.policy=compact", code=INCOMPLETE)
+    return journal
+
+
+@case(**OWN)
+def a_backup_does_not_hide_a_later_pause_of_the_journal(cx):
+    restored = lose_records_in_a_pause(cx).backups.run("restore", "offers", "--set", "cleanup.policy=compact", code=INCOMPLETE)
     assert "after this backup" in restored.out and "without a key" in restored.error, restored
+
+
+@case(**OWN)
+def a_lost_entry_does_not_hide_its_gap(cx):
+    journal = lose_records_in_a_pause(cx)
+    [key] = [key for key in journal.keys() if journal.entry(key)["gaps"]]
+    number = journal.entry(key)["head"]["number"]
+    cx.broker.stop()
+    journal.attach(cx.broker, base_interval="1s").start()
+    eventually(lambda: produce_lines(cx, "orders", "a") or journal.entry(journal.keys()[-1])["full_number"] > number, "a full entry follows", 90)
+    with journal.switched_off():
+        journal.store.delete(key)
+        assert key in journal.backups.run("restore", "offers", code=INCOMPLETE).out
 
 
 @case(**OWN)

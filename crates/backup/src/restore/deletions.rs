@@ -64,7 +64,8 @@ pub(super) async fn name(
     }
     let is_present = |id: &str| present.as_ref().is_some_and(|present| present.contains(&parse_id(id)));
     let is_gone = |id: &str| live.is_some() && !is_present(id);
-    let (gaps, has_unread_gaps) = sources.collect(chain, point_number, &next, options).await?;
+    let (mut gaps, has_unread_gaps) = sources.collect(chain, point_number, &next, options).await?;
+    summary.lacks.extend(gaps.extract_if(.., |gap| gap.hides_later_gaps()).map(|gap| format!("a gap: {}", gap.text)));
     let names = contents.topics.iter().map(|topic| topic.name.clone());
     let wanted = BTreeSet::from_iter(Patterns::new(&options.transfer.topics).choose(names, |_| false).names);
     let topics = Vec::from_iter(contents.topics.iter().filter(|topic| wanted.contains(&topic.name)));

@@ -6,7 +6,7 @@ use std::ops::Range;
 use chronik_client::Cluster;
 use chronik_operations::backup_query::journal_status;
 use chronik_operations::patterns::{Patterns, is_pattern};
-use chronik_tier::backup::journal::Entry;
+use chronik_tier::backup::journal::{Entry, Journal, StoredEntry};
 use chronik_tier::backup::{Manifest, Repository};
 
 use crate::chain::Chain;
@@ -18,13 +18,22 @@ use crate::point::{PAUSE_GAP, topic_of_gap};
 const NEW_ENTRIES_MAX: u64 = 16;
 /// The most entries with gaps that are read up to the point. Under constant purging, every entry may have one.
 const EARLIER_ENTRIES_MAX: usize = 256;
+const UNREAD_GAPS: &str =
+    "any records in the journal's further gaps, which are too many to read. `backup verify` lists them";
 
 pub(super) struct Gap {
-    /// Empty for a pause of the journal, which may hide any topic.
+    /// Empty for a pause of the journal and for an unreadable entry, which may hide any topic.
     pub(super) topic: String,
     pub(super) text: String,
     /// The topic was deleted after the point.
     pub(super) is_later: bool,
+}
+
+impl Gap {
+    /// Returns whether an entry after the point cannot be read. Its gaps may be those of any wanted topic.
+    pub(super) fn hides_later_gaps(&self) -> bool {
+        self.is_later && self.topic.is_empty() && self.text != PAUSE_GAP
+    }
 }
 
 /// The way back through the entries with gaps, of which each names the one before it.
@@ -83,7 +92,7 @@ impl<'a> Sources<'a> {
             let of_topics = entry.gaps.iter().filter(|gap| gap.as_str() == PAUSE_GAP || topic_of_gap(gap).is_some());
             Vec::from_iter(of_topics.map(|gap| (entry.head.number, gap.clone())))
         };
-        let (mut found, mut is_cut) = (of_entry(next), false);
+        let (mut found, mut is_cut, mut unread) = (of_entry(next), false, None);
         if options.until_ms.is_none() {
             found.extend(of_entry(last));
             let first_number = if has_pattern { last.head.first_point_number } else { number + 1 };
@@ -91,8 +100,12 @@ impl<'a> Sources<'a> {
             let mut earlier = last.gap_number;
             while let Some(gap_number) = earlier
                 && walk.enters(gap_number)
-                && let Some(stored) = chain.try_read(gap_number).await?
             {
+                let Some(stored) = chain.try_read(gap_number).await? else {
+                    let (text, is_later) = (unreadable(gap_number), gap_number > number);
+                    unread = Some(Gap { topic: String::new(), text, is_later });
+                    break;
+                };
                 found.extend(of_entry(&stored.entry));
                 earlier = stored.entry.gap_number;
             }
@@ -121,26 +134,41 @@ impl<'a> Sources<'a> {
             let topic = patterns.choose(topic_of_gap(&text).map(str::to_owned).into_iter(), |_| false).names.pop()?;
             Some(Gap { topic, text, is_later: gap_number > number })
         });
-        Ok((gaps.chain(pause).collect(), is_cut))
+        Ok((gaps.chain(pause).chain(unread).collect(), is_cut))
     }
 }
 
-/// Returns a line for each gap that the journal has got since a backup of its cluster, and that may concern its topics.
+/// Returns a line for each gap that the journal has got since a backup of its cluster, and that may concern its topics. A further
+/// line says if some were not read.
 pub(super) async fn after_backup(repository: &Repository, backup: &Manifest) -> Result<BTreeSet<String>, Error> {
     let (chain, mut lines) = (Chain::new(repository), BTreeSet::new());
     let is_saved = |name: &str| backup.contents.topics.iter().any(|topic| topic.name == name);
-    let mut entry = chain.last_readable().await?.1.entry;
-    for _ in 0..EARLIER_ENTRIES_MAX {
+    let (last_number, StoredEntry { mut entry, .. }) = chain.last_readable().await?;
+    lines.extend((last_number > entry.head.number).then(|| format!("a gap: {}", unreadable(last_number))));
+    let first_number = entry.head.first_point_number;
+    for count in 0.. {
         if entry.head.time_ms <= backup.summary.point_ms || entry.head.cluster_id != backup.summary.cluster_id {
+            break;
+        }
+        if count == EARLIER_ENTRIES_MAX {
+            lines.insert(UNREAD_GAPS.to_owned());
             break;
         }
         let gaps = entry.gaps.iter().filter(|gap| *gap == PAUSE_GAP || topic_of_gap(gap).is_some_and(is_saved));
         lines.extend(gaps.map(|gap| format!("a gap of the journal after this backup: {gap}")));
         let Some(number) = entry.gap_number else { break };
-        let Some(earlier) = chain.try_read(number).await? else { break };
+        let Some(earlier) = chain.try_read(number).await? else {
+            // An expired entry is no damage.
+            lines.extend((number >= first_number).then(|| format!("a gap: {}", unreadable(number))));
+            break;
+        };
         entry = earlier.entry;
     }
     Ok(lines)
+}
+
+fn unreadable(number: u64) -> String {
+    format!("{} is missing or damaged, and may have named lost records", Journal::key(number))
 }
 
 #[cfg(test)]
