@@ -30,6 +30,8 @@ pub enum Mutation {
     SmallBeforeLarge,
     /// A small batch waits for segments, but not for the last reference of its log.
     OwnReferenceIgnored,
+    /// The small batches behind an unsynced reference of their log do not count towards the loss of `interval`.
+    TrailingUncounted,
     /// A segment takes references before its name and the segments before it are durable.
     ReferenceToNewSegment,
     /// A segment rolls although a reference has placed a batch in it.

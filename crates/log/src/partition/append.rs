@@ -231,7 +231,7 @@ impl PartitionLog {
                     lies_at: self.lies_at(state, batch.bytes().len()),
                 };
                 let reserved = self.shared.wal.reserve(&entry)?;
-                state.referring.unreferred_bytes += incoming.bytes;
+                self.count_if_trailing(state, incoming.bytes);
                 self.shared.wal.write(reserved, &entry, batch.bytes(), assign)
             }
         };

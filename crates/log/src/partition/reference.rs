@@ -46,10 +46,8 @@ pub(super) struct Referring {
     pub(super) last_lsn: Lsn,
     /// The batches of its references up to here were synced beside a stalled call, ahead of their turn.
     synced_lsn: Lsn,
-    /// Set while such syncs skip the log's segment.
-    skipped: Option<Skipped>,
-    /// Counts the bytes of the log's batches without a reference.
-    pub(super) unreferred_bytes: u64,
+    /// The mark of the synced references when such a sync skipped the log's segment. The stall is over when it moves.
+    skipped_at: Option<Lsn>,
     /// The log does not ask for space before this time.
     asks_from_ms: TimestampMs,
     /// The time and the size of the last reservation.
@@ -66,15 +64,6 @@ pub(super) struct Referring {
     has_overflowed: bool,
     /// The last reference waits for no sync, so no write of the tail may wait for the disk.
     pub(super) is_cached: bool,
-}
-
-/// A log whose segment a sync beside a stalled call has skipped.
-#[derive(Clone, Copy)]
-struct Skipped {
-    /// The mark of the synced references. The stall is over when it moves.
-    mark: Lsn,
-    /// `Referring::unreferred_bytes` at the log's first unsynced reference.
-    unreferred_bytes: u64,
 }
 
 /// A batch that is about to be appended.
@@ -111,35 +100,36 @@ impl PartitionLog {
 
     /// Returns whether a power cut would tear none of the log's references. Acknowledgements do not go by this.
     pub(crate) fn has_durable_references(&self) -> bool {
-        let state = self.state.lock();
-        state.referring.last_lsn <= state.referring.synced_lsn || !self.needs_segments(&state, SyncClass::Commit)
+        !self.may_tear(&self.state.lock())
+    }
+
+    /// Counts a batch that has gone to the write-ahead log, if a power cut may take it with an earlier reference.
+    pub(super) fn count_if_trailing(&self, state: &State, bytes: u64) {
+        if self.may_tear(state) && !self.shared.options.lacks(Mutation::TrailingUncounted) {
+            self.shared.references.count_trailing(bytes);
+        }
+    }
+
+    fn may_tear(&self, state: &State) -> bool {
+        state.referring.last_lsn > state.referring.synced_lsn && self.needs_segments(state, SyncClass::Commit)
     }
 
     /// Returns whether the log has references that a sync beside a stalled call cannot make durable.
     pub(crate) fn has_stalled_references(&self) -> bool {
         let state = self.state.lock();
-        self.skipped(&state).is_some() || self.needs_segments(&state, SyncClass::Interval)
-    }
-
-    /// Returns the bytes of the other batches behind references that such a sync has skipped. A power cut may take them too.
-    pub(crate) fn bytes_behind_stall(&self) -> u64 {
-        let state = self.state.lock();
-        self.skipped(&state).map_or(0, |skipped| state.referring.unreferred_bytes - skipped.unreferred_bytes)
+        state.referring.skipped_at == Some(self.shared.wal.segment_marks.synced_lsn())
+            || self.needs_segments(&state, SyncClass::Interval)
     }
 
     /// Notes that such a sync has made the references up to `lsn` durable.
     pub(super) fn note_synced_beside_stall(&self, lsn: Lsn) {
         let referring = &mut self.state.lock().referring;
-        (referring.synced_lsn, referring.skipped) = (lsn, None);
+        (referring.synced_lsn, referring.skipped_at) = (lsn, None);
     }
 
-    /// Notes that such a sync has skipped the references from `first` on. `mark` is that of the synced ones.
-    pub(super) fn note_skipped(&self, first: &Referred, mark: Lsn) {
-        self.state.lock().referring.skipped = Some(Skipped { mark, unreferred_bytes: first.unreferred_bytes });
-    }
-
-    fn skipped(&self, state: &State) -> Option<Skipped> {
-        state.referring.skipped.filter(|skipped| skipped.mark == self.shared.wal.segment_marks.synced_lsn())
+    /// Notes that such a sync has skipped the log's segment. `mark` is that of the synced references.
+    pub(super) fn note_skipped(&self, mark: Lsn) {
+        self.state.lock().referring.skipped_at = Some(mark);
     }
 
     /// Whether the log's last append has to wait for segments, beside its entry.
@@ -203,8 +193,7 @@ impl PartitionLog {
         };
         let log = self.this.upgrade().expect("its owner calls this");
         let (end_offset, catches_up) = (incoming.last_offset + 1, incoming.catches_up);
-        let unreferred_bytes = state.referring.unreferred_bytes;
-        let referred = Referred { log, segment, end_offset, bytes: incoming.bytes, catches_up, unreferred_bytes };
+        let referred = Referred { log, segment, end_offset, bytes: incoming.bytes, catches_up };
         let Some(reserved) = self.shared.reserve_reference(&entry, referred)? else { return Ok(None) };
         let end_lsn = wal.write(reserved, &entry, &reference.encode(), |_| {}).end_lsn;
         state.referring.last_lsn = end_lsn;

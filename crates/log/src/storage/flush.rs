@@ -1,6 +1,6 @@
 //! Early syncs of records that do not wait for one (`interval`).
 //!
-//! They keep the disk at work while producers write to the page cache, and bound the bytes that a start has to verify.
+//! They keep the disk at work while producers write to the page cache, and bound the bytes that a power cut may take.
 
 use super::Storage;
 use crate::disk::{IoClass, as_class};
@@ -17,9 +17,9 @@ impl Storage {
         self.has_unflushed_entries() || self.has_unflushed_batches() && !self.shared.is_sync_due()
     }
 
-    /// Whether [`Storage::flush`] has to make room for a request of `bytes`. Takes no lock.
-    pub fn needs_flush_for(&self, bytes: usize) -> bool {
-        self.shared.needs_flush_for(bytes as u64)
+    /// Whether [`Storage::flush`] has to make room. Takes no lock.
+    pub fn needs_flush(&self) -> bool {
+        self.shared.needs_flush()
     }
 
     /// Syncs written records ahead of the timer. For a background thread.
@@ -54,7 +54,6 @@ impl Storage {
     }
 
     fn has_unflushed_batches(&self) -> bool {
-        let shared = &self.shared;
-        shared.references.unsynced_bytes() >= REFERRED_BYTES.min(shared.options.checkpoint_distance_bytes)
+        self.shared.references.unsynced_bytes() >= REFERRED_BYTES || self.needs_flush()
     }
 }

@@ -75,7 +75,7 @@ impl Storage {
         self.sync_beside_stall()?;
         // A stalled pass has taken its logs from the list of those with a tail.
         let mut logs = self.log_list(self.log_ids());
-        logs.retain(|log| log.tail_bytes() > 0 || log.bytes_behind_stall() > 0);
+        logs.retain(|log| log.tail_bytes() > 0);
         let moved = shared.write_side_by_side(&logs, shared.options.writer_threads, &|log| {
             if !log.try_materialise(now_ms)? {
                 let copied_lsn = shared.stalls.set_aside.lock().get(&log.id()).copied().unwrap_or(0);
@@ -108,7 +108,7 @@ impl Storage {
         let (mut logs, mut total_bytes) = (self.shared.stalls.set_aside.lock(), 0);
         logs.retain(|id, lsn| {
             let Some(log) = self.log(*id) else { return false };
-            let bytes = log.tail_bytes_up_to(*lsn).max(log.bytes_behind_stall().min(self.shared.tail_memory_max()));
+            let bytes = log.tail_bytes_up_to(*lsn);
             total_bytes += bytes;
             bytes > 0
         });

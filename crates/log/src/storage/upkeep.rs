@@ -10,7 +10,7 @@ use super::Storage;
 use crate::disk::{IoClass, as_class, as_class_unless_commit};
 use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::mutation::Mutation;
-use crate::wal::Lsn;
+use crate::wal::{Lsn, SyncClass};
 
 /// A tail is urgent, and a checkpoint, when it is so many times as large as when it is due.
 const URGENT_TAIL: u64 = 3;
@@ -38,7 +38,7 @@ impl Storage {
         !self.waits_for_references(bytes) && !self.needs_upkeep_for(bytes) && !self.needs_wal_file_for(bytes)
     }
 
-    /// Returns the same for one log. It has more room while a call for another one has stalled (ADR 0123).
+    /// Returns the same for one log. It has more room for small requests, and while a call for another log has stalled (ADR 0123).
     pub fn has_room_in(&self, log: LogId, bytes: usize) -> bool {
         if self.has_room(bytes) {
             return true;
@@ -46,15 +46,17 @@ impl Storage {
         let shared = &self.shared;
         let tail_bytes_max =
             if self.is_set_aside(log) { shared.tail_memory_max() } else { shared.tail_memory_max_beside_stall() };
+        let is_small = (bytes as u64) < shared.reference_bytes_floor(SyncClass::Commit);
         // A power cut takes the entries behind a torn reference, and the loss of `interval` is bounded.
-        let may_bypass = || shared.bypasses_rounds() && self.log(log).is_none_or(|log| log.has_durable_references());
+        let is_durable = || self.log(log).is_none_or(|log| log.has_durable_references());
+        let may_bypass = || (is_small || shared.bypasses_rounds()) && is_durable();
         (!self.waits_for_references(bytes) || may_bypass())
             && !self.needs_upkeep_below(bytes, tail_bytes_max)
             && !self.needs_wal_file_for(bytes)
     }
 
     fn waits_for_references(&self, bytes: usize) -> bool {
-        self.shared.needs_round_for(bytes as u64) || self.needs_flush_for(bytes)
+        self.shared.needs_round_for(bytes as u64) || self.needs_flush()
     }
 
     /// Whether [`Storage::allocate_wal_file`] has to make room for `bytes`. Takes no lock.

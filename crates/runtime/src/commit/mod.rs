@@ -55,6 +55,8 @@ pub struct GroupCommit {
     upkeep_passes: AtomicU64,
     /// Counts the rounds that are tried again for these reasons.
     pub(crate) retried_rounds: AtomicU64,
+    /// Counts the passes of the allocator, also those that found a file ready.
+    allocator_passes: AtomicU64,
 }
 
 impl GroupCommit {
@@ -83,6 +85,7 @@ impl GroupCommit {
             granted_waits: AtomicU64::new(0),
             upkeep_passes: AtomicU64::new(0),
             retried_rounds: AtomicU64::new(0),
+            allocator_passes: AtomicU64::new(0),
         });
         let weak = Arc::downgrade(&commit);
         commit.storage.wake_committers_with(move || {
@@ -225,7 +228,7 @@ impl GroupCommit {
             }
             return;
         }
-        let writer = if self.storage.needs_flush_for(bytes) { &self.flusher } else { &self.segment_writer };
+        let writer = if self.storage.needs_flush() { &self.flusher } else { &self.segment_writer };
         if self.storage.needs_upkeep_for(bytes) || !writer.ask(false) {
             // The thread may be at work already, and wait for its turns at the disk.
             self.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());

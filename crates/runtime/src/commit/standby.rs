@@ -7,7 +7,7 @@ use chronik_log::disk::{STALLED_AFTER, as_class};
 use chronik_log::{Fatal, UpkeepError};
 use tracing::warn;
 
-use super::GroupCommit;
+use super::{GroupCommit, writer};
 use crate::clock::now_ms;
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
@@ -47,10 +47,12 @@ pub(super) fn is_wanted(commit: &GroupCommit) -> bool {
 }
 
 pub(super) fn run(commit: &GroupCommit, disk_timeout: Duration) -> Result<(), Fatal> {
-    let (mut watches, mut reported) = ([Watch::new(disk_timeout); 3], None);
+    let (mut watches, mut reported) = ([Watch::new(disk_timeout); 4], None);
     while commit.standby.asked().is_some() && !commit.shutdown.is_stopping() {
         let now = Instant::now();
-        look(commit, &mut watches, now)?;
+        let [allocator, others @ ..] = &mut watches;
+        look_at_allocator(commit, allocator, now)?;
+        look(commit, others, now)?;
         let hang = watches.iter().find_map(|watch| watch.hang(now));
         if let Some((_, since)) = hang.filter(|_| hang != reported && waiting_bytes(commit).is_some()) {
             reported = hang;
@@ -68,6 +70,16 @@ pub(super) fn run(commit: &GroupCommit, disk_timeout: Duration) -> Result<(), Fa
         if !commit.standby.pause(LOOK_INTERVAL) {
             break;
         }
+    }
+    Ok(())
+}
+
+fn look_at_allocator(commit: &GroupCommit, watch: &mut Watch, now: Instant) -> Result<(), Fatal> {
+    let passes = commit.allocator_passes.load(Ordering::SeqCst);
+    // Once asked, the allocator ends a pass even if a checkpoint frees a file first.
+    let is_needed = commit.storage.wants_wal_file() && commit.allocator.ask(false);
+    if watch.look(Some(passes), is_needed, now).is_some() && is_needed {
+        writer::allocate_wal_file(commit)?;
     }
     Ok(())
 }

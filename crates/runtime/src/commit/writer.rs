@@ -127,10 +127,11 @@ pub(crate) fn after_commit(commit: &GroupCommit) -> Result<(), Fatal> {
 
 /// Has the next file of the write-ahead log allocated: by its thread, or here if none runs.
 pub(super) fn ask_for_wal_file(commit: &GroupCommit) -> Result<(), Fatal> {
+    commit.standby.ask(false);
     if commit.allocator.ask(false) { Ok(()) } else { allocate_wal_file(commit) }
 }
 
-fn allocate_wal_file(commit: &GroupCommit) -> Result<(), Fatal> {
+pub(super) fn allocate_wal_file(commit: &GroupCommit) -> Result<(), Fatal> {
     let allocated = commit.storage.allocate_wal_file();
     commit.announce_room();
     allocated
@@ -211,6 +212,7 @@ fn reserve_space(commit: &GroupCommit) -> Result<(), Fatal> {
 fn allocate_wal_files(commit: &GroupCommit) -> Result<(), Fatal> {
     while commit.allocator.asked().is_some() {
         allocate_wal_file(commit)?;
+        commit.allocator_passes.fetch_add(1, Ordering::SeqCst);
     }
     Ok(())
 }

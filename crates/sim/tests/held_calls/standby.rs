@@ -123,20 +123,50 @@ fn a_log_passes_the_limit_of_unsynced_batches_only_when_its_own_are_durable() {
     });
 }
 
+/// Sends requests that get no reference as long as the first log takes them.
+fn small_batches_stop_at_the_limit(node: &Node) {
+    let size_bytes = node.log.size_bytes();
+    while node.storage.has_room_in(LOG, 1) {
+        node.append_as(10, SyncClass::Interval);
+        node.storage.allocate_wal_file().unwrap();
+        node.storage.commit().unwrap();
+        let bytes_at_risk = LARGE as u64 + node.log.size_bytes() - size_bytes;
+        assert!(bytes_at_risk < UNSYNCED_BYTES_MAX + 100, "a power cut may take {bytes_at_risk} bytes");
+    }
+    assert!(node.storage.has_room_in(OTHER, 1) && node.storage.wants_flush());
+}
+
 #[test]
-fn small_batches_behind_a_held_sync_stop_at_the_limit_of_the_tails() {
-    hold_sync_of_interval(|node| {
-        let size_bytes = node.log.size_bytes();
-        for _ in 0..TAIL_BYTES_MAX / 2_000 {
-            node.storage.standby_pass(1).unwrap();
-            node.storage.allocate_wal_file().unwrap();
-            // Requests of this size do not wait for the sync of references.
-            (0..8).take_while(|_| node.storage.has_room_in(LOG, 1)).for_each(|_| _ = node.append(SMALL));
-            node.storage.commit().unwrap();
+fn small_batches_behind_a_held_sync_stop_at_the_limit_of_unsynced_batches() {
+    let node = hold_sync_of_interval(small_batches_stop_at_the_limit);
+    assert!(node.storage.has_room(MEDIUM) && !node.storage.wants_flush());
+    assert!(node.append_as(LARGE, SyncClass::Interval).needs_segments);
+    node.storage.write_round(false, 1).unwrap();
+    assert!(node.storage.has_room(MEDIUM), "the batches behind the synced reference still count");
+    survives_once_committed(&node);
+
+    let without_rule = Node { mutation: Some(Mutation::TrailingUncounted), ..limited() };
+    let run = || hold_sync_of_interval_after(&without_rule, small_batches_stop_at_the_limit);
+    assert!(catch_unwind(AssertUnwindSafe(run)).is_err());
+}
+
+#[test]
+fn a_pass_rolls_no_log_behind_a_held_sync() {
+    let node = hold_sync_of_interval(|node| {
+        let (rolling, (finish, finished)) = (node.clone(), mpsc::channel());
+        node.log.update_config(config(1));
+        node.append(SMALL);
+        node.other().append(SMALL);
+        std::thread::spawn(move || finish.send(rolling.storage.standby_pass(1)));
+        finished.recv_timeout(FOR_EVER).expect("the roll waits for the held sync").unwrap();
+        assert!(node.storage.has_stalled(LOG) && !node.storage.has_stalled(OTHER));
+        for _ in 0..20 {
+            let restarted = node.restart(Stop::PowerCut);
+            assert!(restarted.verify().1 >= 10);
+            assert_eq!(restarted.other().verify(), (0, 3));
         }
-        let taken_bytes = node.log.size_bytes() - size_bytes;
-        assert!((TAIL_BYTES_MAX / 2..TAIL_BYTES_MAX + 1_000).contains(&taken_bytes), "{taken_bytes} bytes");
     });
+    survives_once_committed(&node);
 }
 
 #[test]
@@ -155,9 +185,7 @@ fn a_pass_makes_room_only_behind_durable_references() {
 
 #[test]
 fn small_batches_behind_a_held_sync_count_also_when_rounds_write_them() {
-    let limit = |options: &mut StorageOptions| {
-        (options.materialise_bytes, options.pass_bytes_max, options.tail_bytes_max) = (1 << 10, 1 << 10, 4 << 10);
-    };
+    let limit = |options: &mut StorageOptions| options.checkpoint_distance_bytes = 8 << 10;
     hold_sync_of_interval_after(&Node { limit, ..Node::with_segments(None) }, |node| {
         (0..7).for_each(|_| _ = node.append(SMALL));
         assert!(node.append_as(1_000, SyncClass::Interval).needs_segments);

@@ -25,7 +25,6 @@ const FLOOR_SHARE: u64 = 64;
 const INTERVAL_FLOOR_SHARE: u64 = 256;
 
 /// A batch that the write-ahead log only refers to.
-#[derive(Clone)]
 pub(crate) struct Referred {
     pub(crate) log: Arc<PartitionLog>,
     pub(crate) segment: Arc<Segment>,
@@ -33,8 +32,6 @@ pub(crate) struct Referred {
     pub(crate) bytes: u64,
     /// Its replica catches up, so no producer waits for it.
     pub(crate) catches_up: bool,
-    /// The bytes of its log's earlier batches without a reference.
-    pub(crate) unreferred_bytes: u64,
 }
 
 /// The references of all logs.
@@ -43,6 +40,10 @@ pub(crate) struct References {
     pub(crate) queue: Mutex<Queue>,
     pub(super) unwritten_bytes: AtomicU64,
     pub(super) unsynced_bytes: AtomicU64,
+    /// Counts the bytes of *trailing* batches: entries behind an unsynced reference of their log, which recovery discards with it.
+    trailing_bytes: AtomicU64,
+    /// That count when the oldest unsynced reference was appended.
+    safe_trailing_bytes: AtomicU64,
     /// The end of the last reference that waits for a sync. It changes only under the lock of the queue.
     synced_class_lsn: AtomicU64,
     pub(super) last_round_bytes: AtomicU64,
@@ -66,6 +67,29 @@ impl References {
     /// Bytes of batches that are written and wait for a sync.
     pub(crate) fn unsynced_bytes(&self) -> u64 {
         self.unsynced_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the bytes of these batches and of the trailing ones, which a power cut may take although they are written.
+    pub(crate) fn bytes_at_risk(&self) -> u64 {
+        let unsynced_bytes = self.unsynced_bytes();
+        if unsynced_bytes == 0 {
+            return 0;
+        }
+        let safe_bytes = self.safe_trailing_bytes.load(Ordering::SeqCst);
+        unsynced_bytes + (self.trailing_bytes.load(Ordering::SeqCst) - safe_bytes)
+    }
+
+    pub(crate) fn count_trailing(&self, bytes: u64) {
+        self.trailing_bytes.fetch_add(bytes, Ordering::SeqCst);
+    }
+
+    /// Takes the oldest `count` unsynced references out of the queue, because their batches are durable.
+    pub(super) fn note_synced(&self, queue: &mut Queue, count: usize) {
+        let bytes = queue.unsynced.drain(..count).map(|pending| pending.batch.bytes).sum();
+        let oldest = queue.unsynced.front().or(queue.unwritten.front());
+        let safe_bytes = oldest.map_or(self.trailing_bytes.load(Ordering::SeqCst), |oldest| oldest.trailing_bytes);
+        self.safe_trailing_bytes.store(safe_bytes, Ordering::SeqCst);
+        self.unsynced_bytes.fetch_sub(bytes, Ordering::SeqCst);
     }
 
     /// Returns the end of the last reference that waits for a sync. The rounds sync all references up to it.
@@ -118,6 +142,8 @@ pub(crate) struct Pending {
     pub(super) lsn: Lsn,
     pub(super) class: SyncClass,
     pub(super) appended_ms: TimestampMs,
+    /// The count of trailing bytes at its append.
+    trailing_bytes: u64,
 }
 
 impl Shared {
@@ -157,10 +183,9 @@ impl Shared {
         self.options.tail_bytes_max / 2
     }
 
-    /// Whether a request has to wait for a sync of segments, because a start would have too much to verify.
-    pub(crate) fn needs_flush_for(&self, bytes: u64) -> bool {
-        self.references.unsynced_bytes() >= self.options.checkpoint_distance_bytes
-            && bytes >= self.reference_bytes_floor(SyncClass::Commit)
+    /// Whether requests have to wait for a sync of segments, because a power cut could take too much.
+    pub(crate) fn needs_flush(&self) -> bool {
+        self.references.bytes_at_risk() >= self.options.checkpoint_distance_bytes
     }
 
     /// Batches that wait for no room go through the write-ahead log beyond their share.
@@ -194,7 +219,8 @@ impl Shared {
                 queue.awaited_lsn = reserved.end_lsn();
             }
         }
-        queue.unwritten.push_back(Pending { batch, lsn, class, appended_ms });
+        let trailing_bytes = self.references.trailing_bytes.load(Ordering::SeqCst);
+        queue.unwritten.push_back(Pending { batch, lsn, class, appended_ms, trailing_bytes });
         Ok(Some(reserved))
     }
 }

@@ -1,7 +1,6 @@
 //! Syncs the segments that hold written batches of references, side by side (ADR 0026).
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use rustc_hash::FxHashSet;
 
@@ -62,8 +61,7 @@ impl Shared {
         }
         references.sync_calls.during(|| self.sync_side_by_side(&segments))?;
         let mut queue = references.queue.lock();
-        let bytes = queue.unsynced.drain(..count).map(|pending| pending.batch.bytes).sum();
-        references.unsynced_bytes.fetch_sub(bytes, Ordering::SeqCst);
+        references.note_synced(&mut queue, count);
         self.advance_marks(&queue);
         drop(queue);
         self.wal.wake_committers();
@@ -97,7 +95,7 @@ impl Shared {
 
     fn write_back_file(&self, file: &FileHandle) {
         for _ in 0..file.dirty_bytes().div_ceil(WRITEBACK_STEP_BYTES) {
-            if self.references.unsynced_bytes() >= self.options.checkpoint_distance_bytes / 2 {
+            if self.references.bytes_at_risk() >= self.options.checkpoint_distance_bytes / 2 {
                 self.hurry();
             }
             file.start_writeback(WRITEBACK_STEP_BYTES);

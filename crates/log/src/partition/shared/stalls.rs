@@ -20,7 +20,7 @@ pub(crate) struct Stalls {
     pub(crate) upkeep_hangs: AtomicBool,
     /// The logs whose tail is set aside, each with the end of the last such entry. It is locked before a log's state.
     pub(crate) set_aside: Mutex<FxHashMap<LogId, Lsn>>,
-    /// The bytes of these batches at the last count. Batches behind a stalled sync count also after a round has written them.
+    /// The bytes of these batches at the last count.
     pub(crate) set_aside_bytes: AtomicU64,
     /// The numbers of the stalled write and the stalled sync of referred batches. No open call has the number 0.
     pub(crate) segment_calls: [AtomicU64; 2],
@@ -57,7 +57,7 @@ impl Shared {
 
     /// Returns whether the referred batches have reached a `part` of the bytes at which requests wait for them.
     pub(crate) fn references_fill(&self, part: u64) -> bool {
-        self.references.unsynced_bytes() >= self.options.checkpoint_distance_bytes / part
+        self.references.bytes_at_risk() >= self.options.checkpoint_distance_bytes / part
             || self.references.unwritten_bytes() >= self.unwritten_bytes_max() / part
     }
 
@@ -74,16 +74,17 @@ impl Shared {
         let (mark, mut logs) = (self.wal.segment_marks.synced_lsn(), FxHashMap::default());
         for Pending { batch, .. } in &queue.unsynced {
             // The last segment of a log is enough: it takes references only when the earlier ones are durable.
-            logs.entry(Arc::as_ptr(&batch.log)).or_insert((batch, &batch.segment)).1 = &batch.segment;
+            logs.insert(Arc::as_ptr(&batch.log), batch);
         }
-        let mut segments: Vec<_> = logs.into_values().map(|(first, last)| (first.clone(), Arc::clone(last))).collect();
+        let last = logs.into_values().map(|last| (Arc::clone(&last.log), Arc::clone(&last.segment)));
+        let mut segments: Vec<_> = last.collect();
         drop(queue);
-        segments.retain(|(first, _)| !first.log.has_durable_references());
+        segments.retain(|(log, _)| !log.has_durable_references());
         let synced = self.disk.for_each(segments.len(), &|index| {
-            let (first, segment) = &segments[index];
+            let (log, segment) = &segments[index];
             match segment.files().sync_unless_busy(self.disk.as_ref())? {
-                true => first.log.note_synced_beside_stall(written_lsn),
-                false => first.log.note_skipped(first, mark),
+                true => log.note_synced_beside_stall(written_lsn),
+                false => log.note_skipped(mark),
             }
             Ok(())
         });
