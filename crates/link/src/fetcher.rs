@@ -382,11 +382,13 @@ impl Fetcher {
 
     async fn append(&self, copy: &PartitionCopy, asked: Asked, batches: &Batches<'_>) -> Option<Report> {
         if batches.bytes() > 0 {
-            self.link
-                .appender
-                .store(copy.partition.store)
-                .wait_for_room(copy.partition.id, batches.bytes().min(1 << 20))
-                .await;
+            let (store, bytes) = (self.link.appender.store(copy.partition.store), batches.bytes().min(1 << 20));
+            store.wait_for_room_or_stall(copy.partition.id, bytes).await;
+            if store.lacks_room(copy.partition.id, bytes) {
+                // The other partitions go on, and this one is fetched again.
+                copy.pause();
+                return None;
+            }
         }
         let image = self.link.image();
         copy.expects(&image, asked).then(|| copy.on_fetched(&self.link, &image, asked, batches))?

@@ -260,8 +260,9 @@ impl Store {
     pub async fn wait_for_room_or_stall(&self, log: LogId, bytes: usize) {
         tokio::select! {
             biased;
-            () = self.commit.until_stalled(log) => {}
+            // This comes first, because a hang is reported only while an append has asked for room.
             () = self.wait_for_room(log, bytes) => {}
+            () = self.commit.until_stalled(log) => {}
         }
     }
 

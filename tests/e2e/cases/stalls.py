@@ -6,7 +6,7 @@ import select
 import subprocess
 import time
 
-from harness import http, wire
+from harness import http, links, wire
 from harness.cluster import tolerant
 from harness.context import OwnProcess, equal, eventually
 from harness.hangs import stopped_threads
@@ -21,12 +21,12 @@ FLOOD_BYTES = 40 << 20
 
 
 class Writer:
-    """Sends the same batch to a topic, one at a time. Only `interval` writes a batch of this size once."""
+    """Sends the same batch to a topic, one at a time. Only `interval` writes a batch of these sizes once."""
 
-    def __init__(self, stack, node, topic):
+    def __init__(self, stack, node, topic, value_bytes=30_000):
         self.connection = stack.enter_context(wire.Connection(node.port, timeout_s=60))
         self.topic, self.sent, self.is_waiting = topic, 0, False
-        self.batch = wire.batch([os.urandom(30_000)], timestamp_ms=int(time.time() * 1000))
+        self.batch = wire.batch([os.urandom(value_bytes)], timestamp_ms=int(time.time() * 1000))
         self.body = wire.produce_body(topic, 0, self.batch, timeout_ms=240_000)
 
     def send_unless_waiting(self):
@@ -55,10 +55,25 @@ class Writer:
                 offset += 1
 
 
-def flood(stalled, others, held_bytes_max):
+class SourceWriter(Writer):
+    """Writes to a new topic of `source`, and waits for its mirror."""
+
+    def __init__(self, stack, source, copy):
+        super().__init__(stack, source.broker, source.topic())
+        self.copy = copy
+
+    def write(self):
+        super().write()
+        eventually(lambda: self.copied() == self.sent, f"the mirror of {self.topic} gets the batch")
+
+    def copied(self):
+        return links.list_offset(self.copy.broker, self.topic, 0, links.LATEST) or 0
+
+
+def flood(stalled, others, held_bytes_max, flood_bytes=FLOOD_BYTES):
     """Writes to the others, and to the stalled topic as long as that takes records."""
     before = stalled.sent
-    for count in range(FLOOD_BYTES // len(stalled.batch)):
+    for count in range(flood_bytes // len(stalled.batch)):
         stalled.send_unless_waiting()
         for other in others:
             try:
@@ -121,6 +136,50 @@ def a_stalled_sync_of_interval_stops_only_its_partition(cx):
             # A power cut would take all of these batches.
             flood(stalled, others, 8 << 20)
         check_after_kill(node, [stalled, *others])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def small_requests_behind_a_stalled_sync_stop_at_the_same_limit(cx):
+    node = cx.use(cx.new_broker("node", limits=LIMITS, storage=STORAGE | {"checkpoint_distance": "4MiB"}).start())
+    with contextlib.ExitStack() as stack:
+        stalled, other = (Writer(stack, node, cx.topic(configs={"chronik.sync": "interval"}), 3_500) for _ in range(2))
+        create_segment(node, stalled)
+        segment = segment_of(node)
+        with held_calls(node, "sync-timer") as calls_until:
+            next(call for call in calls_until(stalled.send_unless_waiting) if call == ("fdatasync", segment))
+            flood(stalled, [other], 4 << 20, flood_bytes=10 << 20)
+        check_after_kill(node, [stalled, other])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_stalled_allocation_of_the_next_log_file_stops_no_partition(cx):
+    node = cx.use(cx.new_broker("node", limits=LIMITS, storage=STORAGE | {"wal_file_size": "4MiB"}).start())
+    with contextlib.ExitStack() as stack:
+        stalled, other = (Writer(stack, node, cx.topic()) for _ in range(2))
+        create_segment(node, stalled)
+        # Upkeep would prepare the files in time.
+        with stopped_threads(node, "wal-file"), held_segment_write(cx, node, stalled):
+            flood(stalled, [other], 16 << 20)
+        check_after_kill(node, [stalled, other])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_stalled_segment_write_of_a_mirror_stops_only_its_partition(cx):
+    east, west = links.Site(cx, "east"), links.Site(cx, "west")
+    west.broker.tables |= {"limits": LIMITS, "storage": STORAGE}
+    links.start(east, west.link_to(east))
+    with contextlib.ExitStack() as stack:
+        stalled, other = (SourceWriter(stack, east, west) for _ in range(2))
+        create_segment(west.broker, stalled)
+        with held_segment_write(cx, west.broker, stalled):
+            while stalled.sent * len(stalled.batch) < 24 << 20:
+                Writer.write(stalled)
+            eventually(lambda: stalled.copied() * len(stalled.batch) > 12 << 20, "the mirror fills the memory of the tails")
+            for _ in range(20):
+                other.write()
+            assert stalled.copied() < stalled.sent
+        for writer in (stalled, other):
+            links.wait_until_equal(east, west, writer.topic)
 
 
 @case(nodes=3, only_chronik=True, timeout_s=400)
