@@ -1,5 +1,7 @@
 //! Reads and writes the dynamic configs of topics, brokers, groups, client metrics and teams.
 
+use std::time::Duration;
+
 use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_client::messages::{IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
 use chronik_client::{ApiKey, Cluster, ErrorCode, To, Topics, Versions, message};
@@ -16,10 +18,13 @@ use crate::error::Error;
 use crate::progress::Observer;
 pub(super) use chronik_operations::configs::TOPIC;
 use chronik_operations::configs::{self, BROKER, CLIENT_METRICS, GROUP, TEAM};
+use chronik_operations::moves::{self, Moves};
 use chronik_operations::old_kafka::serves;
 use chronik_operations::{ErrorKind, if_served};
 
 use super::requests::{check, patiently};
+
+const MOVES_PATIENCE: Duration = Duration::from_secs(2);
 
 /// With other values of these, a restored topic would keep other records than the original.
 pub(super) const RETENTION: [&str; 7] = [
@@ -51,22 +56,32 @@ pub(super) struct Described {
 
 impl Described {
     /// Returns a topic with these configs as a backup saves it, without its partitions.
-    pub(super) fn into_topic(self, topic: &chronik_client::Topic, cluster_id: &str) -> Topic {
+    pub(super) fn into_topic(self, topic: &chronik_client::Topic, cluster_id: &str, moves: &Moves) -> Topic {
+        // A partition that is being moved has additional replicas.
+        let factors = topic.partitions.iter().map(|partition| {
+            let moving = moves.get(&(topic.name.clone(), partition.index));
+            moving.map_or(partition.replicas.len(), |moving| moving.origin().len()) as i16
+        });
         Topic {
             name: topic.name.clone(),
             id: id_or_derived(topic.id.to_bytes(), cluster_id, &topic.name).to_string(),
-            // A partition that is being moved has additional replicas.
-            replication_factor: topic
-                .partitions
-                .iter()
-                .map(|partition| partition.replicas.len() as i16)
-                .min()
-                .unwrap_or(1),
+            replication_factor: factors.min().unwrap_or(1),
             configs: self.own,
             retention: self.saved,
             link_configs: self.link_configs,
             partitions: Vec::new(),
         }
+    }
+}
+
+/// Returns the moves, if all partitions of a topic may have one: an added replica is not in sync. A refusal fails no backup.
+pub(super) async fn moves_of<'a>(
+    cluster: &Cluster,
+    mut topics: impl Iterator<Item = &'a chronik_client::Topic>,
+) -> Moves {
+    match topics.any(|topic| topic.partitions.iter().all(|partition| partition.isr.len() < partition.replicas.len())) {
+        true => moves::list(&cluster.with_total_timeout(MOVES_PATIENCE)).await.unwrap_or_default(),
+        false => Moves::new(),
     }
 }
 

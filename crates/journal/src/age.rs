@@ -1,19 +1,19 @@
 //! Keeps the age of the backup on every node and on its disk, so that a new writer knows it while the store does not answer.
-//! The same requests tell the node which writers belong to its cluster, and that the cluster has a journal.
+//! The same requests tell the node which writers belong to its cluster, that the cluster has a journal, and that it runs without.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chronik_client::Cluster;
 use chronik_client::backup::JournalStatus;
+use chronik_client::{Cluster, To};
 use chronik_log::mark::{BACKED_UP, JOURNAL_AT};
-use chronik_operations::backup_query::journal_status_of;
+use chronik_operations::backup_query::{ask, status_query};
 use chronik_runtime::clock::now_ms;
 use tokio::time::sleep;
 use tracing::debug;
 
-use crate::journal::{Journal, url_hash};
+use crate::journal::{Journal, paused, url_hash};
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
 /// The writer's own node looks for its first point so often.
@@ -24,12 +24,21 @@ const WRITE_AFTER_MS: u64 = 5_000;
 pub(crate) async fn keep(journal: &Journal, cluster: &Cluster) -> Infallible {
     let mut written_ms = *journal.covered_ms.lock();
     let mut is_place_written = *journal.had_journal.lock() && !*journal.has_paused.lock();
-    let began = Instant::now();
+    let (url, mut began) = (journal.config.store.location.to_string(), Instant::now());
     loop {
-        let status = writers_status(journal, cluster).await.unwrap_or_default();
+        let answer = writers_status(journal, cluster).await;
+        // A leader without this journal knows of no pause, so the node that writes next reports it.
+        if answer.as_ref().is_some_and(|status| status.url != url) && *journal.had_journal.lock() {
+            (began, is_place_written) = (Instant::now(), false);
+            let was_paused = std::mem::replace(&mut *journal.has_paused.lock(), true);
+            if !was_paused {
+                write_place(journal, paused(url_hash(&url))).await;
+            }
+        }
+        let status = answer.unwrap_or_default();
         journal.note_writer(status.writer_id);
         let has_point = status.point_ms.or(status.newest_ms).is_some();
-        if has_point && !is_place_written && status.url == journal.config.store.location.to_string() {
+        if has_point && !is_place_written && status.url == url {
             *journal.had_journal.lock() = true;
             // The gap of a pause is stored with the first point after it.
             let is_recent = status.lag_ms.is_some_and(|lag_ms| lag_ms < began.elapsed().as_millis() as i64);
@@ -67,9 +76,9 @@ async fn write_place(journal: &Journal, hash: i64) -> bool {
     matches!(written, Ok(Ok(())))
 }
 
+/// Returns none if the metadata leader does not answer, and an empty status if it has no journal.
 async fn writers_status(journal: &Journal, cluster: &Cluster) -> Option<JournalStatus> {
-    match journal.other_leader() {
-        Some(leader) => journal_status_of(&cluster.with_total_timeout(ASK_EVERY), leader).await,
-        None => Some(journal.status()),
-    }
+    let Some(leader) = journal.other_leader() else { return Some(journal.status()) };
+    let answer = ask(&cluster.with_total_timeout(ASK_EVERY), To::Broker(leader), status_query()).await;
+    Some(answer.ok()?.ok()?.status.unwrap_or_default())
 }

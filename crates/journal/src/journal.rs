@@ -28,7 +28,7 @@ use crate::faults::RestoreFaults;
 /// Container runtimes kill a process ten seconds after they have asked it to stop.
 const LAST_POINT_TIMEOUT: Duration = Duration::from_secs(7);
 /// In a cluster the next metadata leader goes on, unless all nodes stop.
-const LAST_POINT_TIMEOUT_IN_CLUSTER: Duration = Duration::from_secs(2);
+pub const LAST_POINT_TIMEOUT_IN_CLUSTER: Duration = Duration::from_secs(2);
 const LEADERSHIP_POLL: Duration = Duration::from_millis(200);
 const GAPS_SHOWN_MAX: usize = 10;
 const KNOWN_WRITERS_MAX: usize = 64;
@@ -56,7 +56,7 @@ pub struct Journal {
     pub(crate) covered_ms: Mutex<Option<i64>>,
     /// The cluster has had a journal at the configured URL.
     pub(crate) had_journal: Mutex<bool>,
-    /// The node has run without that journal, and has seen no point of it since.
+    /// The node or its metadata leader has run without that journal, and it has seen no point of it since.
     pub(crate) has_paused: Mutex<bool>,
     /// The last writers of this node, and of the metadata leaders that it has followed.
     pub(crate) known_writers: Mutex<Vec<u64>>,
@@ -246,7 +246,7 @@ fn read_place(node: &JournalHandles) -> Option<i64> {
 }
 
 /// Returns the form of a URL's hash that stands for a pause of its journal.
-fn paused(hash: i64) -> i64 {
+pub(crate) fn paused(hash: i64) -> i64 {
     hash & !0xffff
 }
 

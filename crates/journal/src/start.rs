@@ -34,6 +34,8 @@ const IN_THE_WAY: &str = "if the cluster is in use, start it without the keys of
                           start on empty data directories";
 const NEVER_EMPTY: &str = "check `backup.url`, the endpoint, and the mount of a directory. Only for the first start of a new \
                            cluster, set CHRONIK_BACKUP__NEVER_START_EMPTY=false";
+const LOST_NODE: &str = ". If a node is down, start it. If it has lost its disk, no command can replace it yet: start all nodes \
+                         on empty data directories, and the restore begins again";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Topics {
@@ -79,7 +81,11 @@ pub(crate) async fn restore_if_empty(
                 }
                 if warned.is_none_or(|warned| warned.elapsed() >= WARN_EVERY) {
                     let cause = takeover::describe_failure(&error);
-                    warn!("the node accepts no clients until the backup is restored, or found to be empty: {cause}");
+                    let is_begun = journal.node.cluster.is_some() && topics(journal) == Topics::Restoring;
+                    let fix = if is_begun { LOST_NODE } else { "" };
+                    warn!(
+                        "the node accepts no clients until the backup is restored, or found to be empty: {cause}{fix}"
+                    );
                     warned = Some(Instant::now());
                 }
             }

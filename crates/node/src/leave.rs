@@ -23,7 +23,7 @@ pub(crate) async fn outlast_pod(node: &Node) {
 /// Drains the partitions that this node leads, and hands them over if it is in a cluster.
 pub(crate) async fn leave(node: &Node) {
     if let Some(journal) = &node.journal {
-        journal.write_last_point().await;
+        tokio::join!(journal.write_last_point(), node.readers.wait_for_point());
     }
     drain(node).await;
     if let Some(cluster) = &node.controller.cluster {

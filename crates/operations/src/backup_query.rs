@@ -85,7 +85,7 @@ fn expiries_in(reply: BackupReply) -> Expiries {
     expiries.collect()
 }
 
-pub(crate) fn status_query() -> BackupQuery {
+pub fn status_query() -> BackupQuery {
     BackupQuery { action: Action::Status.into(), ..BackupQuery::default() }
 }
 

@@ -221,7 +221,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
     let starts = offsets(cluster, chosen, OffsetQuery::EARLIEST).await?;
     let ends = offsets(cluster, chosen, OffsetQuery::LATEST).await?;
     let cluster_id = cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default();
-    let mut topics = Vec::new();
+    let (moves, mut topics) = (Box::pin(configs::moves_of(cluster, chosen.iter())).await, Vec::new());
     for (topic, configs) in chosen.iter().zip(configs::describe(cluster, configs::TOPIC, &names).await?) {
         let name = topic.name.clone();
         if topic.is_internal && name != SCHEMAS_TOPIC {
@@ -234,7 +234,7 @@ async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<V
             let key = (name.clone(), partition.index);
             Partition { start_offset: starts[&key].min(ends[&key]), end_offset: ends[&key], chunks: Vec::new() }
         });
-        topics.push(Topic { partitions: partitions.collect(), ..configs.into_topic(topic, &cluster_id) });
+        topics.push(Topic { partitions: partitions.collect(), ..configs.into_topic(topic, &cluster_id, &moves) });
     }
     Ok(topics)
 }

@@ -75,6 +75,7 @@ impl Definitions {
         );
         let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
         let described = configs::describe(cluster, configs::TOPIC, &names).await?;
+        let moves = Box::pin(configs::moves_of(cluster, topics.iter().copied())).await;
         for (topic, described) in topics.into_iter().zip(described) {
             let is_restoring = described.own.contains_key(RESTORE_CONFIG);
             if is_restoring || self.seen_restoring.contains(&id_of(topic)) {
@@ -92,7 +93,7 @@ impl Definitions {
             }
             let retention_ms = described.effective.get("delete.retention.ms").and_then(|value| value.parse().ok());
             new.lineages.extend(described.lineage.clone().map(|lineage| (id_of(topic), lineage)));
-            let saved = described.into_topic(topic, &context.cluster_id);
+            let saved = described.into_topic(topic, &context.cluster_id, &moves);
             new.delete_retention_ms.extend(saved.is_compacted().then(|| (id_of(topic), retention_ms.unwrap_or(0))));
             new.contents.topics.push(saved);
         }

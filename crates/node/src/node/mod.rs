@@ -49,6 +49,7 @@ pub(crate) struct Node {
     pub(crate) search: Arc<Search>,
     links: Arc<Links>,
     pub(crate) journal: Option<Arc<Journal>>,
+    pub(crate) readers: crate::wiring::readers::Readers,
     /// Also keeps the [`Publisher`] alive, which the metadata holds weakly.
     pub(crate) observed: Arc<Observed>,
     dispatcher_handles: Arc<DispatcherHandles>,
@@ -256,11 +257,12 @@ impl Node {
             dispatcher_handles.families.transactions.restore_outcome.set(Box::new(move || restore_faults.outcome()));
         if let Some(journal) = continuous_backup {
             let _ = dispatcher_handles.families.partitions.journal.set(Arc::new(readers.clone()));
-            let _ = dispatcher_handles.families.transactions.journal.set(Arc::new(readers));
+            let _ = dispatcher_handles.families.transactions.journal.set(Arc::new(readers.clone()));
             let _ = dispatcher_handles.families.transactions.journal_status.set(Box::new(move || journal.status()));
         }
         let node = Node {
             journal,
+            readers,
             runtime,
             controller,
             replica,

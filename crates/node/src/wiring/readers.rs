@@ -1,4 +1,4 @@
-//! Lets DeleteTopics wait for the journal and the tables (ADR 0089), and DeleteRecords for the journal (ADR 0107).
+//! Lets DeleteTopics wait for the journal and the tables (ADR 0089), and DeleteRecords and a stop for the journal (ADR 0107).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -8,7 +8,7 @@ use chronik_client::backup::{Action, BackupQuery, LogEnd};
 use chronik_client::{Cluster, To};
 use chronik_controller::client::ClusterClient;
 use chronik_controller::metadata::Metadata;
-use chronik_journal::Journal;
+use chronik_journal::{Journal, LAST_POINT_TIMEOUT_IN_CLUSTER};
 use chronik_kafka::api::topics::TopicReaders;
 use chronik_kafka::journal::JournalService;
 use chronik_kafka::net::server::SocketServer;
@@ -73,14 +73,26 @@ impl JournalService for Readers {
 
     fn save_here(&self, ends: Vec<LogEnd>, wait: Duration) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
-            if let Some(journal) = &self.journal {
-                journal.save(&ends, Instant::now() + wait).await;
+            match &self.journal {
+                // A node that stops asks for a point of all partitions.
+                Some(journal) if ends.is_empty() => journal.catch_up(Instant::now() + wait).await,
+                Some(journal) => journal.save(&ends, Instant::now() + wait).await,
+                None => {}
             }
         })
     }
 }
 
 impl Readers {
+    /// Waits for a point of the writer on another node. If that stops too, its last exact point needs this node's partitions.
+    pub(crate) async fn wait_for_point(&self) {
+        let journal = self.journal.as_ref().filter(|journal| journal.is_continuous());
+        if let Some(writer) = journal.and_then(|journal| journal.other_leader()) {
+            let deadline = Instant::now() + LAST_POINT_TIMEOUT_IN_CLUSTER;
+            let _ = timeout_at(deadline, self.ask_writer(writer, Vec::new(), deadline)).await;
+        }
+    }
+
     async fn connect(&self) -> Option<Cluster> {
         let (server, client) = (self.server.upgrade()?, Arc::clone(&self.cluster_client));
         Cluster::connect(chronik_link::local_settings("chronik-deletion", self.node_id, server, client)).await.ok()

@@ -1,0 +1,90 @@
+"""The continuous backup while the nodes of a cluster differ, stop, or move replicas."""
+
+from harness import commands
+from harness.backups import Backups, destroy, fill, records
+from harness.context import equal, eventually
+from harness.journal import PAUSE_GAP, Journal, produce_lines, topic_values
+from harness.records import produce_all
+from harness.registry import breadth, case
+from harness.store import S3, Directory
+from harness.topics import placed_topic
+
+cluster_case = case(nodes=3, only_chronik=True, timeout_s=400)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_cluster_that_has_not_restored_the_journal_does_not_continue_it(cx):
+    journal = Journal(cx, S3(cx), restore_if_empty=True).start()
+    node = cx.broker
+    produce_lines(cx, cx.topic(name="orders"), "saved")
+    journal.wait()
+    node.stop()
+    destroy(cx, [node])
+    base = journal.store.fail("slow", methods=("GET",), path="/manifests/", delay_s=100)
+    node.launch()
+    eventually(lambda: base.hits and journal.head()["awaits_restore"], "the restore has begun", timeout_s=90)
+    node.kill()
+    journal.store.heal()
+    # In a cluster, one node without the key is enough.
+    journal.attach(node).start()
+    cx.topic(name="orders")
+    node.stop()
+    entries = journal.keys()
+    journal.attach(node, restore_if_empty=True).start()
+    journal.problem("BACKUP_STOPPED", "has not restored")
+    equal(journal.keys(), entries)
+    # The journal lacks the time since the takeover.
+    journal.backups("restore", "--prefix", "old.", code=commands.INCOMPLETE)
+    equal(topic_values(cx, "old.orders"), ["saved"])
+    journal.backups("take-over", "--yes", "-b", cx.bootstrap)
+    journal.wait()
+
+
+@breadth
+@cluster_case
+def a_metadata_leader_without_the_journal_leaves_a_gap(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    cluster = cx.cluster
+    journal.wait()
+    odd = cluster.others(cluster.metadata_leader())[0]
+    marks = [node.data_dir / "metadata/journal-at" for node in cluster.others(odd)]
+    eventually(lambda: all(mark.exists() for mark in marks), "the nodes know of the journal")
+    before = [mark.read_bytes() for mark in marks]
+    odd.stop()
+    del odd.tables["backup"]
+    odd.start()
+    while (leader := cluster.metadata_leader()) is not odd:
+        leader.kill()
+        cluster.come_back([leader])
+    eventually(lambda: all(mark.read_bytes() != old for mark, old in zip(marks, before, strict=True)), "the others notice the pause")
+    odd.kill()
+    journal.problem("BACKUP_GAP", PAUSE_GAP)
+
+
+@breadth
+@cluster_case
+def a_stop_of_all_nodes_saves_their_last_records(cx):
+    journal = Journal(cx, Directory(cx), interval="5s").start()
+    topic = placed_topic(cx, [[1], [2], [3]])
+    journal.wait()
+    producer = cx.producer()
+    for partition in range(3):
+        produce_all(producer, topic, [(None, "last")], partition)
+    cx.cluster.stop()
+    cx.nodes = 1
+    cx.use(cx.new_broker("drill")).start()
+    journal.backups("restore")
+    equal(len(records(cx, topic, 3)), 3)
+
+
+@breadth
+@cluster_case
+def a_backup_during_a_move_has_the_old_replication_factor(cx):
+    cluster, backups = cx.new_cluster().start(), Backups(cx, Directory(cx))
+    topic = placed_topic(cx, [[1]], {"min.insync.replicas": "1"})
+    fill(cx, topic, 16)
+    commands.run(cx, "cluster", "move", "--topic", topic, "--partition", "0", "--to", "3", "--throttle", "10KiB/s", "--no-wait")
+    eventually(lambda: len(cluster.partitions(topic)[0].replicas) == 2, "the move has begun")
+    backups("create", topic)
+    backups("restore", topic, "--rename", f"{topic}=copy")
+    equal(len(eventually(lambda: cluster.partitions("copy"), "the node knows the copy")[0].replicas), 1)
