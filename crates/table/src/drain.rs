@@ -6,7 +6,7 @@ use std::time::Duration;
 use chronik_client::OffsetQuery;
 use chronik_state::ids::{Offset, TopicId};
 use chronik_state::metadata::Topic;
-use chronik_state::table::{Kind, TopicEnds};
+use chronik_state::table::{Phase, TopicEnds};
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
 
@@ -41,10 +41,8 @@ impl Tables {
             // A table that is not recorded yet is about to be.
             let is_over = |_: &()| {
                 self.record(&topic.name).is_some_and(|table| {
-                    // A table with a damaged or unchecked file still gets rows.
-                    let is_stuck =
-                        table.reason().is_some() && !table.has_damaged_file() && !table.has_trouble(Kind::Unchecked);
-                    is_stuck || table.after_deletion(topic.id, &ends).is_none()
+                    // A table that waits may still get rows, or its trouble may have ended.
+                    table.phase == Phase::Stopped || table.after_deletion(topic.id, &ends).is_none()
                 })
             };
             let writer = self.handles.metadata.image().table_writer(&topic.name);

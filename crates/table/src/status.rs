@@ -18,6 +18,7 @@ use crate::tables::Tables;
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Each question is a connection to each leader.
 const QUESTIONS_MAX: usize = 16;
+const ISOLATED: &str = "no metadata leader answers this node, so its figures may be old. Ask another node";
 
 /// A table as of its newest accepted commit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,6 +57,12 @@ impl Tables {
     pub async fn status(&self, topics: &[String]) -> Vec<TableStatus> {
         let (image, deadline) = (self.handles.metadata.image(), Instant::now() + TIMEOUT);
         let mut all: Vec<TableStatus> = topics.iter().filter_map(|topic| recorded(&image, topic)).collect();
+        if self.is_isolated() {
+            for status in all.iter_mut().filter(|status| ["running", "starting"].contains(&status.state)) {
+                (status.state, status.reason) = ("waiting", Some(ISOLATED.to_owned()));
+            }
+            return all;
+        }
         let writers = BTreeSet::from_iter(all.iter().filter_map(|status| image.table_writer(&status.topic)));
         let places = Semaphore::new(QUESTIONS_MAX);
         let delays = Vec::from_iter(

@@ -220,7 +220,15 @@ impl Tables {
         response.await.ok()
     }
 
+    /// Returns whether no metadata leader answers this node. Other nodes may then lead its partitions, and write its tables.
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.handles.cluster.as_ref().is_some_and(|cluster| cluster.is_isolated.load(Ordering::Relaxed))
+    }
+
     pub(crate) fn delays_ms(&self) -> BTreeMap<String, i64> {
+        if self.is_isolated() {
+            return BTreeMap::new();
+        }
         self.complete_ms.lock().iter().map(|(name, ms)| (name.to_string(), (now_ms() - ms).max(0))).collect()
     }
 
@@ -245,7 +253,7 @@ impl Tables {
 
     async fn read_metadata(&self, name: &str, table: &Table) -> Result<Option<(String, Bytes)>, CatalogError> {
         let (catalog, location) = (self.catalog(&self.catalog_of_readers)?, &table.head.metadata_location);
-        if catalog.is_built_in() {
+        if catalog.is_built_in() && !self.is_isolated() {
             match catalog.warehouse().store().read(&catalog.warehouse().key_of(location)?).await {
                 // This node's metadata are several commits behind.
                 Err(error) if error.kind == ErrorKind::NotFound => {}

@@ -1,5 +1,6 @@
 //! The task of one table: when it takes a turn, what the turn does, and what follows a failure.
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use chronik_state::metadata::Topic;
 use chronik_state::table::{
     FILES_PER_MERGE, FilePolicy, Head, KeyScope, Kind, Phase, Reason, Report, Standing, Table, TableSettings,
 };
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
 use crate::compare::has_other_history;
@@ -137,7 +138,15 @@ impl Writer {
             self.context.tables.urgent.send_if_modified(|names| names.remove(&*self.name));
             let known_losses = self.present_unclean_epochs();
             let (began, record) = (Instant::now(), self.context.tables.record(&self.name));
-            let result = catch_panic(pin!(self.step(assignment, record.clone()))).await;
+            let (context, name) = (Rc::clone(&self.context), Arc::clone(&self.name));
+            let result = {
+                let step = pin!(self.step(assignment, record.clone()));
+                tokio::select! {
+                    biased;
+                    result = catch_panic(step) => result,
+                    never = Box::pin(report_silent_store(&context, &name)) => match never {},
+                }
+            };
             self.context.end_turn(&self.name);
             let next =
                 match result.unwrap_or_else(|panic| Err(Trouble::Wait(format!("the writer has failed: {panic}")))) {
@@ -204,7 +213,13 @@ impl Writer {
                     let catalog = context.catalog()?;
                     let has_other_rows = has_other_history(context, name, &record).await?;
                     let rival = owner::rival(context, &record).await?;
-                    let is_rebuild = context.tables.handles.metadata.image().tables().is_enabled(name);
+                    let image = context.tables.handles.metadata.image();
+                    // Switching the table off has stopped its rebuild meanwhile.
+                    if image.tables().table(name).is_none_or(|now| (now.id, now.phase) != (record.id, record.phase)) {
+                        return Ok(Duration::ZERO);
+                    }
+                    let is_rebuild = image.tables().is_enabled(name);
+                    drop(image);
                     if let Some(mark) = rival.as_ref().filter(|_| !has_other_rows && !is_rebuild) {
                         return Err(Trouble::Wait(format!(
                             "another copy of a node's data directory, or another host, has written the table, so its files \
@@ -281,16 +296,19 @@ impl Writer {
             return Ok(if has_more { pause } else { retry_pause });
         }
         let hazard = self.hazard(&record).await?;
+        // A silent store may have been reported during the turn.
+        let reported = tables.record(&self.name).filter(|now| now.id == record.id).unwrap_or(Arc::clone(&record));
         // The check of the files ends its own troubles.
-        let is_of_check = self.has_damaged_file() || record.has_trouble(Kind::Unchecked);
+        let is_of_check = self.has_damaged_file() || reported.has_trouble(Kind::Unchecked);
         let has_recovered =
-            record.reason().is_some() && record.reason() != hazard.as_ref().map(Reason::as_str) && !is_of_check;
+            reported.reason().is_some() && reported.reason() != hazard.as_ref().map(Reason::as_str) && !is_of_check;
         let runs_again = has_recovered || (record.phase == Phase::Resuming && !has_more);
         if runs_again {
             tables.report(&self.name, record.id, Report::Run { is_complete: !has_more }).await?;
             info!(topic = %self.name, "the table is written again");
         }
-        if let Some(reason) = hazard.filter(|_| (runs_again || record.reason().is_none()) && !self.has_damaged_file()) {
+        if let Some(reason) = hazard.filter(|_| (runs_again || reported.reason().is_none()) && !self.has_damaged_file())
+        {
             tables.report(&self.name, record.id, Report::Wait(reason)).await?;
         }
         self.failing_since = None;
@@ -514,6 +532,25 @@ impl Ingested {
                 Ok(false)
             }
             other => other.map(|()| true),
+        }
+    }
+}
+
+/// Runs beside a step, which fails only after several attempts of a request have timed out.
+async fn report_silent_store(context: &Context, name: &str) -> Infallible {
+    loop {
+        sleep(REPORTED_AFTER).await;
+        if let Some(store) = context.catalog().ok().map(|catalog| catalog.warehouse().store())
+            && store.is_silent()
+            && let Some(record) = context.tables.record(name).filter(|record| record.reason().is_none())
+        {
+            let text = format!(
+                "the store {} has answered no request for `tier.request_timeout`. Check the store, and the network to it",
+                store.url()
+            );
+            if context.tables.report(name, record.id, Report::Wait(Reason::plain(&text))).await.is_ok() {
+                warn!(topic = %name, "the table waits: {text}");
+            }
         }
     }
 }

@@ -239,7 +239,12 @@ impl Metadata {
         reactor: &Reactor,
         decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
     ) -> Result<R, SubmitError> {
-        if self.follows { Err(SubmitError::ReadOnly) } else { self.decide(reactor, decide).await }
+        let with_tables = |controller: &Controller, offset| {
+            let mut decision = decide(controller, offset);
+            controller.image().add_stops_of_rebuilds(&mut decision.records);
+            decision
+        };
+        if self.follows { Err(SubmitError::ReadOnly) } else { self.decide(reactor, with_tables).await }
     }
 
     /// Decides and commits a change of a tiered log, on the metadata leader.

@@ -53,7 +53,7 @@ pub enum Phase {
     Stopped,
     /// The writer passes the reasons for a stop, until the table has caught up.
     Resuming,
-    /// The writer deletes the files and then the record. A table that is switched on begins again.
+    /// The writer deletes the files and then the record. A table that is switched on keeps them for now, and begins again.
     Deleting,
 }
 

@@ -52,6 +52,33 @@ fn a_rebuild_holds_all_records_and_only_the_writer_reports() {
 }
 
 #[test]
+fn a_pending_rebuild_never_becomes_a_deletion() {
+    let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: "t".into() };
+    let set = |value: Option<&str>| {
+        Record::Config(ConfigRecord {
+            resource: resource.clone(),
+            name: TABLE_CONFIG.into(),
+            value: value.map(Into::into),
+        })
+    };
+    let decided = |image: Image, mut records: Vec<Record>| {
+        image.add_stops_of_rebuilds(&mut records);
+        applied(image, &records)
+    };
+    let phase = |image: &Image| image.tables().table("t").unwrap().phase;
+    let (running, removal) = (image_with_table(), Record::RemoveTopic(RemoveTopicRecord { topic_id: LOG.topic }));
+    let pending = decided(running.clone(), running.command_table("t", Command::Rebuild).unwrap());
+    assert_eq!(phase(&decided(pending.clone(), vec![set(Some("upsert"))])), Phase::Deleting);
+    for change in [set(None), set(Some("none")), removal.clone()] {
+        assert_eq!(phase(&decided(running.clone(), vec![change.clone()])), Phase::Running);
+        let stopped = decided(pending.clone(), vec![change]);
+        assert_eq!((phase(&stopped), stopped.tables().troubles().count()), (Phase::Stopped, 1));
+        let deleting = decided(stopped.clone(), stopped.command_table("t", Command::Delete).unwrap());
+        assert_eq!(phase(&decided(deleting, vec![removal.clone()])), Phase::Deleting);
+    }
+}
+
+#[test]
 fn only_the_check_of_the_files_ends_a_damage() {
     let report = |image: Image, report| {
         let records = image.report_table("t", 0, 0, report).unwrap();

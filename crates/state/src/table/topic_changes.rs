@@ -1,12 +1,12 @@
-//! The records that go with the growth or the deletion of a topic that has a table. They are committed with that change, so
-//! they hold for every client (ADR 0087).
+//! The records that go with the growth or the deletion of a topic that has a table, or with switching that off. They are committed
+//! with that change, so they hold for every client (ADR 0087).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{KEY_SCOPE_CONFIG, KeyScope, Kind, Phase, Reason, Table, TableRecord, TableSettings};
+use super::{KEY_SCOPE_CONFIG, KeyScope, Kind, Mode, Phase, Reason, TABLE_CONFIG, Table, TableRecord, TableSettings};
 use crate::ids::{Offset, TopicId};
 use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
 use crate::metadata::{Image, Topic};
@@ -17,6 +17,9 @@ pub type TopicEnds = BTreeMap<TopicId, Vec<Option<Offset>>>;
 
 /// Follows the name of a table in its line of [`Tables::troubles`](super::Tables::troubles).
 pub const LACKS_DELETED_TOPIC: &str = "lacks records of its deleted topic";
+
+const REBUILD_STOPPED: &str = "the table was switched off, or its topic deleted, before its rebuild began. It keeps its rows, and may \
+                               lack later records. Switch it on and run `table rebuild` again, or accept it with `table resume`";
 
 impl Table {
     /// Returns whether the topic was deleted with records that the table lacks, and no operator has acknowledged that.
@@ -93,6 +96,27 @@ impl Image {
         };
         let changes = Vec::from_iter(records.iter().filter_map(change));
         records.extend(changes);
+    }
+
+    /// Stops the tables that `records` switch off while their rebuild is pending. Their writer would take it for `table delete`.
+    pub fn add_stops_of_rebuilds(&self, records: &mut Vec<Record>) {
+        let switched_off = records.iter().filter_map(|record| match record {
+            Record::RemoveTopic(removed) => Some(&*self.topic_by_id(removed.topic_id)?.name),
+            Record::Config(ConfigRecord { resource, name, value })
+                if name == TABLE_CONFIG && resource.kind == ConfigResourceKind::Topic =>
+            {
+                value.as_deref().and_then(Mode::of_config).is_none().then_some(resource.name.as_str())
+            }
+            _ => None,
+        });
+        let stop = |name: &str| {
+            let table = self.tables().table(name).filter(|table| table.phase == Phase::Deleting)?;
+            let trouble = Some(Reason::plain(REBUILD_STOPPED).into());
+            let stopped = Table { phase: Phase::Stopped, trouble, ..Table::clone(table) };
+            Some(Record::Table(TableRecord { name: name.into(), table: Some(stopped.into()) }))
+        };
+        let stops = Vec::from_iter(switched_off.filter(|name| self.tables().is_enabled(name)).filter_map(stop));
+        records.extend(stops);
     }
 
     /// Adds the key scope `topic` for the upsert tables whose topics get partitions by `records`: their keys will move.

@@ -64,6 +64,8 @@ struct Shared {
     deletions_max: usize,
     budget: Arc<Budget>,
     has_answered: AtomicBool,
+    /// The beginning of the first attempt after the last answer.
+    unanswered_since: parking_lot::Mutex<Option<Instant>>,
     /// See [`Store::anchor`].
     anchor: OnceLock<&'static str>,
     azure: Option<azure::Account>,
@@ -122,6 +124,11 @@ impl Store {
     /// Returns the timeout of one attempt of a request.
     pub fn timeout(&self) -> Duration {
         self.shared.timeout
+    }
+
+    /// Returns whether the store has been asked, and has answered no request within the timeout of an attempt.
+    pub fn is_silent(&self) -> bool {
+        self.shared.unanswered_since.lock().is_some_and(|since| since.elapsed() >= self.timeout())
     }
 
     /// Returns the number of requests that delete so many objects.
@@ -296,6 +303,7 @@ impl Store {
             deletions_max,
             budget,
             has_answered: AtomicBool::new(false),
+            unanswered_since: parking_lot::Mutex::new(None),
             anchor: OnceLock::new(),
             azure,
             pace: matches!(config.location, Location::Google { .. }).then(pace::Pace::default),
@@ -391,14 +399,19 @@ impl Store {
         loop {
             let permits = self.shared.budget.acquire(operation).await;
             let began = Instant::now();
+            self.shared.unanswered_since.lock().get_or_insert(began);
             let error = match self.attempt(operation, request()).await {
                 Ok(value) => {
                     self.shared.has_answered.store(true, Relaxed);
+                    *self.shared.unanswered_since.lock() = None;
                     return Ok(value);
                 }
                 Err(error) => StoreError::of(operation, &format!("{}/{key}", self.url()), &error),
             };
             drop(permits);
+            if error.kind != ErrorKind::Unavailable {
+                *self.shared.unanswered_since.lock() = None;
+            }
             if matches!(error.kind, ErrorKind::NotFound | ErrorKind::AlreadyExists) {
                 return Err(error);
             }

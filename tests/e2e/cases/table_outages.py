@@ -1,0 +1,90 @@
+"""Tables while their store fails or is silent, and while their writer is cut off."""
+
+from harness import commands, tables, tiering
+from harness.api import Api
+from harness.context import equal, eventually
+from harness.node_log import wait_for_log
+from harness.registry import breadth, case
+from harness.store import S3, Directory
+from harness.table_readers import Readers
+from harness.tables import WAIT_S, send
+
+APPEND = {"chronik.table": "append", "chronik.table.interval.ms": "50"}
+own_node = case(fresh=True, only_chronik=True, timeout_s=300)
+
+
+def with_rows(cx, node, configs=None):
+    topic = cx.topic(configs=APPEND | (configs or {}))
+    send(cx, topic, [(None, "value")] * 3)
+    tables.until(node, topic, rows=3)
+    return topic
+
+
+@own_node
+def a_pending_rebuild_deletes_no_table_that_is_switched_off(cx):
+    store = S3(cx)
+    node = tables.single_node(cx, store)
+    topics = switched_off, deleted = with_rows(cx, node), with_rows(cx, node)
+    files = {key for key in store.keys("tables/") if key.endswith(".parquet")}
+    store.fail("forbidden")
+    for topic in topics:
+        equal(Api(node).send("POST", f"/tables/{topic}:rebuild").status, 204)
+    tables.configure(node, switched_off, {"chronik.table": "none"})
+    commands.run(cx, "topic", "delete", deleted, "--yes")
+    store.heal()
+    for topic in topics:
+        assert "before its rebuild began" in tables.until(node, topic, 30, state="stopped")["reason"]
+        equal(len(Readers.of(node, s3=store).pyiceberg(topic)), 3)
+    assert tiering.problem(node, "INCOMPLETE_TABLES") and files <= set(store.keys("tables/"))
+    tables.resume(node, deleted)
+    tables.until(node, deleted, state="off", rows=3)
+    tables.configure(node, switched_off, APPEND)
+    tables.rebuild(cx, switched_off)
+    tables.until(node, switched_off, state="running", rows=3)
+
+
+@breadth
+@own_node
+def a_deletion_gives_a_waiting_table_its_turn(cx):
+    store = S3(cx)
+    node = tables.single_node(cx, store)
+    topic = with_rows(cx, node)
+    store.fail("forbidden")
+    send(cx, topic, [(None, "value")] * 4)
+    tables.until(node, topic, state="waiting")
+    deletion = cx.admin().delete_topics([topic])[topic]
+    wait_for_log(node, "chronik.deleting")
+    store.heal()
+    deletion.result(WAIT_S)
+    tables.until(node, topic, 30, state="off", rows=7, missed_offsets=0)
+
+
+@breadth
+@own_node
+def a_silent_store_is_reported_before_its_requests_are_given_up(cx):
+    store = S3(cx)
+    node = cx.use(cx.new_broker("node"))
+    store.attach(node, request_timeout="5s")
+    topic = with_rows(cx, node.start(), {"chronik.table.interval.ms": "1000"})
+    store.fail("slow", delay_s=200)
+    send(cx, topic, [(None, "value")])
+    assert "has answered no request" in tables.until(node, topic, state="waiting")["reason"]
+    store.heal()
+    tables.until(node, topic, state="running", rows=4)
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=400)
+def a_writer_that_is_cut_off_does_not_call_its_table_current(cx):
+    cluster = cx.new_cluster(proxied=True)
+    Directory(cx).attach(*cluster.nodes)
+    topic = with_rows(cx, cluster.start()[1])
+    writer = cluster.leader(topic)
+    other = cluster.others(writer)[0]
+    cluster.network.hold(writer)
+    eventually(lambda: cluster.leader(topic, of=other) is not writer, "another node leads")
+    commands.run(cx, "produce", topic, stdin="later\n", bootstrap=other.bootstrap)
+    tables.until(other, topic, rows=4)
+    found = tables.until(writer, topic, 30, state="waiting")
+    assert "Ask another node" in found["reason"] and found["behind_offsets"] is None and found["behind_ms"] > 0, found
+    equal(len(Readers.of(writer).pyiceberg(topic)), 4)
