@@ -2,10 +2,11 @@
 answers again."""
 
 import os
+import shutil
 import time
 
 from confluent_kafka.admin import NewTopic
-from harness import frozen, wire
+from harness import commands, frozen, wire
 from harness.context import equal, eventually
 from harness.damage import HANGS, fill_disk
 from harness.flow import read_all
@@ -111,3 +112,17 @@ def a_node_dies_while_all_disks_are_full(cx):
     assert all(node.running() for node in others), [node.log_tail() for node in others]
     read = read_all(cx, topic, partitions)
     equal(sorted(int(value) for _, _, value in read), list(range(600)))
+
+
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def a_full_metadata_leader_gives_way_to_a_voter_with_space(cx):
+    cluster = cx.new_cluster().start()
+    *full, spacious = cluster.nodes
+    cluster.kill()
+    for node in full:
+        node.tables["storage"] = {"disk_reserve": f"{4 * shutil.disk_usage(node.data_dir).total >> 20}MiB"}
+        node.prepare()
+    cluster.come_back(full)
+    cluster.come_back([spacious])
+    eventually(lambda: cluster.metadata_leader() is spacious, "the node with space leads the metadata", timeout_s=60)
+    commands.run(cx, "topic", "create", "orders", "--replication-factor", "1")

@@ -1,5 +1,5 @@
 //! The metadata leader replaces the leaders of partitions that cannot commit, and gives way itself to a voter with
-//! better links. The rules are in `chronik_state::metadata::{fitness, connectivity}`.
+//! better links or free space. The rules are in `chronik_state::metadata::{fitness, connectivity}`.
 
 use std::time::{Duration, Instant};
 
@@ -39,6 +39,7 @@ pub(super) fn note_reports(control: &Control, heartbeat: &HeartbeatRequest) {
     let full_replicas = heartbeat.full_replicas.iter().filter_map(StoredReplica::log).collect();
     sessions.survey.conditions.note_full_replicas(heartbeat.node_id, full_replicas);
     sessions.connectivity.note(heartbeat.node_id, heartbeat.connected.clone().map(|peers| peers.node_ids));
+    sessions.connectivity.note_space(heartbeat.node_id, heartbeat.has_metadata_space);
 }
 
 pub(super) async fn replace_unfit_leaders(control: &Control, replaced_at: &mut Instant) {
@@ -63,18 +64,26 @@ pub(super) async fn replace_unfit_leaders(control: &Control, replaced_at: &mut I
     }
 }
 
-pub(super) async fn transfer_to_better_connected(control: &Control) {
+pub(super) async fn transfer_to_better_voter(control: &Control) {
     let (cluster, own) = (&control.cluster, control.node_config.node_id);
     let image = cluster.known();
     let voters = Vec::from_iter(cluster.quorum().voters.iter().filter_map(|id| cluster.node_of(*id)));
     let successor =
         cluster.sessions.lock().connectivity.successor(&image, own, &voters, patience_ms(control), steady_ms());
     if let Some(raft_id) = successor.and_then(|id| image.broker(id)?.raft_id()) {
-        warn!(
-            node = successor,
-            "another voter is connected to nodes that this one does not reach: it becomes the metadata leader. Check \
-             the network between the `raft` addresses"
-        );
+        let lacks_space = cluster.sessions.lock().connectivity.lacks_space(own);
+        if lacks_space {
+            warn!(
+                node = successor,
+                "the disk of `data_dir` is full: another voter becomes the metadata leader. Free space"
+            );
+        } else {
+            warn!(
+                node = successor,
+                "another voter is connected to nodes that this one does not reach: it becomes the metadata leader. Check \
+                 the network between the `raft` addresses"
+            );
+        }
         control.attend(|raft| raft.member.transfer_leadership(raft_id)).await;
     }
 }

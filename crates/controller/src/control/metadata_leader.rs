@@ -321,7 +321,7 @@ pub(super) async fn watch_sessions(control: Rc<Control>) {
         }
         fence_silent_site(&control).await;
         give_way::replace_unfit_leaders(&control, &mut replaced_at).await;
-        give_way::transfer_to_better_connected(&control).await;
+        give_way::transfer_to_better_voter(&control).await;
     }
 }
 

@@ -353,6 +353,9 @@ pub(crate) struct HeartbeatRequest {
     /// The `Room` of its disks. Absent before version 0.14, and from the thread that watches the disk.
     #[prost(uint32, optional, tag = "62")]
     pub(crate) room: Option<u32>,
+    /// As the metadata leader, it would have the space for new topics. Absent before version 0.20.4.
+    #[prost(bool, optional, tag = "63")]
+    pub(crate) has_metadata_space: Option<bool>,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub cluster_id: Option<String>,

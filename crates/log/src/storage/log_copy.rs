@@ -37,6 +37,11 @@ const ATTEMPTS_MAX: usize = 5;
 pub enum LogCopyError {
     #[error("the target has less free space than the rest of the replica and `disk_reserve` need")]
     NoSpace,
+    #[error(
+        "its present disk has no space for its newest records, which go to their segment before a move. Fix: free \
+         some space on that disk"
+    )]
+    SourceFull,
     #[error("the target still has an earlier copy of the replica")]
     Occupied,
     #[error("the log was changed again and again while its end was copied")]
@@ -292,7 +297,10 @@ impl LogCopy {
     /// Returns the row for the copied files, or `None` if the log has changed meanwhile.
     fn copy_rest(&mut self, now_ms: TimestampMs) -> Result<Option<Row>, LogCopyError> {
         self.begin_round(now_ms)?;
-        let departure = self.source.departure(now_ms)?.ok_or(ReadError::Deleted)?;
+        let departure = match self.source.departure(now_ms) {
+            Err(UpkeepError::Full) => return Err(LogCopyError::SourceFull),
+            departure => departure?.ok_or(ReadError::Deleted)?,
+        };
         // The row may have a tail that the first call could not write.
         self.begin_round(now_ms)?;
         while !self.round.is_empty() {

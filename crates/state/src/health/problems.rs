@@ -202,7 +202,7 @@ fn offline(examination: &Examination) -> Option<Problem> {
     let mut behind = examination.behind.of.get(&Condition::Offline).into_iter().flatten();
     let awaits_disk = behind.any(|id| examination.has_directory_fault(*id));
     let fix = match missing.is_empty() {
-        true if awaits_disk => "bring back the disk that has the last copy. If it is lost, docs/operate/disks.md says how to give up its records".to_string(),
+        true if awaits_disk => "bring back each offline disk: it may have the last copy of the newest records. If one is lost, docs/operate/disks.md says how to give up its records".to_string(),
         true => "wait until the nodes with these replicas are unfenced. An unclean election makes the partitions available sooner, \
                  but loses records: chronik-server cluster elect --unclean --all"
             .to_string(),

@@ -1,7 +1,7 @@
-//! The metadata leader gives way to a voter that is connected to more nodes.
+//! The metadata leader gives way to a voter that is connected to more nodes, or that has the disk space which it lacks.
 //!
 //! Raft keeps any leader that a majority hears. That leader fences the nodes that it does not hear, although they and
-//! their links for records may be sound.
+//! their links for records may be sound. And a leader without space refuses the new topics of the whole cluster.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -15,7 +15,9 @@ use crate::rule::{Rule, upheld};
 pub struct Connectivity {
     /// The nodes to which each one has a connection. A fenced voter is among them only if its messages arrive too.
     peers: BTreeMap<BrokerId, Vec<BrokerId>>,
-    /// The voter that is better connected than the leader, and the time since which it is.
+    /// Whether the disk of each node's metadata has space. A node before version 0.20.4 does not say.
+    has_space: BTreeMap<BrokerId, Option<bool>>,
+    /// The voter that would be a better leader, and the time since which it is.
     better: Option<(BrokerId, TimestampMs)>,
 }
 
@@ -28,7 +30,17 @@ impl Connectivity {
         };
     }
 
-    /// Returns the one of the `voters` that has been better connected than `leader` for `patience_ms`, at most once in
+    /// Notes another report in the same heartbeat.
+    pub fn note_space(&mut self, id: BrokerId, has_space: Option<bool>) {
+        self.has_space.insert(id, has_space);
+    }
+
+    /// Returns whether a node has reported that it would refuse new topics.
+    pub fn lacks_space(&self, id: BrokerId) -> bool {
+        self.has_space.get(&id) == Some(&Some(false))
+    }
+
+    /// Returns the one of the `voters` that has been a better leader than `leader` for `patience_ms`, at most once in
     /// that time.
     pub fn successor(
         &mut self,
@@ -39,13 +51,24 @@ impl Connectivity {
         now_ms: TimestampMs,
     ) -> Option<BrokerId> {
         let earlier = self.better.take();
-        let best = self.better_voter(image, leader, voters).filter(|_| upheld(Rule::BestConnectedVoterLeads))?;
+        let best = self.better_voter(image, leader, voters).filter(|_| upheld(Rule::BestConnectedVoterLeads));
+        let best = best.or_else(|| self.voter_with_space(image, leader, voters))?;
         let since_ms = earlier.filter(|(id, _)| *id == best).map_or(now_ms, |(_, since_ms)| since_ms);
         if now_ms - since_ms >= patience_ms {
             return Some(best);
         }
         self.better = Some((best, since_ms));
         None
+    }
+
+    /// Such a voter has no better one, to which it would give way again.
+    fn voter_with_space(&self, image: &Image, leader: BrokerId, voters: &[BrokerId]) -> Option<BrokerId> {
+        let is_fit = |id: &BrokerId| {
+            self.has_space.get(id) == Some(&Some(true))
+                && stays(image, *id)
+                && self.better_voter(image, *id, voters).is_none()
+        };
+        self.lacks_space(leader).then(|| voters.iter().copied().find(is_fit))?
     }
 
     fn better_voter(&self, image: &Image, leader: BrokerId, voters: &[BrokerId]) -> Option<BrokerId> {
@@ -56,8 +79,12 @@ impl Connectivity {
             };
             Some(self.peers.get(&id)?.iter().filter(connects_back).count())
         };
-        let stays = |id: &&BrokerId| image.broker(**id).is_some_and(|node| node.may_lead() && !node.is_leaving());
-        let (most, best) = voters.iter().filter(stays).filter_map(|id| Some((connected(*id)?, *id))).max()?;
+        let staying = voters.iter().filter(|id| stays(image, **id));
+        let (most, best) = staying.filter_map(|id| Some((connected(*id)?, *id))).max()?;
         (most > connected(leader)?).then_some(best)
     }
+}
+
+fn stays(image: &Image, id: BrokerId) -> bool {
+    image.broker(id).is_some_and(|node| node.may_lead() && !node.is_leaving())
 }
