@@ -51,7 +51,8 @@ impl Connectivity {
         now_ms: TimestampMs,
     ) -> Option<BrokerId> {
         let earlier = self.better.take();
-        let best = self.better_voter(image, leader, voters).filter(|_| upheld(Rule::BestConnectedVoterLeads));
+        let has_fenced = image.brokers().any(|broker| broker.fenced) && upheld(Rule::BestConnectedVoterLeads);
+        let best = has_fenced.then(|| self.better_voter(image, leader, voters)).flatten();
         let best = best.or_else(|| self.voter_with_space(image, leader, voters))?;
         let since_ms = earlier.filter(|(id, _)| *id == best).map_or(now_ms, |(_, since_ms)| since_ms);
         if now_ms - since_ms >= patience_ms {
@@ -61,7 +62,7 @@ impl Connectivity {
         None
     }
 
-    /// Such a voter has no better one, to which it would give way again.
+    /// No voter is better connected than that one, or it would fence a node and give way again.
     fn voter_with_space(&self, image: &Image, leader: BrokerId, voters: &[BrokerId]) -> Option<BrokerId> {
         let is_fit = |id: &BrokerId| {
             self.has_space.get(id) == Some(&Some(true))
@@ -72,7 +73,6 @@ impl Connectivity {
     }
 
     fn better_voter(&self, image: &Image, leader: BrokerId, voters: &[BrokerId]) -> Option<BrokerId> {
-        image.brokers().find(|broker| broker.fenced)?;
         let connected = |id: BrokerId| {
             let connects_back = |peer: &&BrokerId| {
                 !image.is_active(**peer) || self.peers.get(*peer).is_none_or(|peers| peers.contains(&id))
@@ -87,4 +87,47 @@ impl Connectivity {
 
 fn stays(image: &Image, id: BrokerId) -> bool {
     image.broker(id).is_some_and(|node| node.may_lead() && !node.is_leaving())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::record::{BrokerRecord, Record};
+
+    #[test]
+    fn a_full_leader_gives_way_only_to_a_voter_that_would_stay() {
+        let mut image = Image::default();
+        for id in 1..=3 {
+            image.apply(&Record::Broker(BrokerRecord {
+                id,
+                incarnation_id: [0; 16],
+                epoch: 0,
+                directory_id: [id as u8; 16],
+                endpoints: Vec::new(),
+                rack: None,
+                site: None,
+                fenced: false,
+                shutting_down: false,
+                confirms_unsynced: false,
+                unsynced: None,
+                let_in_epoch: 0,
+                min_in_sync_replicas: 1,
+                transition: None,
+                room: Default::default(),
+            }));
+        }
+        let successor = |has_space: [Option<bool>; 3], peers: [&[BrokerId]; 3]| {
+            let mut connectivity = Connectivity::default();
+            for ((id, has_space), peers) in (1..).zip(has_space).zip(peers) {
+                connectivity.note(id, Some(peers.to_vec()));
+                connectivity.note_space(id, has_space);
+            }
+            connectivity.successor(&image, 1, &[1, 2, 3], 0, 0)
+        };
+        let (full, free, all) = (Some(false), Some(true), [&[2, 3][..], &[1, 3], &[1, 2]]);
+        assert_eq!(successor([full, full, free], all), Some(3));
+        assert_eq!(successor([free, free, free], all), None);
+        assert_eq!(successor([full, full, None], all), None);
+        assert_eq!(successor([full, free, free], [&[2, 3], &[1], &[1]]), None);
+    }
 }
