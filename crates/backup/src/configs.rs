@@ -65,7 +65,7 @@ impl Described {
         Topic {
             name: topic.name.clone(),
             id: id_or_derived(topic.id.to_bytes(), cluster_id, &topic.name).to_string(),
-            replication_factor: factors.min().unwrap_or(1),
+            replication_factor: factors.max().unwrap_or(1),
             configs: self.own,
             retention: self.saved,
             link_configs: self.link_configs,
@@ -74,12 +74,12 @@ impl Described {
     }
 }
 
-/// Returns the moves, if all partitions of a topic may have one: an added replica is not in sync. A refusal fails no backup.
+/// Returns the moves, if a partition may have one: an added replica is not in sync. A refusal fails no backup.
 pub(super) async fn moves_of<'a>(
     cluster: &Cluster,
     mut topics: impl Iterator<Item = &'a chronik_client::Topic>,
 ) -> Moves {
-    match topics.any(|topic| topic.partitions.iter().all(|partition| partition.isr.len() < partition.replicas.len())) {
+    match topics.any(|topic| topic.partitions.iter().any(|partition| partition.isr.len() < partition.replicas.len())) {
         true => moves::list(&cluster.with_total_timeout(MOVES_PATIENCE)).await.unwrap_or_default(),
         false => Moves::new(),
     }

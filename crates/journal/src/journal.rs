@@ -102,9 +102,10 @@ impl Journal {
             return;
         }
         let limit = if self.node.cluster.is_some() { LAST_POINT_TIMEOUT_IN_CLUSTER } else { LAST_POINT_TIMEOUT };
-        let late = |_| Err(self.monitor.state().shortfall.unwrap_or_else(|| "the store is slow".to_owned()));
-        if let Err(reason) = timeout(limit, self.monitor.flush()).await.unwrap_or_else(late) {
-            warn!("the node stops without a last exact point in its backup: {reason}");
+        match timeout(limit, self.monitor.flush()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(reason)) => warn_of_last_point(Some(reason)),
+            Err(_) => warn_of_last_point(self.monitor.state().shortfall),
         }
     }
 
@@ -167,6 +168,7 @@ impl Journal {
             drains_deletions: self.node.metadata.image().is_level_13(),
             disk_id: disk.map(|disk| disk.id),
             note: disk.and_then(|disk| disk.note).map(|note| note.0),
+            has_paused: *self.has_paused.lock(),
         }
     }
 
@@ -220,6 +222,12 @@ impl Journal {
             known.remove(0);
         }
     }
+}
+
+/// Logs that a stop goes on although the journal may lack acknowledged records. `reason` is the writer's trouble.
+pub fn warn_of_last_point(reason: Option<String>) {
+    let reason = reason.unwrap_or_else(|| "the store is slow".to_owned());
+    warn!("the node stops without a last exact point in its backup: {reason}");
 }
 
 /// Returns none if the notes cannot be read: a missing note would make the disk an older copy.

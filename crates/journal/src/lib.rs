@@ -20,5 +20,5 @@ mod thread;
 
 pub use chronik_operations::status::backup::is_failing;
 pub use faults::RestoreFaults;
-pub use journal::{Journal, JournalHandles, LAST_POINT_TIMEOUT_IN_CLUSTER};
+pub use journal::{Journal, JournalHandles, LAST_POINT_TIMEOUT_IN_CLUSTER, warn_of_last_point};
 pub use thread::spawn;

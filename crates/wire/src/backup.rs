@@ -218,6 +218,9 @@ pub struct JournalStatus {
     /// The note on that disk. A new metadata leader compares it with the last entry.
     #[prost(fixed64, optional, tag = "30")]
     pub note: Option<u64>,
+    /// The node knows of a time without the journal, and has seen no point since. Absent before version 0.20.4.
+    #[prost(bool, tag = "31")]
+    pub has_paused: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

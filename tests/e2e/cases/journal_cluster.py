@@ -1,9 +1,12 @@
 """The continuous backup while the nodes of a cluster differ, stop, or move replicas."""
 
+import re
+
 from harness import commands
 from harness.backups import Backups, destroy, fill, records
 from harness.context import equal, eventually
 from harness.journal import PAUSE_GAP, Journal, produce_lines, topic_values
+from harness.node_log import wait_for_log
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.store import S3, Directory
@@ -81,10 +84,36 @@ def a_stop_of_all_nodes_saves_their_last_records(cx):
 @cluster_case
 def a_backup_during_a_move_has_the_old_replication_factor(cx):
     cluster, backups = cx.new_cluster().start(), Backups(cx, Directory(cx))
-    topic = placed_topic(cx, [[1]], {"min.insync.replicas": "1"})
+    topic = placed_topic(cx, [[1], [1]], {"min.insync.replicas": "1"})
+    commands.run(cx, "cluster", "move", "--topic", topic, "--partition", "0", "--to", "1,2")
     fill(cx, topic, 16)
-    commands.run(cx, "cluster", "move", "--topic", topic, "--partition", "0", "--to", "3", "--throttle", "10KiB/s", "--no-wait")
-    eventually(lambda: len(cluster.partitions(topic)[0].replicas) == 2, "the move has begun")
+    commands.run(cx, "cluster", "move", "--topic", topic, "--partition", "0", "--to", "1,3", "--throttle", "10KiB/s", "--no-wait")
+    eventually(lambda: len(cluster.partitions(topic)[0].replicas) == 3, "the move has begun")
     backups("create", topic)
     backups("restore", topic, "--rename", f"{topic}=copy")
-    equal(len(eventually(lambda: cluster.partitions("copy"), "the node knows the copy")[0].replicas), 1)
+    equal(len(eventually(lambda: cluster.partitions("copy"), "the node knows the copy")[0].replicas), 2)
+
+
+@breadth
+@cluster_case
+def another_url_is_a_problem_and_a_stop_names_its_missing_point(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True).start()
+    cluster = cx.cluster
+    odd, other = cluster.others(cluster.metadata_leader())
+    topic, _ = cx.topic(), placed_topic(cx, [[odd.node_id]], {"min.insync.replicas": "1"})
+    journal.wait()
+    odd.stop()
+    odd.tables["backup"]["url"] = journal.store.url + "-typo"
+    odd.start()
+    journal.problem("BACKUP_URLS_DIFFER", "-typo")
+    odd.stop()
+    del odd.tables["backup"]["url"]
+    # A partition has no leader now, so no point is exact.
+    produce_lines(cx, topic, "late", bootstrap=other.bootstrap)
+    other.stop()
+    wait_for_log(other, "stops without a last exact point")
+    destroy(cx, cluster.nodes)
+    journal.start().wait()
+    title = journal.problem("RESTORE_WARNING", "not exact")["title"]
+    journal.backups.run("restore", topic, "--prefix", "late.", "--newest", "--until", re.search(r"--until ([\w:.-]+Z)", title)[1], code=None)
+    equal(topic_values(cx, f"late.{topic}"), ["late"])

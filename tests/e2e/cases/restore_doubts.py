@@ -231,7 +231,7 @@ def a_backup_does_not_hide_a_later_pause_of_the_journal(cx):
 @case(**OWN)
 def a_lost_entry_does_not_hide_its_gap(cx):
     journal = lose_records_in_a_pause(cx)
-    [key] = [key for key in journal.keys() if journal.entry(key)["gaps"]]
+    [key] = filter(lambda key: journal.entry(key)["gaps"], journal.keys())
     number = journal.entry(key)["head"]["number"]
     cx.broker.stop()
     journal.attach(cx.broker, base_interval="1s").start()

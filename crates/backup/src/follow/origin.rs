@@ -29,7 +29,7 @@ pub(super) async fn enter(
     topics: &[Topic],
 ) -> Result<Restored, Error> {
     let (chain, mut restored) = (&context.chain, Restored::new());
-    let is_possible = seal.head.awaits_restore && context.options.continues_restored && entry.damage.is_none();
+    let is_possible = seal.head.awaits_restore && context.options.continues_restored;
     let Some(number) = seal.head.choose(false).filter(|_| is_possible) else { return Ok(restored) };
     let Some(point) = chain.try_read(number).await? else { return Ok(restored) };
     let snapshot = match chain.walk(point.entry.full_number, &point, &mut |_| ()).await {
@@ -49,6 +49,9 @@ pub(super) async fn enter(
         let what =
             format!("{url} has a journal that this cluster has taken over, and whose topics it has not restored");
         return Err(Error::Journal { what, fix: NOT_RESTORED });
+    }
+    if entry.damage.is_some() {
+        return Ok(restored);
     }
     for (id, lineage) in lineages {
         let old_id = lineage.topic_id.to_string();

@@ -82,6 +82,8 @@ pub(super) struct Rounds<'a> {
     trusts_expiries: bool,
     /// By the ID of each topic.
     retentions: BTreeMap<u128, RetentionWatch>,
+    /// This node, or that of the last writer, knows that the cluster has run without the journal.
+    has_paused: bool,
     /// None until the store has shown that it keeps the condition of a write.
     store_checked: Option<Instant>,
     room: Room,
@@ -128,6 +130,7 @@ impl<'a> Rounds<'a> {
             wants_base: false,
             trusts_expiries: false,
             retentions: BTreeMap::new(),
+            has_paused: context.options.has_paused,
             store_checked: None,
             room: Room::default(),
         }
@@ -244,7 +247,7 @@ impl<'a> Rounds<'a> {
     fn ends_pause(&self) -> bool {
         let head = &self.last.entry.head;
         let is_own = head.number > 0 && head.cluster_id == self.context.cluster_id && !head.is_seal();
-        self.context.options.has_paused && is_own && head.writer_id != self.writer.id()
+        self.has_paused && is_own && head.writer_id != self.writer.id()
     }
 
     /// Damage is also reported as a gap, because a base may end it before a status or a scrape has shown it.

@@ -170,7 +170,7 @@ pub(super) async fn make(
                 let lacks = Box::pin(last_seen.check(chosen, went_back, options, repository, observer)).await?;
                 point.manifest.summary.lacks.extend(lacks);
             }
-            remark_on_later(&chain, &head, reached_number, observer).await;
+            remark_on_later(&chain, &head, reached_number, "add --newest", observer).await;
             // The next point, which would show a deletion, may not be due yet.
             let is_present = is_owner && head.number == last_number && options.until_ms.is_none();
             let live = is_present.then(|| (cluster, writer_ms.unwrap_or(head.time_ms).max(head.time_ms)));
@@ -291,7 +291,10 @@ async fn check_before_seal(
     let seal = chain.last().await?.entry.head;
     let number = (chosen..=seal.number).rfind(|number| !seal.seals.contains(number)).unwrap_or(chosen);
     let Some(last) = chain.try_read(number).await?.map(|stored| stored.entry.head) else { return Ok(()) };
-    remark_on_later(chain, &last, chosen, observer).await;
+    // The new cluster's own points follow them.
+    let remedy =
+        format!("run `chronik-server backup restore` with --prefix, --newest and --until {}", rfc3339(last.newest_ms));
+    remark_on_later(chain, &last, chosen, &remedy, observer).await;
     let (manifest, tail) = (&point.manifest, &point.tail);
     if let Some(choice) =
         omitted::last_with_topics(repository, chosen, (manifest, tail), last.first_point_number).await?
@@ -302,14 +305,14 @@ async fn check_before_seal(
 }
 
 /// Says what the journal has between the chosen point and `head`.
-async fn remark_on_later(chain: &Chain<'_>, head: &Head, chosen: u64, observer: &dyn Observer) {
+async fn remark_on_later(chain: &Chain<'_>, head: &Head, chosen: u64, remedy: &str, observer: &dyn Observer) {
     if head.newest_number > Some(chosen) && head.exact_number == head.newest_number {
         observer.remark(&format!("note: the journal has later points, until {}", rfc3339(head.newest_ms)));
     } else if let Some(newest) = head.newest_number.filter(|newest| *newest > chosen) {
         let reason = chain.journal.read(newest).await.ok().and_then(|stored| stored.entry.inexact);
         let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
         observer.remark(&harmless(&format!(
-            "warning: the journal goes on until {}, but its later points are not exact{reason}. To restore them, add --newest",
+            "warning: the journal goes on until {}, but its later points are not exact{reason}. To restore them, {remedy}",
             rfc3339(head.newest_ms)
         )));
     }

@@ -8,7 +8,7 @@ use chronik_client::backup::{Action, BackupQuery, LogEnd};
 use chronik_client::{Cluster, To};
 use chronik_controller::client::ClusterClient;
 use chronik_controller::metadata::Metadata;
-use chronik_journal::{Journal, LAST_POINT_TIMEOUT_IN_CLUSTER};
+use chronik_journal::{Journal, LAST_POINT_TIMEOUT_IN_CLUSTER, warn_of_last_point};
 use chronik_kafka::api::topics::TopicReaders;
 use chronik_kafka::journal::JournalService;
 use chronik_kafka::net::server::SocketServer;
@@ -87,9 +87,17 @@ impl Readers {
     /// Waits for a point of the writer on another node. If that stops too, its last exact point needs this node's partitions.
     pub(crate) async fn wait_for_point(&self) {
         let journal = self.journal.as_ref().filter(|journal| journal.is_continuous());
-        if let Some(writer) = journal.and_then(|journal| journal.other_leader()) {
-            let deadline = Instant::now() + LAST_POINT_TIMEOUT_IN_CLUSTER;
-            let _ = timeout_at(deadline, self.ask_writer(writer, Vec::new(), deadline)).await;
+        let Some(writer) = journal.and_then(|journal| journal.other_leader()) else { return };
+        let began = Instant::now();
+        let deadline = began + LAST_POINT_TIMEOUT_IN_CLUSTER;
+        let _ = timeout_at(deadline, self.ask_writer(writer, Vec::new(), deadline)).await;
+        // A writer that has stopped meanwhile has logged its own result.
+        let ask = async { backup_query::journal_status_of(&self.connect().await?, writer).await };
+        if let Ok(Some(status)) = timeout_at(Instant::now() + ANSWER_TIME, ask).await
+            && status.writing_ms.is_some()
+            && status.lag_ms.is_none_or(|lag_ms| lag_ms > began.elapsed().as_millis() as i64)
+        {
+            warn_of_last_point(status.trouble);
         }
     }
 

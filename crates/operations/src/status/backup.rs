@@ -3,6 +3,7 @@
 use chronik_client::ClusterError;
 use chronik_client::backup::{self, BackupReply, JournalStatus, RestoreOutcome};
 use chronik_state::health::{Health, Problem, Severity, Verdict};
+use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
 use serde_json::{Value as Json, json};
 
@@ -47,6 +48,18 @@ pub fn add_troubles(health: &mut Health, status: &JournalStatus) {
             Problem { severity, code, title, fix: fix.to_owned(), count: 1, examples: vec![status.url.clone()] },
         );
     }
+}
+
+/// Adds a problem if the nodes have different URLs. Each writes a journal of its own while it leads, and calls that current.
+pub(super) fn add_differing_urls<'a>(health: &mut Health, statuses: impl Iterator<Item = (i32, &'a JournalStatus)>) {
+    let urls = Vec::from_iter(statuses.map(|(id, status)| (id, &status.url)));
+    if urls.windows(2).all(|pair| pair[0].1 == pair[1].1) {
+        return;
+    }
+    let examples = Vec::from_iter(urls.iter().map(|(id, url)| harmless(&format!("node {id} has {url}"))));
+    let title = format!("no journal gets all records, because the nodes have different URLs: {}", examples.join(", "));
+    let fix = "give every node the same `backup.url`, and restart those that had another".to_owned();
+    add(health, Problem { severity: Severity::Degraded, code: "BACKUP_URLS_DIFFER", title, fix, count: 1, examples });
 }
 
 /// Adds the faults of the restore at a node's start.

@@ -87,6 +87,8 @@ pub fn examine(found: &Found) -> Health {
     health
         .note_unfinished_restores(found.own.values().flatten().flat_map(|own| own.restoring_topics.clone()).collect());
     found.backup().into_iter().for_each(|status| super::backup::add_troubles(&mut health, status));
+    let journals = found.own.iter().filter_map(|(id, own)| Some((*id, own.as_ref().ok()?.backup.as_ref()?)));
+    super::backup::add_differing_urls(&mut health, journals);
     for outcome in found.own.values().flatten().filter_map(|own| own.restore.as_ref()) {
         super::backup::add_restore(&mut health, outcome);
     }

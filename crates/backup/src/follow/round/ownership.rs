@@ -118,7 +118,7 @@ impl Rounds<'_> {
     }
 
     /// Returns the disk of the node that has stored `head`, if the writer needs it and that node answers.
-    async fn ask_for_disk(&self, head: &Head) -> Option<Disk> {
+    async fn ask_for_disk(&mut self, head: &Head) -> Option<Disk> {
         let Context { monitor, quick, .. } = self.context;
         let notebook = monitor.notebook().filter(|_| self.writer.needs_disk(head))?;
         if head.noted_node_id == notebook.node_id {
@@ -126,6 +126,8 @@ impl Rounds<'_> {
         }
         loop {
             if let Some(status) = journal_status_of(quick, head.noted_node_id).await {
+                // This node may have led without the journal, and without knowing of it.
+                self.has_paused |= status.has_paused;
                 return status.disk_id.map(|id| Disk { id, note: status.note.map(Note) });
             }
             if self.context.monotonic_ms() >= DISK_PATIENCE_MS {
