@@ -9,7 +9,7 @@ use chronik_iceberg::{
 use chronik_runtime::clock::now_ms;
 use chronik_state::backup::Lineage;
 use chronik_state::ids::TopicId;
-use chronik_state::table::{Flaws, Head, KeyScope, Mode, Progress, Table, Totals};
+use chronik_state::table::{Flaws, Head, KeyScope, Mode, Progress, Reason, Stop, Table, Totals};
 use chronik_table_rows::{MAPPING_PROPERTY, Mapping, ParquetFile};
 
 use crate::catalog::{Catalog, LoadedTable};
@@ -19,6 +19,8 @@ use crate::keys::Keys;
 use crate::names::{self, FileKind};
 use crate::progress;
 use crate::tables::address;
+
+const RESTORED_AGAIN: &str = "the topic was restored, so the table may have its records from an earlier restore. `table resume` would double those rows";
 
 pub(crate) struct OpenTable<'a> {
     pub(crate) context: &'a Context,
@@ -85,7 +87,11 @@ impl<'a> OpenTable<'a> {
         if let Some(topic) = &topic {
             found = found.inherited_by(topic);
         }
-        let mut progress = found.continuation(&record, topic_id)?;
+        let is_restored = topic.as_ref().is_some_and(|topic| Lineage::of(&topic.configs).is_some());
+        let mut progress = found.continuation(&record, topic_id).map_err(|stop| match stop {
+            Stop::OtherTopic if is_restored => Trouble::Stop(Reason::from(stop).also(&Reason::plain(RESTORED_AGAIN))),
+            stop => stop.into(),
+        })?;
         if progress.mode != mode {
             return Err(Trouble::Wait(format!(
                 "the table was written as {}, and the topic's configs ask for {}. Change them back, or replace all rows with `table rebuild`",

@@ -26,6 +26,8 @@ const PREFIX: &str = "/metadata/replaces-";
 pub(crate) struct Replaced {
     /// The ids in the names of the directories that have no mark yet.
     unmarked: Vec<u64>,
+    /// The id of the next table, whose directory has a mark already.
+    pub(crate) next_id: Option<u64>,
     /// The table has been complete and without a problem since then.
     sound_since: Option<(Instant, TimestampMs)>,
     has_expired: bool,
@@ -38,6 +40,8 @@ impl Replaced {
         let address = address(name, record);
         let waits = |error: CatalogError| Trouble::Wait(error.to_string());
         if catalog.may_be_renamed(&address).await.map_err(waits)? {
+            // An earlier attempt may have left a mark.
+            self.next_id = None;
             warn!(
                 topic = %name,
                 "the files in {} stay, because the catalog may have their table under another name. Delete them if it has not",
@@ -45,9 +49,14 @@ impl Replaced {
             );
             return Ok(());
         }
+        let id = id_after(directory, "-").filter(|id| names::directory(name, *id) == *directory);
+        if let Some(id) = id {
+            // The old table stays in the metadata while the store would refuse the new one.
+            let next = names::directory(name, *self.next_id.get_or_insert_with(|| names::new_id() as u64));
+            catalog.warehouse().store().put_new(&mark_of(&next, id), Bytes::new()).await?;
+        }
         // Until this has succeeded, a user can still rename the table.
         catalog.unregister(&address).await.map_err(waits)?;
-        let id = id_after(directory, "-").filter(|id| names::directory(name, *id) == *directory);
         if let Some(id) = id.filter(|id| !self.unmarked.contains(id)) {
             self.unmarked.push(id);
         }

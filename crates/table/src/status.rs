@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use chronik_client::OffsetQuery;
 use chronik_runtime::clock::now_ms;
+use chronik_state::backup::Lineage;
 use chronik_state::ids::LogId;
-use chronik_state::metadata::Image;
+use chronik_state::metadata::{Image, Topic};
 use chronik_state::table::{KeyScope, Kind, OpenFlaws, Phase, Table, TableSettings, Totals};
 use futures_util::future::{join, join_all};
 use tokio::sync::Semaphore;
@@ -146,7 +147,9 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
     let own_topic = image.topic(name).filter(|topic| settings.is_some() || topic.id == table.head.topic_id);
     let stale_rows = table.stale_rows(own_topic.map_or(KeyScope::Auto, |topic| KeyScope::of(&topic.configs)));
     let flaws = || flaws(&table, image.open_table_flaws(name), settings?.key_scope).filter(|_| state == "running");
-    let has_namesake = own_topic.is_none() && image.topic(name).is_some();
+    let is_restored =
+        |topic: &Topic| Lineage::of(&topic.configs).is_some_and(|old| old.topic_id == table.head.topic_id);
+    let has_namesake = own_topic.is_none() && image.topic(name).is_some_and(|topic| !is_restored(topic));
     let while_off = || flaws_while_off(&table, stale_rows, has_namesake).filter(|_| state == "off");
     Some(TableStatus {
         topic: name.to_owned(),

@@ -186,11 +186,14 @@ impl Tables {
     /// Returns the tables whose files this node checks, also those that are switched off. A stopped one is a problem already.
     pub(crate) fn scrubbed(&self) -> BTreeMap<Arc<str>, Arc<Table>> {
         let image = self.handles.metadata.image();
-        let has_files = |table: &Table| table.phase == Phase::Running && table.head.sequence > 0;
         let own = |name: &Arc<str>| {
-            let table = image.tables().table(name).filter(|table| has_files(table) && !table.lacks_deleted_topic())?;
+            let table =
+                image.tables().table(name).filter(|table| table.head.sequence > 0 && !table.lacks_deleted_topic())?;
+            // Without a writer, a table never ends resuming.
+            let is_settled =
+                table.phase == Phase::Running || (table.phase == Phase::Resuming && !image.tables().is_enabled(name));
             let is_own = image.table_writer(name) == Some(self.handles.config.node_id);
-            is_own.then(|| (Arc::clone(name), Arc::clone(table)))
+            (is_settled && is_own).then(|| (Arc::clone(name), Arc::clone(table)))
         };
         image.tables().names().into_iter().filter_map(own).collect()
     }

@@ -186,7 +186,6 @@ impl Writer {
                 return self.write(record, topic_id, settings).await;
             }
             (Assignment::Write(topic_id, TableSettings { mode, .. }), None) => {
-                let id = names::new_id() as u64;
                 let offsets = match context.tables.handles.metadata.image().topic_by_id(topic_id).cloned() {
                     Some(topic) => context.tables.source.offsets(&topic, OffsetQuery::EARLIEST).await,
                     None => return Ok(Duration::ZERO),
@@ -197,6 +196,7 @@ impl Writer {
                     Err(reason) if is_patient => return Err(Trouble::Wait(reason)),
                     offsets => offsets.unwrap_or_default(),
                 };
+                let id = self.replaced.next_id.take().unwrap_or_else(|| names::new_id() as u64);
                 let head = Head { directory: names::directory(name, id), topic_id, mode, offsets, ..Head::default() };
                 context.tables.report(name, id, Report::Create(head)).await?;
                 if context.standing() == Standing::Copy {
@@ -228,6 +228,7 @@ impl Writer {
                         )));
                     }
                     if has_other_rows || rival.is_some() {
+                        self.replaced.next_id = None;
                         warn!(
                             topic = %name,
                             "the table in {} stays, because it has records that this cluster lacks, or a copy of a node has written it. Delete it, also from an external catalog, if no other cluster writes it",

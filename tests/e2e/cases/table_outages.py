@@ -88,3 +88,31 @@ def a_writer_that_is_cut_off_does_not_call_its_table_current(cx):
     found = tables.until(writer, topic, 30, state="waiting")
     assert "Ask another node" in found["reason"] and found["behind_offsets"] is None and found["behind_ms"] > 0, found
     equal(len(Readers.of(writer).pyiceberg(topic)), 4)
+
+
+@own_node
+def a_rebuild_waits_until_the_store_takes_writes(cx):
+    store = S3(cx)
+    node = tables.single_node(cx, store)
+    topic = with_rows(cx, node)
+    refusal = store.fail("forbidden", methods=("PUT",), path="replaces-")
+    equal(Api(node).send("POST", f"/tables/{topic}:rebuild").status, 204)
+    eventually(lambda: refusal.hits, "the rebuild begins")
+    tables.configure(node, topic, {"chronik.table": "none"})
+    store.heal()
+    tables.until(node, topic, 30, state="stopped", rows=3)
+    equal(Api(node).send("DELETE", f"/tables/{topic}").status, 204)
+    eventually(lambda: not any(key.endswith(".parquet") for key in store.keys("tables/")), "the table is deleted")
+
+
+@breadth
+@own_node
+def a_running_table_gets_more_time_than_the_request_of_a_deletion(cx):
+    store = S3(cx)
+    node = tables.single_node(cx, store)
+    topic = with_rows(cx, node)
+    store.fail("slow", methods=("PUT",), path=".parquet", delay_s=10)
+    send(cx, topic, [(None, "value")] * 4)
+    assert "lacks" not in commands.run(cx, "topic", "delete", topic, "--yes").error
+    found = tables.status(node, topic)
+    equal((found["state"], found["rows"], found["missed_offsets"]), ("off", 7, 0))

@@ -1,6 +1,7 @@
 //! Creates, changes and deletes topics, each with one request. With `is_dry` the broker only validates the change.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use chronik_client::messages::create_partitions_request::CreatePartitionsTopic;
 use chronik_client::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -9,7 +10,8 @@ use chronik_client::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
     DeleteTopicsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
-use chronik_client::{Cluster, To, Versions, message};
+use chronik_client::{Cluster, To, Topics, Versions, message};
+use tokio::time::{sleep, timeout};
 
 use crate::OperationError;
 use crate::configs::TOPIC;
@@ -26,6 +28,9 @@ const ADD_PARTITIONS: Versions = Versions::new(0, 3);
 /// `AlterConfigOp` of Kafka's clients (KIP-339).
 const SET: i8 = 0;
 const UNSET: i8 = 1;
+/// A node removes a closed topic after 30 s, which may begin after those of an earlier deletion.
+const REMOVAL_PATIENCE: Duration = Duration::from_secs(65);
+const REMOVAL_POLL: Duration = Duration::from_millis(100);
 
 /// The shape of a topic to create. The broker chooses the numbers that are missing.
 pub struct NewTopic {
@@ -129,12 +134,18 @@ pub async fn add_partitions(
     Ok(answers.collect())
 }
 
-/// Deletes topics by name.
+/// Deletes topics by name, and waits for those that stay closed until their tables have caught up.
 pub async fn delete(cluster: &Cluster, topics: &[&str]) -> Result<Answers, OperationError> {
     let topic_names = topics.iter().map(|topic| (*topic).into()).collect();
     let request = message!(DeleteTopicsRequest { topic_names, timeout_ms: timeout_ms(cluster) });
     let code = |response: &DeleteTopicsResponse| response.responses.first().map_or(0, |topic| topic.error_code);
     let response = cluster.ask(To::Controller, &request, DELETE, code).await?;
+    let closed = response.responses.iter().filter(|answer| answer.error_code == 0);
+    let closed = closed.filter(|answer| answer.error_message.as_deref().is_some_and(|text| !text.is_empty()));
+    let closed = Vec::from_iter(closed.filter_map(|answer| answer.name.as_deref()));
+    if !closed.is_empty() {
+        let _ = timeout(REMOVAL_PATIENCE, Box::pin(until_removed(cluster, &closed))).await;
+    }
     let answers = response.responses.iter().filter_map(|answer| {
         Some((
             answer.name.as_ref()?.to_string(),
@@ -142,4 +153,16 @@ pub async fn delete(cluster: &Cluster, topics: &[&str]) -> Result<Answers, Opera
         ))
     });
     Ok(answers.collect())
+}
+
+/// Returns when these topics are gone, or a new one has their name.
+async fn until_removed(cluster: &Cluster, names: &[&str]) {
+    let mut left: Option<Vec<_>> = None;
+    while left.as_ref().is_none_or(|left| !left.is_empty()) {
+        cluster.restart_deadline();
+        let Ok(metadata) = cluster.metadata(Topics::Named(names)).await else { return };
+        let present = Vec::from_iter(metadata.topics.values().map(|topic| topic.id));
+        left.get_or_insert_with(|| present.clone()).retain(|id| present.contains(id));
+        sleep(REMOVAL_POLL).await;
+    }
 }

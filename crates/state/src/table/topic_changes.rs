@@ -18,7 +18,7 @@ pub type TopicEnds = BTreeMap<TopicId, Vec<Option<Offset>>>;
 /// Follows the name of a table in its line of [`Tables::troubles`](super::Tables::troubles).
 pub const LACKS_DELETED_TOPIC: &str = "lacks records of its deleted topic";
 
-const REBUILD_STOPPED: &str = "the table was switched off, or its topic deleted, before its rebuild began. It keeps its rows, and may \
+const REBUILD_STOPPED: &str = "the table was switched off, or its topic deleted, before its rebuild began. Its files stay as they are, and may \
                                lack later records. Switch it on and run `table rebuild` again, or accept it with `table resume`";
 
 impl Table {
@@ -96,6 +96,14 @@ impl Image {
         };
         let changes = Vec::from_iter(records.iter().filter_map(change));
         records.extend(changes);
+    }
+
+    /// Returns whether the table of a topic has no trouble, and lacks records before these `ends`.
+    pub fn table_needs_time(&self, topic_id: TopicId, ends: &TopicEnds) -> bool {
+        let topic = self.topic_by_id(topic_id).filter(|topic| self.tables().is_enabled(&topic.name));
+        let table = topic.and_then(|topic| self.tables().table(&topic.name));
+        let known_ends = Vec::from_iter(ends.get(&topic_id).into_iter().flatten().map(|end| end.or(Some(0))));
+        table.is_some_and(|table| table.reason().is_none() && table.after_deletion(topic_id, &known_ends).is_some())
     }
 
     /// Stops the tables that `records` switch off while their rebuild is pending. Their writer would take it for `table delete`.

@@ -4,6 +4,7 @@
 //! created at once and is another one. What is named twice, also by name and by id, is INVALID_REQUEST, answered once. With `delete.topic.enable`
 //! off everything is TOPIC_DELETION_DISABLED (INVALID_REQUEST before version 3).
 //! With a continuous backup or a table, the topic first refuses producers while these read it to its end (`deletions.rs`).
+//! A running table may get up to 30 s after the answer, which then has a text and no error.
 //!
 //! Errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, INVALID_REQUEST, TOPIC_DELETION_DISABLED. Texts from version 5 on
 //! (KIP-599).
@@ -51,7 +52,14 @@ async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
         let both = topic.key().ok().filter(|_| result.is_err()).and_then(|key| given_twice.get(&key));
         let topic = both.unwrap_or(topic);
         if answered.insert((topic.name.clone(), topic.id)) {
-            responses.push(topic.response(result, request.version()));
+            let image = request.apis.metadata.image();
+            let is_left = result.as_ref().is_ok_and(|deleted| image.topic_by_id(deleted.id).is_some());
+            let mut response = topic.response(result, request.version());
+            if is_left && request.version() >= 5 {
+                response.error_message =
+                    Some("The topic is closed, and is removed when its table has caught up.".into());
+            }
+            responses.push(response);
         }
     }
     request.reply(&message!(DeleteTopicsResponse { responses, throttle_time_ms: mutations.throttle_time_ms() }))

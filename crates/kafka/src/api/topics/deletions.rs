@@ -21,7 +21,7 @@ const ABANDONED_WAIT: Duration = Duration::from_secs(30);
 const ABANDONED_POLL: Duration = Duration::from_secs(1);
 
 impl TopicApis {
-    /// Finishes the deletions that a restart or a change of the metadata leader has interrupted. Returns when the node stops.
+    /// Finishes the deletions that a request has left, or that a restart or a failover has interrupted. Returns when the node stops.
     pub async fn finish_abandoned_deletions(&self, reactor: &Reactor) {
         let mut images = self.metadata.subscribe();
         while !self.config.follows() && self.unless_stopping(sleep(ABANDONED_POLL)).await.is_some() {
@@ -56,23 +56,26 @@ impl TopicApis {
         }
     }
 
-    /// After an error the topics stay closed, and the next metadata leader removes them.
+    /// After an error the topics stay closed, and the next metadata leader removes them. A topic whose table needs more time than
+    /// a request has is left to [`TopicApis::finish_abandoned_deletions`].
     pub(super) async fn remove_closed(
         &self,
         reactor: &Reactor,
         topics: Vec<Arc<Topic>>,
         wait: Duration,
     ) -> Result<(), SubmitError> {
-        let ids = Vec::from_iter(topics.iter().map(|topic| topic.id));
+        let mut ids = Vec::from_iter(topics.iter().map(|topic| topic.id));
         let mut images = self.metadata.subscribe();
         let is_gone = |id: &TopicId| self.metadata.borrow_image().topic_by_id(*id).is_none();
-        let drained = tokio::select! {
+        let mut drained = tokio::select! {
             drained = self.drain(topics, wait) => drained.ok_or(SubmitError::NodeStops)?,
             // Another deletion of the same topics has finished.
             _ = images.wait_for(|()| ids.iter().all(is_gone)) => return Ok(()),
         };
         let removal = self.metadata.submit(reactor, |controller| {
             let image = controller.image();
+            ids.retain(|id| wait >= ABANDONED_WAIT || !image.table_needs_time(*id, &drained.ends));
+            drained.unsaved.retain(|id| ids.contains(id));
             let unsaved = drained.unsaved.iter().filter_map(|id| image.topic_by_id(*id));
             let reply = Vec::from_iter(unsaved.map(|topic| Arc::clone(&topic.name)));
             Decision { records: image.remove_closed(&ids, &drained, now_ms()), reply }
