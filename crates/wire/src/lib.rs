@@ -7,7 +7,8 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `activity`, `api`, `backup`, `build`, `disk_silence`, `error_code`, `lost_records`, `members`, `offline_reason`, `old_copies`, `queue`, `reader`, `repeated_space`, `tier_status`, `writer`
+//! - `add_field`
+//! - `activity`, `api`, `backup`, `build`, `disk_silence`, `error_code`, `lost_records`, `members`, `no_space`, `offline_reason`, `old_copies`, `queue`, `reader`, `repeated_space`, `tier_status`, `writer`
 //! - `clients`, `telemetry`, `unregister_controller`
 //! - `messages`
 //! - `decode`, `leader_silence`, `links`, `offline_coordinators`, `stored_users`, `transaction_age`
@@ -16,6 +17,7 @@
 //! - `fetch`
 
 mod activity;
+mod add_field;
 mod api_versions;
 #[macro_use]
 mod build;
@@ -34,6 +36,7 @@ pub mod links;
 pub mod lost_records;
 pub mod members;
 pub mod messages;
+pub mod no_space;
 mod offline_coordinators;
 pub mod offline_reason;
 pub mod old_copies;

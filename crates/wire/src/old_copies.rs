@@ -1,17 +1,15 @@
 //! A tagged field in a directory of the DescribeLogDirs response: the old copies of replicas that it has to keep.
 
 use bytes::Bytes;
-use kafka_wire_core::{TaggedField, TaggedFields};
+use kafka_wire_core::TaggedFields;
+
+use crate::add_field::with_field;
 
 const TAG: u32 = 10_115;
 
 /// Returns `fields` with the number of old copies, and the path of one.
 pub fn with_old_copies(fields: &TaggedFields, count: usize, example: &str) -> TaggedFields {
-    let others = fields.iter().map(|field| TaggedField::new(field.tag(), Bytes::copy_from_slice(field.data())));
-    let mut all = Vec::from_iter(others);
-    all.push(TaggedField::new(TAG, Bytes::from(format!("{count} {example}"))));
-    all.sort_by_key(TaggedField::tag);
-    TaggedFields::from_sorted(all).unwrap_or_default()
+    with_field(fields, TAG, Bytes::from(format!("{count} {example}")))
 }
 
 /// Returns the number and the path, if the field is there.

@@ -4,6 +4,7 @@ import fcntl
 import os
 import shutil
 import signal
+import subprocess
 from pathlib import Path
 
 from harness import commands, frozen, http, released, transactions, wire
@@ -222,6 +223,16 @@ def a_full_disk_rejects_only_its_own_records(cx):
     filler.unlink()
     write_to_each(cx, topic, placed["second"], b"b")
     equal(joined_values(cx, topic, 4), [b"ab"] * 4)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_full_disk_without_a_reserve_is_a_problem(cx):
+    node = cx.end_with_case(SmallSecondDisk(cx.directory / "node", storage={"disk_reserve": "0B", "wal_file_size": "4MiB"}))
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    subprocess.run(["cp", "/dev/zero", f"/proc/{node.pid}/root{second}/filler"], capture_output=True, check=False)
+    eventually(lambda: produce_error(node, topic, placed["second"][0]) in (NOT_LEADER, STORAGE_ERROR), "records are rejected", timeout_s=90)
+    wait_for_status(cx, f"the directory {second} of node 1 has only")
 
 
 @breadth

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_client::lost_records::lost_records;
 use chronik_client::messages::DescribeLogDirsResponse;
 use chronik_client::messages::describe_log_dirs_response::{DescribeLogDirsResult, DescribeLogDirsTopic};
+use chronik_client::no_space::has_no_space;
 use chronik_client::offline_reason::offline_reason;
 use chronik_client::old_copies::old_copies;
 use chronik_state::health::{DirectoryFault, LostRecords};
@@ -26,7 +27,8 @@ pub(super) fn faults(
             return Some(DirectoryFault::Offline { reason });
         }
         let free_bytes = u64::try_from(result.usable_bytes).ok()?;
-        let is_full = response.results.len() > 1 && free_bytes < reserve_bytes?;
+        let is_short = response.results.len() > 1 && Some(free_bytes) < reserve_bytes;
+        let is_full = is_short || has_no_space(&result.unknown_tagged_fields);
         is_full.then(|| DirectoryFault::Full { free_bytes, leaders: result.topics.iter().map(leaders).sum() })
     };
     let kept = |result: &DescribeLogDirsResult| {

@@ -49,7 +49,8 @@ impl Examination {
                     (free, Some(led)) => format!("has only {free} free: produce requests for {led} are rejected"),
                     (free, None) => format!("has only {free} free, and accepts no records"),
                 },
-                "free space on that disk, delete topics or shorten their retention; it recovers by itself".into(),
+                "free space or inodes on that disk, delete topics or shorten their retention; it recovers by itself"
+                    .into(),
             ),
             DirectoryFault::OldCopies { count, example } => (
                 Severity::Note,

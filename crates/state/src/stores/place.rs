@@ -65,11 +65,18 @@ impl Ledger {
             let totals = totals.get_or_insert_with(|| count(self.replicas.iter()));
             let topic = LogId { partition: 0, ..*log }..=LogId { partition: i32::MAX, ..*log };
             let of_topic = of_topics.entry(log.topic).or_insert_with(|| count(self.replicas.range(topic)));
+            // A replica that is rebuilt brings its records, so the space counts more than the spread of its topic.
+            let is_rebuilt = self.replicas.contains_key(log);
             let load = |store: &&OnlineStore| {
                 let [of_topic, total] =
                     [&*of_topic, &*totals].map(|counts| counts.get(&store.id).copied().unwrap_or(0));
                 // New replicas take no space yet, so the free space alone would send all small topics to one disk.
-                (store.is_cordoned, store.is_full, of_topic, u64::MAX - store.free_bytes / (total + 1))
+                (
+                    store.is_cordoned,
+                    store.is_full,
+                    if is_rebuilt { 0 } else { of_topic },
+                    u64::MAX - store.free_bytes / (total + 1),
+                )
             };
             // Below level 11 the node can go back to a version that knows only `data_dir`.
             let takes = |store: &&OnlineStore| {

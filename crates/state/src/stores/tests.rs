@@ -248,6 +248,16 @@ fn the_replica_of_a_stalled_store_is_rebuilt_only_after_the_wait() {
 }
 
 #[test]
+fn a_rebuild_goes_to_the_store_with_space_although_that_has_its_topic() {
+    let (mut controller, mut ledger) = (cluster(&[1, 2], 11), Ledger::default());
+    ledger.replicas.extend([(LOG, [9; 16]), (LogId { partition: 1, ..LOG }, [2; 16])]);
+    change(&mut controller, 2, ReplicaEvent::Fail);
+    let online = [store(1), OnlineStore { free_bytes: 1 << 30, ..store(2) }];
+    assert!(ledger.place(controller.image(), 2, &[LOG], &online));
+    assert_eq!(ledger.replicas[&LOG], [2; 16]);
+}
+
+#[test]
 fn the_copy_in_a_returned_store_is_a_spare_until_the_rebuild_counts() {
     let (mut controller, mut ledger) = (cluster(&[1, 2], 11), Ledger::default());
     ledger.replicas.insert(LOG, [2; 16]);

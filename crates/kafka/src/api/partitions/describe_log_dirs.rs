@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use chronik_log::PartitionLog;
 use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_runtime::commit::disk_shortage;
 use chronik_runtime::stores::{DirectoryState, StoreIndex, Stores};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
@@ -20,6 +21,7 @@ use chronik_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use chronik_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use chronik_wire::no_space::with_no_space;
 use chronik_wire::offline_reason::of_offline_reason;
 use chronik_wire::old_copies::with_old_copies;
 use chronik_wire::repeated_space::of_repeated_space;
@@ -46,6 +48,11 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
                 }
                 if let Some((count, example)) = stores.old_copies(store).filter(|_| request.version() >= 2) {
                     result.unknown_tagged_fields = with_old_copies(&result.unknown_tagged_fields, count, &example);
+                }
+                // A write has found no space or no inode.
+                let shortage = disk_shortage(&store.storage, request.apis.config.disk_reserve_bytes);
+                if request.version() >= 2 && shortage.is_some_and(|found| found.free_bytes >= found.reserve_bytes) {
+                    result.unknown_tagged_fields = with_no_space(&result.unknown_tagged_fields);
                 }
             }
             Err(reason) => {
