@@ -226,7 +226,7 @@ impl Journal {
 
 /// Logs that a stop goes on although the journal may lack acknowledged records. `reason` is the writer's trouble.
 pub fn warn_of_last_point(reason: Option<String>) {
-    let reason = reason.unwrap_or_else(|| "the store is slow".to_owned());
+    let reason = reason.as_deref().unwrap_or("the store or another node has not answered in time");
     warn!("the node stops without a last exact point in its backup: {reason}");
 }
 

@@ -141,9 +141,12 @@ impl Stores {
         taking().filter(move |store| !self.follows_any(store, taking())).filter_map(move |store| self.space_of(store))
     }
 
-    /// Returns whether an earlier online store reports the same space, so that a sum has to leave this one out.
+    /// Returns whether a sum of the space for replicas has to leave this store out: it takes none, or an earlier online store
+    /// reports the same space.
     pub fn repeats_space(&self, store: &Store) -> bool {
-        self.follows_any(store, self.online())
+        let taking = || self.online().filter(|store| self.directories.takes_replicas(store.index));
+        (!self.directories.takes_replicas(store.index) && taking().next().is_some())
+            || self.follows_any(store, taking())
     }
 
     /// A quota gives a directory a space of its own within its file system.

@@ -12,7 +12,7 @@ use chronik_iceberg::{ManifestEntry, has_right_checksum, read_manifest, read_man
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TimestampMs;
-use chronik_state::table::{Kind, Phase, Reason, Report, Table};
+use chronik_state::table::{Kind, Reason, Report, Table};
 use chronik_table_rows::check_file;
 use chronik_tier::ErrorKind;
 use tokio::time::{Instant, sleep};
@@ -238,7 +238,7 @@ impl Round {
 
     /// A damage says more, and so does the trouble of a writer that gets no rows.
     async fn report_unchecked(&self, context: &Context, name: &str, rest: &str) {
-        let Some(record) = context.tables.record(name).filter(|record| record.phase == Phase::Running) else { return };
+        let Some(record) = context.tables.settled(name) else { return };
         let has_writer = context.tables.handles.metadata.image().tables().is_enabled(name);
         let writer_waits = has_writer && record.reason().is_some() && !record.has_trouble(Kind::Unguarded);
         if !writer_waits && !record.has_damaged_file() && !record.has_trouble(Kind::Unchecked) {
@@ -295,7 +295,7 @@ impl Scrubbed<'_> {
             }
             Err(Fault::Unknown(_) | Fault::Unreachable(..) | Fault::Elsewhere(_)) => false,
         };
-        is_listed && self.context.tables.record(self.name).is_some_and(|record| record.phase == Phase::Running)
+        is_listed && self.context.tables.settled(self.name).is_some()
     }
 
     async fn check(&self, url: &str, size_bytes: u64) -> Result<(), Fault> {

@@ -175,6 +175,12 @@ impl Tables {
         self.handles.metadata.image().tables().table(name).cloned()
     }
 
+    /// Returns the record of a table that is running, or that resumes while it is switched off and so has no writer to end that.
+    pub(crate) fn settled(&self, name: &str) -> Option<Arc<Table>> {
+        let is_off = !self.handles.metadata.image().tables().is_enabled(name);
+        self.record(name).filter(|table| table.phase == Phase::Running || (table.phase == Phase::Resuming && is_off))
+    }
+
     /// Returns whether a table has files in a store that a copy of this node would use too.
     pub(crate) fn has_shared_tables(&self) -> bool {
         let (config, image) = (&self.handles.config.tables, self.handles.metadata.image());
@@ -187,13 +193,9 @@ impl Tables {
     pub(crate) fn scrubbed(&self) -> BTreeMap<Arc<str>, Arc<Table>> {
         let image = self.handles.metadata.image();
         let own = |name: &Arc<str>| {
-            let table =
-                image.tables().table(name).filter(|table| table.head.sequence > 0 && !table.lacks_deleted_topic())?;
-            // Without a writer, a table never ends resuming.
-            let is_settled =
-                table.phase == Phase::Running || (table.phase == Phase::Resuming && !image.tables().is_enabled(name));
+            let table = self.settled(name).filter(|table| table.head.sequence > 0 && !table.lacks_deleted_topic())?;
             let is_own = image.table_writer(name) == Some(self.handles.config.node_id);
-            (is_settled && is_own).then(|| (Arc::clone(name), Arc::clone(table)))
+            is_own.then(|| (Arc::clone(name), table))
         };
         image.tables().names().into_iter().filter_map(own).collect()
     }

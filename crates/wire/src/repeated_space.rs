@@ -1,4 +1,6 @@
-//! A tagged field in a directory of the DescribeLogDirs response: an earlier directory reports the same file system.
+//! A tagged field in a directory of the DescribeLogDirs response: a sum of the space for replicas leaves it out.
+//!
+//! It takes no replicas, or an earlier directory reports the same file system.
 
 use kafka_wire_core::{TaggedField, TaggedFields};
 

@@ -237,6 +237,14 @@ def a_full_disk_without_a_reserve_is_a_problem(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True)
+def the_space_in_the_status_is_that_for_replicas(cx):
+    node = cx.end_with_case(SmallSecondDisk(cx.directory / "node", storage={"disk_reserve": "32MiB"}))
+    start_with_records(cx, node, "second")
+    wait_for_status(cx, "% of 64")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
 def a_released_directory_gets_more_disks_only_on_request(cx):
     node = cx.new_broker("node", storage={"wal_file_size": "4MiB"})
     program, node.binary = node.binary, released.program(released.V0_11)

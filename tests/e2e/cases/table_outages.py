@@ -116,3 +116,17 @@ def a_running_table_gets_more_time_than_the_request_of_a_deletion(cx):
     assert "lacks" not in commands.run(cx, "topic", "delete", topic, "--yes").error
     found = tables.status(node, topic)
     equal((found["state"], found["rows"], found["missed_offsets"]), ("off", 7, 0))
+
+
+@breadth
+@own_node
+def a_deletion_of_many_topics_waits_while_their_tables_take_turns(cx):
+    store = S3(cx)
+    node = tables.single_node(cx, store, threads=1)
+    topics = [with_rows(cx, node) for _ in range(7)]
+    store.fail("slow", methods=("PUT",), path=".parquet", delay_s=10)
+    for topic in topics:
+        send(cx, topic, [(None, "value")] * 4)
+    cx.admin().delete_topics(topics)[topics[0]].result(WAIT_S)
+    for topic in topics:
+        tables.until(node, topic, state="off", rows=7, missed_offsets=0)

@@ -87,7 +87,10 @@ fn explain_delay(state: State) -> (String, &'static str) {
     // A failed base keeps no point from being stored while an earlier base serves.
     match state.failure.or(state.base_failure.filter(|_| state.newest_ms.is_none())) {
         Some(failure) => (failure, REMOVE_CAUSE),
-        None => (state.shortfall.unwrap_or_else(|| "the store is slow".to_owned()), "repeat the command"),
+        None => (
+            state.shortfall.unwrap_or_else(|| "the store or a node has not answered in time".to_owned()),
+            "repeat the command",
+        ),
     }
 }
 

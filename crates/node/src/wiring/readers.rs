@@ -91,10 +91,13 @@ impl Readers {
         let began = Instant::now();
         let deadline = began + LAST_POINT_TIMEOUT_IN_CLUSTER;
         let _ = timeout_at(deadline, self.ask_writer(writer, Vec::new(), deadline)).await;
+        // A writer before version 0.20.4 answers at once.
+        let has_waited = Instant::now() >= deadline;
         // A writer that has stopped meanwhile has logged its own result.
         let ask = async { backup_query::journal_status_of(&self.connect().await?, writer).await };
         if let Ok(Some(status)) = timeout_at(Instant::now() + ANSWER_TIME, ask).await
             && status.writing_ms.is_some()
+            && (has_waited || status.trouble.is_some())
             && status.lag_ms.is_none_or(|lag_ms| lag_ms > began.elapsed().as_millis() as i64)
         {
             warn_of_last_point(status.trouble);

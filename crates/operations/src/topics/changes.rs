@@ -11,7 +11,7 @@ use chronik_client::messages::{
     DeleteTopicsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use chronik_client::{Cluster, To, Topics, Versions, message};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::OperationError;
 use crate::configs::TOPIC;
@@ -28,7 +28,7 @@ const ADD_PARTITIONS: Versions = Versions::new(0, 3);
 /// `AlterConfigOp` of Kafka's clients (KIP-339).
 const SET: i8 = 0;
 const UNSET: i8 = 1;
-/// A node removes a closed topic after 30 s, which may begin after those of an earlier deletion.
+/// A node removes closed topics every 30 s, and may have begun such a wait just before the request.
 const REMOVAL_PATIENCE: Duration = Duration::from_secs(65);
 const REMOVAL_POLL: Duration = Duration::from_millis(100);
 
@@ -144,7 +144,7 @@ pub async fn delete(cluster: &Cluster, topics: &[&str]) -> Result<Answers, Opera
     let closed = closed.filter(|answer| answer.error_message.as_deref().is_some_and(|text| !text.is_empty()));
     let closed = Vec::from_iter(closed.filter_map(|answer| answer.name.as_deref()));
     if !closed.is_empty() {
-        let _ = timeout(REMOVAL_PATIENCE, Box::pin(until_removed(cluster, &closed))).await;
+        Box::pin(until_removed(cluster, &closed)).await;
     }
     let answers = response.responses.iter().filter_map(|answer| {
         Some((
@@ -155,14 +155,17 @@ pub async fn delete(cluster: &Cluster, topics: &[&str]) -> Result<Answers, Opera
     Ok(answers.collect())
 }
 
-/// Returns when these topics are gone, or a new one has their name.
+/// Returns when these topics are gone or new ones have their names, or when none has gone for a while.
 async fn until_removed(cluster: &Cluster, names: &[&str]) {
-    let mut left: Option<Vec<_>> = None;
-    while left.as_ref().is_none_or(|left| !left.is_empty()) {
+    let (mut left, mut changed_at) = (None::<Vec<_>>, Instant::now());
+    while left.as_ref().is_none_or(|left| !left.is_empty()) && changed_at.elapsed() < REMOVAL_PATIENCE {
+        sleep(REMOVAL_POLL).await;
         cluster.restart_deadline();
         let Ok(metadata) = cluster.metadata(Topics::Named(names)).await else { return };
         let present = Vec::from_iter(metadata.topics.values().map(|topic| topic.id));
-        left.get_or_insert_with(|| present.clone()).retain(|id| present.contains(id));
-        sleep(REMOVAL_POLL).await;
+        let left = left.get_or_insert_with(|| present.clone());
+        if left.extract_if(.., |id| !present.contains(id)).count() > 0 {
+            changed_at = Instant::now();
+        }
     }
 }

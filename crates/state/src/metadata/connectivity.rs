@@ -98,23 +98,8 @@ mod tests {
     fn a_full_leader_gives_way_only_to_a_voter_that_would_stay() {
         let mut image = Image::default();
         for id in 1..=3 {
-            image.apply(&Record::Broker(BrokerRecord {
-                id,
-                incarnation_id: [0; 16],
-                epoch: 0,
-                directory_id: [id as u8; 16],
-                endpoints: Vec::new(),
-                rack: None,
-                site: None,
-                fenced: false,
-                shutting_down: false,
-                confirms_unsynced: false,
-                unsynced: None,
-                let_in_epoch: 0,
-                min_in_sync_replicas: 1,
-                transition: None,
-                room: Default::default(),
-            }));
+            let broker = BrokerRecord::unregistered(id, [id as u8; 16], Vec::new(), None);
+            image.apply(&Record::Broker(BrokerRecord { fenced: false, ..broker }));
         }
         let successor = |has_space: [Option<bool>; 3], peers: [&[BrokerId]; 3]| {
             let mut connectivity = Connectivity::default();

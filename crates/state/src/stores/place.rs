@@ -65,8 +65,9 @@ impl Ledger {
             let totals = totals.get_or_insert_with(|| count(self.replicas.iter()));
             let topic = LogId { partition: 0, ..*log }..=LogId { partition: i32::MAX, ..*log };
             let of_topic = of_topics.entry(log.topic).or_insert_with(|| count(self.replicas.range(topic)));
-            // A replica that is rebuilt brings its records, so the space counts more than the spread of its topic.
-            let is_rebuilt = self.replicas.contains_key(log);
+            // A replica that is rebuilt or moves here brings its records, so space counts more than the spread of its topic.
+            let moving = partition.and_then(|partition| partition.moving.as_deref());
+            let has_records = self.replicas.contains_key(log) || moving.is_some_and(|it| it.adding.contains(&own));
             let load = |store: &&OnlineStore| {
                 let [of_topic, total] =
                     [&*of_topic, &*totals].map(|counts| counts.get(&store.id).copied().unwrap_or(0));
@@ -74,7 +75,7 @@ impl Ledger {
                 (
                     store.is_cordoned,
                     store.is_full,
-                    if is_rebuilt { 0 } else { of_topic },
+                    if has_records { 0 } else { of_topic },
                     u64::MAX - store.free_bytes / (total + 1),
                 )
             };

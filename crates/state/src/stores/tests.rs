@@ -258,6 +258,25 @@ fn a_rebuild_goes_to_the_store_with_space_although_that_has_its_topic() {
 }
 
 #[test]
+fn a_replica_that_moves_here_goes_to_the_store_with_space_although_that_has_its_topic() {
+    let (mut controller, mut ledger) = (cluster(&[1, 2], 11), Ledger::default());
+    let moving = LogId { partition: 6, ..LOG };
+    controller.apply(&Record::Partition(PartitionRecord {
+        topic_id: LOG.topic,
+        partition: moving.partition,
+        replicas: vec![2, 1],
+        in_sync: vec![1],
+        adding: vec![2],
+        removing: vec![1],
+        ..PartitionRecord::default()
+    }));
+    ledger.replicas.insert(LOG, [2; 16]);
+    let online = [store(1), OnlineStore { free_bytes: 1 << 30, ..store(2) }];
+    assert!(ledger.place(controller.image(), 2, &[moving], &online));
+    assert_eq!(ledger.replicas[&moving], [2; 16]);
+}
+
+#[test]
 fn the_copy_in_a_returned_store_is_a_spare_until_the_rebuild_counts() {
     let (mut controller, mut ledger) = (cluster(&[1, 2], 11), Ledger::default());
     ledger.replicas.insert(LOG, [2; 16]);

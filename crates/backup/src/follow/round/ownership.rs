@@ -127,7 +127,7 @@ impl Rounds<'_> {
         loop {
             if let Some(status) = journal_status_of(quick, head.noted_node_id).await {
                 // This node may have led without the journal, and without knowing of it.
-                self.has_paused |= status.has_paused;
+                self.has_paused |= status.has_paused && status.url == self.context.repository.store.url();
                 return status.disk_id.map(|id| Disk { id, note: status.note.map(Note) });
             }
             if self.context.monotonic_ms() >= DISK_PATIENCE_MS {

@@ -4,7 +4,7 @@
 //! created at once and is another one. What is named twice, also by name and by id, is INVALID_REQUEST, answered once. With `delete.topic.enable`
 //! off everything is TOPIC_DELETION_DISABLED (INVALID_REQUEST before version 3).
 //! With a continuous backup or a table, the topic first refuses producers while these read it to its end (`deletions.rs`).
-//! A running table may get up to 30 s after the answer, which then has a text and no error.
+//! A running table may get more time after the answer, which then has a text and no error.
 //!
 //! Errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, INVALID_REQUEST, TOPIC_DELETION_DISABLED. Texts from version 5 on
 //! (KIP-599).

@@ -74,7 +74,11 @@ impl TopicApis {
         };
         let removal = self.metadata.submit(reactor, |controller| {
             let image = controller.image();
-            ids.retain(|id| wait >= ABANDONED_WAIT || !image.table_needs_time(*id, &drained.ends));
+            let needs_time = |id: &TopicId| image.table_needs_time(*id, &drained.ends);
+            // Tables take turns, so they get more time as long as each long wait ends one deletion.
+            if wait < ABANDONED_WAIT || !ids.iter().all(needs_time) {
+                ids.retain(|id| !needs_time(id));
+            }
             drained.unsaved.retain(|id| ids.contains(id));
             let unsaved = drained.unsaved.iter().filter_map(|id| image.topic_by_id(*id));
             let reply = Vec::from_iter(unsaved.map(|topic| Arc::clone(&topic.name)));
