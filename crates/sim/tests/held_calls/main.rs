@@ -95,11 +95,15 @@ impl Node {
         self.append_as(bytes, SyncClass::Commit)
     }
 
-    /// The value of a record is its offset, many times.
     fn append_as(&self, bytes: usize, sync: SyncClass) -> Appended {
+        self.append_at(bytes, sync, 1)
+    }
+
+    /// The value of a record is its offset, many times.
+    fn append_at(&self, bytes: usize, sync: SyncClass, now_ms: i64) -> Appended {
         let mut builder = BatchBuilder::new();
         builder.record(1, None, Some(&vec![self.log.log_end_offset() as u8; bytes]), &[]);
-        let append = Append { leader_epoch: 1, now_ms: 1, sync, privileged: false };
+        let append = Append { leader_epoch: 1, now_ms, sync, privileged: false };
         self.log.append(builder.build().as_valid(), append).unwrap()
     }
 

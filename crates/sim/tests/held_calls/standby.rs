@@ -123,11 +123,11 @@ fn a_log_passes_the_limit_of_unsynced_batches_only_when_its_own_are_durable() {
     });
 }
 
-/// Sends requests that get no reference as long as the first log takes them.
+/// Sends small requests as long as the first log takes them. They are seconds apart, because a stream would get references.
 fn small_batches_stop_at_the_limit(node: &Node) {
     let size_bytes = node.log.size_bytes();
     while node.storage.has_room_in(LOG, 1) {
-        node.append_as(10, SyncClass::Interval);
+        assert!(!node.append_at(10, SyncClass::Interval, 2_000 * node.log.log_end_offset()).needs_segments);
         node.storage.allocate_wal_file().unwrap();
         node.storage.commit().unwrap();
         let bytes_at_risk = LARGE as u64 + node.log.size_bytes() - size_bytes;
@@ -140,7 +140,7 @@ fn small_batches_stop_at_the_limit(node: &Node) {
 fn small_batches_behind_a_held_sync_stop_at_the_limit_of_unsynced_batches() {
     let node = hold_sync_of_interval(small_batches_stop_at_the_limit);
     assert!(node.storage.has_room(MEDIUM) && !node.storage.wants_flush());
-    assert!(node.append_as(LARGE, SyncClass::Interval).needs_segments);
+    assert!(node.other().append_as(LARGE, SyncClass::Interval).needs_segments);
     node.storage.write_round(false, 1).unwrap();
     assert!(node.storage.has_room(MEDIUM), "the batches behind the synced reference still count");
     survives_once_committed(&node);
