@@ -210,6 +210,6 @@ fn a_repair_keeps_the_outcome_of_tiered_records_or_says_that_it_cannot() {
         let (is_doubtful, changed) = repair(seed, 15, heeds_store);
         changed.iter().any(|offset| !is_doubtful || *offset >= 15)
     };
-    assert_eq!((0..5000).find(|seed| is_wrong(*seed, true)), None);
+    assert_eq!((0..20_000).find(|seed| is_wrong(*seed, true)), None);
     assert!((0..5000).any(|seed| is_wrong(seed, false)));
 }

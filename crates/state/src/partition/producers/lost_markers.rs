@@ -4,6 +4,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::mem;
 use core::ops::Range;
 
 use super::{AbortedRanges, AbortedTransaction, Marker, ProducerState, Producers};
@@ -32,6 +33,8 @@ pub struct LostMarkers {
     open: BTreeMap<ProducerId, IntactBatch>,
     /// The batches in `open` before this offset are assumed, not seen.
     local_start: Offset,
+    /// A search for the aborts of expired producers has gone to the end of the log.
+    has_searched: bool,
     /// A transaction may lack its marker, or may still commit without some of its records.
     pub is_doubtful: bool,
 }
@@ -50,6 +53,7 @@ impl LostMarkers {
             undecided: producers.iter().filter_map(|(id, state)| Some((id, state.transaction_first_offset?))).collect(),
             open: BTreeMap::new(),
             local_start: Offset::MIN,
+            has_searched: false,
             is_doubtful: false,
         }
     }
@@ -62,9 +66,7 @@ impl LostMarkers {
         // These may have expired since their last marker.
         let aborted = self.abort_markers.range(local_start..).map(|(_, aborted)| aborted.producer_id);
         for producer_id in marked.chain(aborted).chain(self.undecided.keys().copied()) {
-            let assumed =
-                IntactBatch { producer_id, producer_epoch: 0, offset: local_start - 1, timestamp_ms: 0, commit: None };
-            self.open.insert(producer_id, assumed);
+            self.open.insert(producer_id, assumed_batch(producer_id, local_start));
         }
     }
 
@@ -81,8 +83,19 @@ impl LostMarkers {
     pub fn fill(
         &mut self,
         gap: Range<Offset>,
-        look_ahead: impl FnOnce(bool, &mut dyn FnMut(IntactBatch) -> bool),
+        look_ahead: impl Fn(bool, &mut dyn FnMut(IntactBatch) -> bool),
     ) -> BTreeMap<Offset, (Marker, TimestampMs)> {
+        // An abort without records is in no index. It would take the tiered records of an expired producer whose commit is lost.
+        if self.local_start > Offset::MIN {
+            look_ahead(mem::replace(&mut self.has_searched, true), &mut |next| {
+                let id = next.producer_id;
+                let is_indexed = self.abort_markers.contains_key(&next.offset);
+                if next.commit == Some(false) && !is_indexed && !self.last_markers.contains_key(&id) {
+                    self.open.entry(id).or_insert(assumed_batch(id, self.local_start));
+                }
+                true
+            });
+        }
         let aborts = self.abort_markers.range(gap.clone()).filter(|(_, aborted)| aborted.first_offset < gap.start);
         let mut markers = BTreeMap::from_iter(
             aborts.map(|(offset, aborted)| (*offset, self.marker(aborted.producer_id, false, &gap))),
@@ -123,4 +136,9 @@ impl LostMarkers {
         let (producer_epoch, timestamp_ms) = model.map_or((0, 0), |model| (model.producer_epoch, model.timestamp_ms));
         (Marker { producer_id, producer_epoch, coordinator_epoch: 0, commit, transaction_version: 0 }, timestamp_ms)
     }
+}
+
+/// Stands for a producer's records in the tiered store.
+fn assumed_batch(producer_id: ProducerId, local_start: Offset) -> IntactBatch {
+    IntactBatch { producer_id, producer_epoch: 0, offset: local_start - 1, timestamp_ms: 0, commit: None }
 }
