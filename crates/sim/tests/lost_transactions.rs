@@ -213,3 +213,18 @@ fn a_repair_keeps_the_outcome_of_tiered_records_or_says_that_it_cannot() {
     assert_eq!((0..20_000).find(|seed| is_wrong(*seed, true)), None);
     assert!((0..5000).any(|seed| is_wrong(seed, false)));
 }
+
+#[test]
+fn an_abort_that_is_in_no_index_leaves_the_outcome_of_tiered_records_in_doubt() {
+    let records = IntactBatch { producer_id: 1, producer_epoch: 0, offset: 90, timestamp_ms: 0, commit: None };
+    let abort = IntactBatch { offset: 110, commit: Some(false), ..records };
+    let is_doubtful = |producers: &Producers, aborted| {
+        let mut lost = LostMarkers::new(producers, aborted);
+        lost.assume_open_before(100);
+        lost.fill(105..106, |_, visit| _ = visit(abort));
+        lost.is_doubtful
+    };
+    let producers = outcomes(&[records, abort], &[]).0;
+    assert!(!is_doubtful(&producers, producers.aborted(100, i64::MAX).collect()));
+    assert!(is_doubtful(&producers, Vec::new()) && is_doubtful(&Producers::default(), Vec::new()));
+}

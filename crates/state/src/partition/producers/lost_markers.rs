@@ -35,6 +35,8 @@ pub struct LostMarkers {
     local_start: Offset,
     /// A search for the aborts of expired producers has gone to the end of the log.
     has_searched: bool,
+    /// The producers of aborts that are in no index: these had no records, or a rebuild of the index has not seen the tiered ones.
+    unindexed: BTreeSet<ProducerId>,
     /// A transaction may lack its marker, or may still commit without some of its records.
     pub is_doubtful: bool,
 }
@@ -54,6 +56,7 @@ impl LostMarkers {
             open: BTreeMap::new(),
             local_start: Offset::MIN,
             has_searched: false,
+            unindexed: BTreeSet::new(),
             is_doubtful: false,
         }
     }
@@ -89,9 +92,11 @@ impl LostMarkers {
         if self.local_start > Offset::MIN {
             look_ahead(mem::replace(&mut self.has_searched, true), &mut |next| {
                 let id = next.producer_id;
-                let is_indexed = self.abort_markers.contains_key(&next.offset);
-                if next.commit == Some(false) && !is_indexed && !self.last_markers.contains_key(&id) {
-                    self.open.entry(id).or_insert(assumed_batch(id, self.local_start));
+                if next.commit == Some(false) && !self.abort_markers.contains_key(&next.offset) {
+                    self.unindexed.insert(id);
+                    if !self.last_markers.contains_key(&id) {
+                        self.open.entry(id).or_insert(assumed_batch(id, self.local_start));
+                    }
                 }
                 true
             });
@@ -119,7 +124,8 @@ impl LostMarkers {
         by_need.sort_by_key(|id| (self.open[id].offset < self.local_start, unseen.contains(id)));
         markers.extend(free.into_iter().zip(by_need.into_iter().map(|id| self.marker(id, true, &gap))));
         for (marker, _) in markers.values() {
-            self.open.remove(&marker.producer_id);
+            let is_assumed = self.open.remove(&marker.producer_id).is_some_and(|last| last.offset < self.local_start);
+            self.is_doubtful |= marker.commit && is_assumed && self.unindexed.contains(&marker.producer_id);
         }
         markers
     }
