@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use chronik_state::backup::journal::{Head, follows};
 use chronik_tier::backup::journal::{Entry, Journal, Snapshot, StoredEntry};
@@ -9,6 +10,8 @@ use chronik_tier::backup::{BackupError, Repository, Topic};
 use futures_util::{StreamExt, stream};
 
 use crate::error::Error;
+
+const WATCH_POLL_MS: i64 = 1_000;
 
 /// The journal of a repository.
 pub struct Chain<'a> {
@@ -40,6 +43,18 @@ impl<'a> Chain<'a> {
             Ok(stored) => Ok(stored),
             Err(cause) => Err(self.broken(number, cause).await),
         }
+    }
+
+    /// Returns whether neither entry `number` nor a part of it arrives. It counts reads, so that an outage of the store is no silence.
+    pub(crate) async fn stays_silent(&self, number: u64, watch_ms: i64) -> Result<bool, Error> {
+        let parts = self.journal.count_parts(number).await?;
+        for _ in 0..watch_ms / WATCH_POLL_MS {
+            tokio::time::sleep(Duration::from_millis(WATCH_POLL_MS as u64)).await;
+            if self.journal.has(number).await? {
+                return Ok(false);
+            }
+        }
+        Ok(self.journal.count_parts(number).await? == parts)
     }
 
     /// Returns the head of the last entry in `numbers` that is not later than `time_ms`. Fails if an unreadable one may be it.

@@ -9,7 +9,7 @@
 //! - `budget`, `error`
 //! - `lease`, `requests`
 //! - `access`, `catalogue`, `chain`, `configs`, `point`, `protection`, `server_state`
-//! - `dispute`, `schemas`
+//! - `dispute`, `schemas`, `successor`
 //! - `create`, `delete`, `restore`, `verify`
 //! - `follow`, `takeover`
 
@@ -32,6 +32,7 @@ mod requests;
 pub mod restore;
 mod schemas;
 mod server_state;
+pub mod successor;
 pub mod takeover;
 pub mod verify;
 

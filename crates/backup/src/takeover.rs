@@ -1,7 +1,5 @@
 //! Hands a journal to another cluster by a seal, on an operator's command or at the start of an empty cluster.
 
-use std::time::Duration;
-
 use chronik_client::backup::JournalStatus;
 use chronik_client::{Cluster, Topics};
 use chronik_operations::backup_query::journal_status;
@@ -20,13 +18,18 @@ use crate::dispute;
 use crate::error::Error;
 use crate::progress::Observer;
 use crate::schemas::is_registry;
+use crate::successor;
 
-const WATCH_POLL_MS: i64 = 1_000;
+/// An automatic restore warns of a journal whose last entry is older.
+const RECENT_MS: i64 = 3_600_000;
 const STILL_WRITTEN: &str = "stop that cluster first. To start from its journal and leave that alone, remove the keys of \
                              [backup], and set `backup.restore_from` to this URL";
 const DISPUTED: &str = "if one of the clusters still runs and is the right one, run `chronik-server backup take-over` on it. \
                         Otherwise start without `backup.restore_if_empty`, choose the point with `chronik-server backup restore \
                         --until`, and run `chronik-server backup take-over`. See docs/operate/continuous-backup.md";
+const MOVED: &str = "set `backup.url` to that URL. If that journal is lost, or is that of a copy of the cluster, start without \
+                     `backup.restore_if_empty`, and run `chronik-server backup restore` and `chronik-server backup take-over`. \
+                     See docs/operate/continuous-backup.md";
 /// The remedy if a start cannot decide or complete its restore.
 pub const BY_HAND: &str = "start on empty data directories without `backup.restore_if_empty`, \
                            and run `chronik-server backup restore` with --until or --newest. \
@@ -94,7 +97,7 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
     }
     let watch_ms = last.entry.interval_ms.saturating_mul(2).clamp(*GUARD_MS.start(), *GUARD_MS.end());
     observer.remark(&format!("watching the journal for {} s, to see whether its writer lives", watch_ms / 1000));
-    let is_silent = stays_silent(&chain, number + 1, watch_ms).await?;
+    let is_silent = chain.stays_silent(number + 1, watch_ms).await?;
     cluster.restart_deadline();
     if is_silent {
         return Ok(());
@@ -140,6 +143,12 @@ pub async fn claim(repository: &Repository, cluster_id: &str, observer: &dyn Obs
     let head = &last.entry.head;
     let found = harmless(&format!("{} has the journal of cluster {}", repository.store.url(), head.cluster_id));
     let refuse = |why: &str, fix| Err(Error::Journal { what: format!("{found}, {why}"), fix });
+    if head.number > 0
+        && head.cluster_id != cluster_id
+        && let Some(moved) = successor::read(&chain, head).await?
+    {
+        return refuse(&format!("which lacks all changes {moved}"), MOVED);
+    }
     match start {
         Start::Serve => Ok(None),
         Start::Restore { number } => Ok(Some(number)),
@@ -166,13 +175,20 @@ pub async fn claim(repository: &Repository, cluster_id: &str, observer: &dyn Obs
             if head.heartbeat_ms == 0 {
                 observer.remark("warning: version 0.13 has written the journal, and writes nothing while it is idle");
             }
+            if now_ms().saturating_sub(head.time_ms) > RECENT_MS {
+                observer.remark(&format!(
+                    "warning: the journal ends at {}. If the cluster has run since then, without a backup or with another \
+                     store, its later changes are missing",
+                    rfc3339(head.time_ms)
+                ));
+            }
             // A store may pass the check and refuse the seal. The log then has the cause after each announcement.
             let name_cause = |error: &Error| {
                 if error.is_full_store() {
                     observer.remark(&format!("warning: the journal is not taken over: {}", describe_failure(error)));
                 }
             };
-            if stays_silent(&chain, head.number + 1, watch_ms).await?
+            if chain.stays_silent(head.number + 1, watch_ms).await?
                 && seal(&chain, &last, cluster_id, true).await.inspect_err(name_cause)?
             {
                 return Ok(head.choose(false));
@@ -202,18 +218,6 @@ pub async fn borrow(repository: &Repository) -> Result<u64, Error> {
         _ => "a journal without a complete base",
     };
     Err(Error::Journal { what: format!("{} has {what}", repository.store.url()), fix: BORROW_BY_HAND })
-}
-
-/// Returns whether neither entry `number` nor a part of it arrives. It counts reads, so that an outage of the store is no silence.
-async fn stays_silent(chain: &Chain<'_>, number: u64, watch_ms: i64) -> Result<bool, Error> {
-    let parts = chain.journal.count_parts(number).await?;
-    for _ in 0..watch_ms / WATCH_POLL_MS {
-        tokio::time::sleep(Duration::from_millis(WATCH_POLL_MS as u64)).await;
-        if chain.journal.has(number).await? {
-            return Ok(false);
-        }
-    }
-    Ok(chain.journal.count_parts(number).await? == parts)
 }
 
 /// Returns the highest replication factor among the topics of a point.

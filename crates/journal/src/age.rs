@@ -5,14 +5,13 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chronik_client::backup::JournalStatus;
-use chronik_client::{Cluster, To};
+use chronik_client::Cluster;
 use chronik_log::mark::{BACKED_UP, JOURNAL_AT};
-use chronik_operations::backup_query::{ask, status_query};
 use chronik_runtime::clock::now_ms;
 use tokio::time::sleep;
 use tracing::debug;
 
+use crate::former;
 use crate::journal::{Journal, paused, url_hash};
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -26,7 +25,7 @@ pub(crate) async fn keep(journal: &Journal, cluster: &Cluster) -> Infallible {
     let mut is_place_written = *journal.had_journal.lock() && !*journal.has_paused.lock();
     let (url, mut began) = (journal.config.store.location.to_string(), Instant::now());
     loop {
-        let answer = writers_status(journal, cluster).await;
+        let answer = journal.writers_status(cluster).await;
         // A leader without this journal knows of no pause, so the node that writes next reports it.
         if answer.as_ref().is_some_and(|status| status.url != url) && *journal.had_journal.lock() {
             (began, is_place_written) = (Instant::now(), false);
@@ -39,7 +38,10 @@ pub(crate) async fn keep(journal: &Journal, cluster: &Cluster) -> Infallible {
         journal.note_writer(status.writer_id);
         let has_point = status.point_ms.or(status.newest_ms).is_some();
         if has_point && !is_place_written && status.url == url {
-            *journal.had_journal.lock() = true;
+            let had_journal = std::mem::replace(&mut *journal.had_journal.lock(), true);
+            if !had_journal {
+                former::remember(journal).await;
+            }
             // The gap of a pause is stored with the first point after it.
             let is_recent = status.lag_ms.is_some_and(|lag_ms| lag_ms < began.elapsed().as_millis() as i64);
             if is_recent || !*journal.has_paused.lock() {
@@ -74,11 +76,4 @@ async fn write_place(journal: &Journal, hash: i64) -> bool {
         debug!("the place of the journal is not on disk: {written:?}");
     }
     matches!(written, Ok(Ok(())))
-}
-
-/// Returns none if the metadata leader does not answer, and an empty status if it has no journal.
-async fn writers_status(journal: &Journal, cluster: &Cluster) -> Option<JournalStatus> {
-    let Some(leader) = journal.other_leader() else { return Some(journal.status()) };
-    let answer = ask(&cluster.with_total_timeout(ASK_EVERY), To::Broker(leader), status_query()).await;
-    Some(answer.ok()?.ok()?.status.unwrap_or_default())
 }

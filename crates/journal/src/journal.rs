@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chronik_backup::follow::{GAP_SHOWN_MS, Monitor, Notebook, Notes};
+use chronik_client::To;
 use chronik_client::backup::{JournalStatus, LogEnd};
 use chronik_controller::cluster::Cluster;
 use chronik_controller::metadata::{Metadata, raft_id};
 use chronik_log::Storage;
 use chronik_log::mark::{BACKED_UP, JOURNAL_AT, JOURNAL_NOTE, JOURNAL_REFUSED};
+use chronik_operations::backup_query::{ask, status_query};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::config::backup::BackupConfig;
@@ -29,6 +31,9 @@ use crate::faults::RestoreFaults;
 const LAST_POINT_TIMEOUT: Duration = Duration::from_secs(7);
 /// In a cluster the next metadata leader goes on, unless all nodes stop.
 pub const LAST_POINT_TIMEOUT_IN_CLUSTER: Duration = Duration::from_secs(2);
+/// A request to the store is repeated for so long before the status shows its failure.
+pub(crate) const STORE_PATIENCE: Duration = Duration::from_secs(5);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const LEADERSHIP_POLL: Duration = Duration::from_millis(200);
 const GAPS_SHOWN_MAX: usize = 10;
 const KNOWN_WRITERS_MAX: usize = 64;
@@ -58,6 +63,8 @@ pub struct Journal {
     pub(crate) had_journal: Mutex<bool>,
     /// The node or its metadata leader has run without that journal, and it has seen no point of it since.
     pub(crate) has_paused: Mutex<bool>,
+    /// See [`JournalStatus::former_failure`].
+    pub(crate) former_failure: Mutex<Option<String>>,
     /// The last writers of this node, and of the metadata leaders that it has followed.
     pub(crate) known_writers: Mutex<Vec<u64>>,
     /// The node has nothing more to restore.
@@ -79,6 +86,7 @@ impl Journal {
             monitor: Monitor::of_node(Box::new(move || metadata.image().deletions().clone()), read_notebook(&node)),
             writes_since: Mutex::new((node.cluster.is_none() && !may_restore).then(Instant::now)),
             covered_ms: Mutex::new(mark.ok().flatten()),
+            former_failure: Mutex::default(),
             known_writers: Mutex::default(),
             may_serve: watch::Sender::new(!may_restore),
             node,
@@ -169,7 +177,15 @@ impl Journal {
             disk_id: disk.map(|disk| disk.id),
             note: disk.and_then(|disk| disk.note).map(|note| note.0),
             has_paused: *self.has_paused.lock(),
+            former_failure: self.former_failure.lock().clone(),
         }
+    }
+
+    /// Returns none if the metadata leader does not answer, and an empty status if it has no journal.
+    pub(crate) async fn writers_status(&self, cluster: &chronik_client::Cluster) -> Option<JournalStatus> {
+        let Some(leader) = self.other_leader() else { return Some(self.status()) };
+        let answer = ask(&cluster.with_total_timeout(STATUS_TIMEOUT), To::Broker(leader), status_query()).await;
+        Some(answer.ok()?.ok()?.status.unwrap_or_default())
     }
 
     /// Adds the problems of the backup, if this node is its writer.
@@ -244,6 +260,11 @@ fn read_place(node: &JournalHandles) -> Option<i64> {
     let place = JOURNAL_AT.peek(disk, data_dir).ok().flatten()?;
     let config = node.config.backup.as_ref().filter(|config| config.is_continuous);
     let is_continued = config.is_some_and(|config| url_hash(&config.store.location.to_string()) == place);
+    if config.is_none() && place != paused(place) {
+        warn!(
+            "the continuous backup is switched off on this node, and a restore from its journal cannot tell that the cluster has gone on"
+        );
+    }
     if !is_continued
         && place != paused(place)
         && let Err(error) = JOURNAL_AT.leave(disk, data_dir, paused(place))

@@ -7,11 +7,13 @@
 //!
 //! - `faults`
 //! - `journal`, `log_lines`
+//! - `former`
 //! - `age`, `notes`, `start`
 //! - `thread`
 
 mod age;
 mod faults;
+mod former;
 mod journal;
 mod log_lines;
 mod notes;

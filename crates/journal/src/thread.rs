@@ -15,13 +15,12 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use crate::age;
-use crate::journal::Journal;
+use crate::former;
+use crate::journal::{Journal, STORE_PATIENCE};
 use crate::log_lines::LogLines;
 use crate::notes;
 use crate::start::restore_if_empty;
 
-/// A request to the store is repeated for so long before the status shows its failure.
-const STORE_PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Starts the thread, which ends when the node stops. `local` reaches this node, which serves local connections already.
@@ -69,10 +68,12 @@ async fn run(journal: &Journal, local: Settings) -> String {
         journal.may_serve.send_replace(true);
         return std::future::pending().await;
     }
+    let known_ms = *journal.covered_ms.lock();
     tokio::select! {
         biased;
         never = write_while_leading(journal, &cluster, &repository) => match never {},
         never = age::keep(journal, &cluster) => match never {},
+        never = former::name_successor(journal, &cluster, known_ms) => match never {},
         never = notes::keep(journal) => match never {},
     }
 }

@@ -221,6 +221,9 @@ pub struct JournalStatus {
     /// The node knows of a time without the journal, and has seen no point since. Absent before version 0.20.4.
     #[prost(bool, tag = "31")]
     pub has_paused: bool,
+    /// A former URL, and the reason why the journal there does not name the present one. Absent before version 0.20.5.
+    #[prost(string, optional, tag = "32")]
+    pub former_failure: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -56,6 +56,7 @@ def a_metadata_leader_without_the_journal_leaves_a_gap(cx):
     odd.stop()
     del odd.tables["backup"]
     odd.start()
+    journal.problem("BACKUP_URLS_DIFFER", f"node {odd.node_id} has none")
     while (leader := cluster.metadata_leader()) is not odd:
         leader.kill()
         cluster.come_back([leader])

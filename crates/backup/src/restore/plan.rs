@@ -24,7 +24,7 @@ use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::parse_id;
 use crate::progress::Observer;
-use crate::schemas;
+use crate::{schemas, successor};
 
 /// A record with an earlier timestamp than this before `--until` counts as written by then.
 const IN_FLIGHT_MS_MAX: i64 = 1000;
@@ -50,7 +50,7 @@ pub(super) async fn make(
     observer: &dyn Observer,
 ) -> Result<(Manifest, Tail, Protection), Error> {
     reach::check_time(options, observer).await?;
-    let mut is_successor = false;
+    let (asked, mut is_successor) = (options, false);
     let has_until = options.until_ms.is_some();
     let wants_last = options.backup.is_none() && !has_until;
     // A point and a base are restored whole, without a look at the times of their records.
@@ -79,6 +79,10 @@ pub(super) async fn make(
     }
     if wants_last {
         let lacks = Box::pin(newer::left_out((&manifest, &tail), options, repository)).await?;
+        manifest.summary.lacks.extend(lacks);
+    }
+    if label.is_some() || (options.backup.is_none() && manifest.summary.journal_number.is_some()) {
+        let lacks = Box::pin(successor::left_out(repository, &manifest.summary, asked)).await?;
         manifest.summary.lacks.extend(lacks);
     }
     if options.backup.is_none() {

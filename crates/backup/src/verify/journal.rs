@@ -15,6 +15,7 @@ use crate::catalogue::{summary_of_point, unfinished_topic};
 use crate::chain::{Chain, check_link, is_damage};
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
+use crate::successor;
 
 /// Each entry may have a gap for each partition.
 const GAPS_KEPT_MAX: usize = 100;
@@ -88,6 +89,10 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
             rfc3339(head.exact_ms),
             rfc3339(head.last_change_ms())
         ));
+    }
+    if let Some(point) = &mut verification.verdict.last_good {
+        let lacks = Box::pin(successor::left_out(repository, point, &Default::default())).await?;
+        point.lacks.extend(lacks);
     }
     Ok(Some(Verdict { backups: verification.backups.len(), ..verification.verdict }))
 }

@@ -60,6 +60,11 @@ impl Undo {
             ));
         }
         print_command(&self.status, &deleted, connection);
+        if connection.config.is_none() && !self.status.url.starts_with("file:") && !topics.is_empty() {
+            print::remark(
+                "note: a restore needs the endpoint and the credentials of the store: add -c with a node's file",
+            );
+        }
     }
 }
 

@@ -51,14 +51,18 @@ pub fn add_troubles(health: &mut Health, status: &JournalStatus) {
 }
 
 /// Adds a problem if the nodes have different URLs. Each writes a journal of its own while it leads, and calls that current.
-pub(super) fn add_differing_urls<'a>(health: &mut Health, statuses: impl Iterator<Item = (i32, &'a JournalStatus)>) {
-    let urls = Vec::from_iter(statuses.map(|(id, status)| (id, &status.url)));
+/// A node without a status writes none.
+pub(super) fn add_differing_urls<'a>(
+    health: &mut Health,
+    statuses: impl Iterator<Item = (i32, Option<&'a JournalStatus>)>,
+) {
+    let urls = Vec::from_iter(statuses.map(|(id, status)| (id, status.map_or("none", |status| &status.url))));
     if urls.windows(2).all(|pair| pair[0].1 == pair[1].1) {
         return;
     }
     let examples = Vec::from_iter(urls.iter().map(|(id, url)| harmless(&format!("node {id} has {url}"))));
     let title = format!("no journal gets all records, because the nodes have different URLs: {}", examples.join(", "));
-    let fix = "give every node the same `backup.url`, and restart those that had another".to_owned();
+    let fix = "give every node the same [backup] table, and restart those that had another".to_owned();
     add(health, Problem { severity: Severity::Degraded, code: "BACKUP_URLS_DIFFER", title, fix, count: 1, examples });
 }
 
@@ -122,7 +126,7 @@ fn is_stopped(status: &JournalStatus) -> bool {
     status.is_stopped || status.writing_ms.is_none()
 }
 
-fn chain_troubles(status: &JournalStatus) -> [Option<Trouble>; 4] {
+fn chain_troubles(status: &JournalStatus) -> [Option<Trouble>; 5] {
     let trouble = |severity, code, what: &str, why: &Option<String>, fix| {
         why.as_ref().map(|why| (severity, code, format!("{what}: {why}"), fix))
     };
@@ -156,6 +160,14 @@ fn chain_troubles(status: &JournalStatus) -> [Option<Trouble>; 4] {
             "the store keeps expired objects of the backup",
             &status.expiry_refusal,
             "allow deletions, or raise `backup.keep` above the retention policy of the bucket",
+        ),
+        trouble(
+            Severity::Note,
+            "BACKUP_FORMER_URL",
+            "a former journal does not name this one, so a restore from it would seem complete",
+            &status.former_failure,
+            "let the node write there once. Or remove that URL from all saved files, and delete `metadata/journal-urls` \
+             from `data_dir` of each node",
         ),
     ]
 }

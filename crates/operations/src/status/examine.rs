@@ -87,7 +87,13 @@ pub fn examine(found: &Found) -> Health {
     health
         .note_unfinished_restores(found.own.values().flatten().flat_map(|own| own.restoring_topics.clone()).collect());
     found.backup().into_iter().for_each(|status| super::backup::add_troubles(&mut health, status));
-    let journals = found.own.iter().filter_map(|(id, own)| Some((*id, own.as_ref().ok()?.backup.as_ref()?)));
+    let votes =
+        |id: &i32| found.quorum.as_ref().and_then(|quorum| quorum.members.get(id)).is_some_and(|member| member.votes);
+    let journals = found.own.iter().filter_map(|(id, own)| {
+        let own = own.as_ref().ok().filter(|own| !own.unexamined.contains("backup"))?;
+        // Only a voter can become the writer.
+        (own.backup.is_some() || votes(id)).then_some((*id, own.backup.as_ref()))
+    });
     super::backup::add_differing_urls(&mut health, journals);
     for outcome in found.own.values().flatten().filter_map(|own| own.restore.as_ref()) {
         super::backup::add_restore(&mut health, outcome);

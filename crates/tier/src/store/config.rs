@@ -58,6 +58,16 @@ impl StoreConfig {
         (root.starts_with(directory) || is_on_disk()).then_some(root.as_path())
     }
 
+    /// Returns the endpoint that the settings or a variable name.
+    pub fn service_endpoint(&self) -> Option<&str> {
+        let names: &[&str] = match self.location {
+            Location::S3 { .. } => &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"],
+            Location::Azure { .. } => &["AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"],
+            Location::Google { .. } | Location::Directory(_) => &[],
+        };
+        self.endpoint.as_deref().or_else(|| names.iter().find_map(|name| self.variables.value(name)))
+    }
+
     /// Checks the URL of a service. The HTTP client panics on a malformed one.
     pub fn check_endpoint(endpoint: &str) -> Result<(), &'static str> {
         let has_scheme = endpoint.starts_with("https://") || endpoint.starts_with("http://");

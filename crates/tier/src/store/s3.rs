@@ -17,7 +17,7 @@ pub(super) fn open(config: &StoreConfig, bucket: &str) -> Result<AmazonS3, Store
     let variable = |names: &[&str]| names.iter().find_map(|name| variables.value(name)).map(str::to_owned);
     let region =
         config.region.clone().or(variable(&["AWS_REGION", "AWS_DEFAULT_REGION"])).or(of_profile.remove("region"));
-    let endpoint = config.endpoint.clone().or(variable(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]));
+    let endpoint = config.service_endpoint().map(str::to_owned);
     let endpoint = endpoint.or(of_profile.remove("endpoint_url"));
 
     let mut builder = AmazonS3Builder::new().with_client_options(options(config, endpoint.as_deref())?);

@@ -13,7 +13,8 @@ use crate::{ErrorKind, Store, StoreError};
 const JOURNAL: &str = "backups/journal";
 const CONDITION_CHECK: &str = "backups/condition-check";
 const DISPUTES: &str = "backups/disputes";
-const DISPUTE_BYTES_MAX: u64 = 1024;
+const SUCCESSORS: &str = "backups/successors";
+const NOTE_BYTES_MAX: u64 = 1024;
 /// One page of a listing finds the last directory, and another its last entry.
 const ENTRIES_PER_DIRECTORY: u64 = 1000;
 const NUMBER_DIGITS: usize = 15;
@@ -101,15 +102,33 @@ impl<'a> Journal<'a> {
 
     /// Notes that a running cluster has lost the journal. The note holds until the next seal; the first one stays.
     pub async fn write_dispute(&self, head: &Head, claim: String) -> Result<(), StoreError> {
-        match self.store.put_new(&dispute_key(head), claim.into()).await {
+        self.write_note(&dispute_key(head), claim).await
+    }
+
+    /// Returns the claim against the present owner. The text is untrusted.
+    pub async fn read_dispute(&self, head: &Head) -> Result<Option<String>, StoreError> {
+        self.read_note(&dispute_key(head)).await
+    }
+
+    /// Notes the URL at which the cluster has gone on after this entry. The first one stays.
+    pub async fn write_successor(&self, head: &Head, url: String) -> Result<(), StoreError> {
+        self.write_note(&successor_key(head), url).await
+    }
+
+    /// Returns that URL. The text is untrusted.
+    pub async fn read_successor(&self, head: &Head) -> Result<Option<String>, StoreError> {
+        self.read_note(&successor_key(head)).await
+    }
+
+    async fn write_note(&self, key: &str, text: String) -> Result<(), StoreError> {
+        match self.store.put_new(key, text.into()).await {
             Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(()),
             result => result,
         }
     }
 
-    /// Returns the claim against the present owner. The text is untrusted.
-    pub async fn read_dispute(&self, head: &Head) -> Result<Option<String>, StoreError> {
-        match self.store.read_range(&dispute_key(head), 0..DISPUTE_BYTES_MAX).await {
+    async fn read_note(&self, key: &str) -> Result<Option<String>, StoreError> {
+        match self.store.read_range(key, 0..NOTE_BYTES_MAX).await {
             Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
             read => Ok(Some(String::from_utf8_lossy(&read?).into_owned())),
         }
@@ -225,6 +244,10 @@ fn places(number: u64, line_bytes: u64, parts: &[PartName]) -> impl Iterator<Ite
 
 fn dispute_key(head: &Head) -> String {
     format!("{DISPUTES}/{:016x}-{}", head.journal_id, head.seals.last().unwrap_or(&0))
+}
+
+fn successor_key(head: &Head) -> String {
+    format!("{SUCCESSORS}/{:016x}-{}", head.journal_id, head.number)
 }
 
 fn part_key(number: u64, name: &PartName) -> String {

@@ -1,0 +1,81 @@
+//! The note that a cluster has left its journal for another URL, so that no restore takes its end for the cluster's (ADR 0124).
+//!
+//! The note belongs to the last entry. Any further entry ends it, as after a return to this URL.
+
+use chronik_state::backup::journal::Head;
+use chronik_state::backup::liveness::takeover_watch_ms;
+use chronik_tier::backup::{Repository, Summary};
+use chronik_units::text::harmless;
+use chronik_units::time::rfc3339;
+
+use crate::chain::Chain;
+use crate::error::Error;
+use crate::options::RestoreOptions;
+
+/// A node notes the time of the last point every few seconds.
+const UNKNOWN_MS_MAX: i64 = 60_000;
+
+/// The state of the journal at a cluster's former URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Former {
+    Noted,
+    /// Another node writes it, or the original of which this cluster is a copy.
+    Growing,
+    /// Another cluster has taken it over, or has written it long after this one was copied.
+    Taken,
+    Missing,
+}
+
+/// Notes in `former` that the cluster goes on at `url`, if that journal is its own and has no writer.
+///
+/// `known_ms` is the last time at which the node has known its cluster to write there.
+pub async fn name(former: &Repository, cluster_id: &str, known_ms: Option<i64>, url: &str) -> Result<Former, Error> {
+    let chain = Chain::new(former);
+    let (number, last) = chain.last_readable().await?;
+    let head = &last.entry.head;
+    if number == 0 {
+        return Ok(Former::Missing);
+    }
+    let unknown_ms = known_ms.map_or(0, |known_ms| head.exact_ms.saturating_sub(known_ms));
+    if head.cluster_id != cluster_id || unknown_ms > UNKNOWN_MS_MAX.saturating_add(last.entry.interval_ms) {
+        return Ok(Former::Taken);
+    }
+    if !head.is_last && !chain.stays_silent(number + 1, takeover_watch_ms(head, last.entry.interval_ms)).await? {
+        return Ok(Former::Growing);
+    }
+    chain.journal.write_successor(head, url.to_owned()).await?;
+    Ok(Former::Noted)
+}
+
+/// Returns the words for the move, if the cluster has left the journal after `last`.
+pub(crate) async fn read(chain: &Chain<'_>, last: &Head) -> Result<Option<String>, Error> {
+    let (url, time) = (chain.journal.read_successor(last).await?, rfc3339(last.time_ms));
+    Ok(url.map(|url| harmless(&format!("after {time}, when the cluster moved its backup to {url}"))))
+}
+
+/// Returns a line for `Summary::lacks` if the restore of `point` is meant to reach beyond the move.
+pub(crate) async fn left_out(
+    repository: &Repository,
+    point: &Summary,
+    options: &RestoreOptions,
+) -> Result<Option<String>, Error> {
+    let chain = Chain::new(repository);
+    let mut last = chain.last_readable().await?.1.entry.head;
+    // A takeover brings no records: the note is at the last entry of the point's own cluster.
+    while last.cluster_id != point.cluster_id {
+        let Some(seal) = last.seals.last().filter(|seal| (2..=last.number).contains(*seal)) else { return Ok(None) };
+        let Some(before) = chain.try_read(seal - 1).await? else { return Ok(None) };
+        last = before.entry.head;
+    }
+    if last.number == 0 || options.until_ms.is_some_and(|until_ms| until_ms <= last.time_ms) {
+        return Ok(None);
+    }
+    let Some(moved) = read(&chain, &last).await? else { return Ok(None) };
+    let newest = match last.choose(false) {
+        Some(number) => chain.try_read(number).await?.map(|stored| stored.entry.head.time_ms),
+        None => None,
+    };
+    // Named topics with an earlier last point were deleted before the move.
+    let is_deleted = !options.transfer.topics.is_empty() && Some(point.point_ms) < newest;
+    Ok((!is_deleted).then(|| format!("all changes {moved}")))
+}
