@@ -576,8 +576,20 @@ rules! {
         RestoresHoldTheirSources,
     }
 
+    /// The rules for a table whose topic is deleted and restored several times.
+    TABLE_ORIGINS {
+        /// A table continues with the restore of an earlier topic where it has left that one. Else its records get second rows.
+        TablesKnowEarlierTopics,
+        /// A table stops if it has rows that the saved topic never had. Else it differs from its topic without a report.
+        RowsOfOtherRestoresStopTables,
+        /// The offsets that a table lacked at a deletion stay missed unless a restore has them. Else their report ends.
+        RestoresKeepMissedOffsets,
+    }
+
     /// The rules for transactions and groups after logs have lost their ends.
     AFTER_LOSS {
+        /// A rebuilt index has the aborts whose records lie before the log's start. Else a repair commits tiered records.
+        RebuildsKeepEarlierAborts,
         /// A new epoch continues no open transaction. Else its commit also commits records whose abort marker is lost.
         NewEpochsJoinNoTransaction,
         /// Only a transaction after a partition's last marker decides its open records. Else an earlier commit does.

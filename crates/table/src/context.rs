@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use chronik_runtime::config::tables::{TablesConfig, TablesPlace};
 use chronik_state::ids::TimestampMs;
+use chronik_state::ids::TopicId;
 use chronik_state::table::{Heartbeat, SetBack, Standing, are_keys_current};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
@@ -39,6 +40,8 @@ pub(crate) struct Context {
     pub(crate) has_noted_machine: Cell<bool>,
     catalog: OnceLock<Catalog>,
     turns: Semaphore,
+    /// Only the first of the tables with an open topic waits for a turn.
+    queue: Semaphore,
     waiting_writers: Cell<usize>,
     keys: RefCell<BTreeMap<Arc<str>, KeyMemory>>,
 }
@@ -79,6 +82,7 @@ impl Context {
             has_noted_machine: Cell::new(false),
             catalog,
             turns,
+            queue: Semaphore::new(1),
             waiting_writers,
             keys,
         }
@@ -113,9 +117,17 @@ impl Context {
         self.tables.check_space(self.catalog()?).await.map_err(Trouble::Wait)
     }
 
-    /// Waits behind the tables that have asked before.
-    pub(crate) async fn turn(&self) -> SemaphorePermit<'_> {
+    /// Waits behind the tables that have asked before. Once its topic is closed, a table passes them: the deletion waits for it.
+    pub(crate) async fn turn(&self, topic_id: Option<TopicId>) -> SemaphorePermit<'_> {
         self.waiting_writers.update(|count| count + 1);
+        let metadata = &self.tables.handles.metadata;
+        let mut images = metadata.subscribe();
+        let is_closed = |id| metadata.borrow_image().topic_by_id(id).is_some_and(|topic| topic.is_closed());
+        let _first_in_queue = tokio::select! {
+            biased;
+            first = self.queue.acquire() => first.ok(),
+            _ = images.wait_for(|()| topic_id.is_some_and(is_closed)) => None,
+        };
         let turn = self.turns.acquire().await.expect("it is never closed");
         self.waiting_writers.update(|count| count - 1);
         turn

@@ -11,7 +11,9 @@
 //! - `key_schemas`, `tables`
 //! - `context`, `drain`, `mirror`, `replaceable`, `status`
 //! - `inherited`, `set_back`
-//! - `convert`, `heartbeat`, `open`, `replaced`
+//! - `replaced`
+//! - `restored`
+//! - `convert`, `heartbeat`, `open`
 //! - `owner`
 //! - `commit`, `compare`, `lost`, `scan`
 //! - `complete`
@@ -44,6 +46,7 @@ mod registry;
 mod replaceable;
 mod replaced;
 mod requests;
+mod restored;
 mod rewrite;
 mod scan;
 mod scrub;

@@ -18,6 +18,7 @@ use crate::error::Trouble;
 use crate::keys::Keys;
 use crate::names::{self, FileKind};
 use crate::progress;
+use crate::restored;
 use crate::tables::address;
 
 const RESTORED_AGAIN: &str = "the topic was restored, so the table may have its records from an earlier restore. `table resume` would double those rows";
@@ -85,7 +86,7 @@ impl<'a> OpenTable<'a> {
         let mut found = progress::find(metadata).ok_or_else(unreadable)?;
         let topic = context.tables.handles.metadata.image().topic_by_id(topic_id).cloned();
         if let Some(topic) = &topic {
-            found = found.inherited_by(topic);
+            found = Box::pin(restored::follow(context, &record, topic, found)).await?;
         }
         let is_restored = topic.as_ref().is_some_and(|topic| Lineage::of(&topic.configs).is_some());
         let mut progress = found.continuation(&record, topic_id).map_err(|stop| match stop {

@@ -3,7 +3,7 @@
 use chronik_iceberg::{Properties, TableMetadata};
 use chronik_runtime::ids::{format_id, parse_id};
 use chronik_state::ids::TopicId;
-use chronik_state::table::{Found, Mode, Position, Progress, RecentTimes, Runs, Unread};
+use chronik_state::table::{Found, Mode, Origin, Position, Progress, RecentTimes, Runs, Unread};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const PROPERTY: &str = "chronik.progress";
@@ -69,6 +69,27 @@ struct Stored {
     reached_key_schemas: Vec<((usize, u8), usize)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     growth: Option<(i32, i64)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    origins: Vec<StoredOrigin>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    lacked_offsets: u64,
+}
+
+/// The fields of an [`Origin`], in their order.
+type StoredOrigin = (String, Option<String>, Vec<i64>, Vec<i64>);
+
+fn store_origin(origin: &Origin) -> StoredOrigin {
+    let saved_id = origin.saved_id.map(|id| format_id(id.0));
+    (format_id(origin.topic_id.0), saved_id, origin.restored_ends.clone(), origin.read_ends.clone())
+}
+
+fn parse_origin((topic_id, saved_id, restored_ends, read_ends): StoredOrigin) -> Option<Origin> {
+    let saved_id = match saved_id {
+        Some(id) => Some(TopicId(parse_id(&id)?)),
+        None => None,
+    };
+    let is_valid = restored_ends.iter().chain(&read_ends).all(|end| *end >= 0);
+    is_valid.then_some(Origin { topic_id: TopicId(parse_id(&topic_id)?), saved_id, restored_ends, read_ends })
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -105,6 +126,8 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         key_values: progress.key_values.clone(),
         reached_key_schemas: Vec::from_iter(progress.reached_key_schemas.clone()),
         growth: progress.growth,
+        lacked_offsets: progress.lacked_offsets,
+        origins: progress.origins.iter().map(store_origin).collect(),
         first_copy: progress.is_first_copy,
         guessed_order: progress.has_guessed_order,
         unread: progress.unread.iter().map(|(partition, gap)| (*partition, gap.end, gap.replaced_before)).collect(),
@@ -201,6 +224,8 @@ fn parse(json: &str) -> Option<Progress> {
         key_values: stored.key_values,
         reached_key_schemas: stored.reached_key_schemas.into_iter().collect(),
         growth: stored.growth,
+        lacked_offsets: stored.lacked_offsets,
+        origins: stored.origins.into_iter().map(parse_origin).collect::<Option<_>>()?,
         is_first_copy: stored.first_copy,
         has_guessed_order: stored.guessed_order,
         guessed_rows: stored.guessed_rows,
@@ -266,7 +291,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35]]],"lacked_offsets":36}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

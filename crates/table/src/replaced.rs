@@ -115,6 +115,28 @@ impl Replaced {
     }
 }
 
+/// Returns the URL of the table that has replaced this one. The metadata of an earlier backup do not know it.
+pub(crate) async fn replacement_of(context: &Context, name: &str, record: &Table) -> Result<Option<String>, Trouble> {
+    let (warehouse, own_id) = (context.catalog()?.warehouse(), id_after(&record.head.directory, "-"));
+    let is_namesake = |directory: &String| {
+        id_after(directory, "-").is_some_and(|id| Some(id) != own_id && names::directory(name, id) == *directory)
+    };
+    let is_version = |object: &&Object| object.key.ends_with(".metadata.json");
+    for directory in warehouse.store().directories("").await?.into_iter().filter(is_namesake) {
+        let objects = warehouse.store().list(&format!("{directory}/metadata")).await?;
+        // A rebuild that did not begin leaves only its mark.
+        let has_begun = objects.iter().any(|object| is_version(&object));
+        let mark = marks_among(&objects).into_iter().find(|(id, _)| Some(*id) == own_id);
+        let Some((_, marked_ms)) = mark.filter(|_| has_begun) else { continue };
+        // Otherwise an operator has chosen the replaced table since.
+        let own = warehouse.store().list(&format!("{}/metadata", record.head.directory)).await?;
+        if !is_written_since(marked_ms, own.iter().filter(is_version).map(|object| object.modified_ms)) {
+            return Ok(Some(warehouse.url_of(&directory)));
+        }
+    }
+    Ok(None)
+}
+
 /// Deletes the oldest table first, so that marks still lead to the rest after an interruption.
 async fn delete_replaced(context: &Context, name: &str, own: &str, unmarked: &[u64]) -> Result<(), Trouble> {
     let warehouse = context.catalog()?.warehouse();

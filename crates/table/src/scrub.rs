@@ -299,7 +299,7 @@ impl Scrubbed<'_> {
     }
 
     async fn check(&self, url: &str, size_bytes: u64) -> Result<(), Fault> {
-        let turn = if size_bytes > SMALL_BYTES { Some(self.context.turn().await) } else { None };
+        let turn = if size_bytes > SMALL_BYTES { Some(self.context.turn(None).await) } else { None };
         let checked = match self.read(url).await? {
             bytes if bytes.len() as u64 != size_bytes => {
                 Err(Fault::Lost(url.to_owned(), "it has another size than it was written with".to_owned()))

@@ -414,7 +414,7 @@ impl Writer {
         ends: &Ends,
     ) -> Result<Ingested, Trouble> {
         let context = Rc::clone(&self.context);
-        let turn = context.turn().await;
+        let turn = context.turn(Some(topic.id)).await;
         let explain = |trouble: Trouble| heartbeat::explain(&context, record.id, trouble);
         let loaded =
             OpenTable::load(&context, Arc::clone(&self.name), Arc::clone(record), topic.id, settings.mode).await;

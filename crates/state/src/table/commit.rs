@@ -7,7 +7,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{Cause, Mode, Phase, Position, Reading, RecentTimes, Runs, Table, Unread};
+use super::{Cause, Mode, Origin, Phase, Position, Reading, RecentTimes, Runs, Table, Unread};
 use crate::ids::{LeaderEpoch, Offset, TimestampMs, TopicId};
 use crate::rule::{Rule, upheld};
 
@@ -69,6 +69,10 @@ pub struct Progress {
     pub has_json_subject: bool,
     /// The unclean epochs of the partitions that had one at the last commit; `None` until a writer has looked at this topic.
     pub unclean_epochs: Option<BTreeMap<i32, LeaderEpoch>>,
+    /// The part of `missed_offsets` that deleted topics have left, and that a restore can bring back.
+    pub lacked_offsets: u64,
+    /// The last topics of the table, with the present one; empty while that is its first.
+    pub origins: Vec<Origin>,
     /// The table has all records that were committed before this time. Until it first has, the time of its creation.
     pub complete_ms: TimestampMs,
     /// The time of the last commit that was no sweep.
@@ -155,7 +159,7 @@ impl Found {
         if progress.sequence < property.sequence.max(record.head.sequence) && !is_resuming {
             return Err(Stop::RolledBack);
         }
-        if is_resuming && progress.sequence == record.head.sequence {
+        if is_resuming && progress.sequence == record.head.sequence && !progress.has_passed_over(record.head.topic_id) {
             // The record has the ends that shortened logs had at the stop. They may have grown again in the same leader epoch.
             for (partition, (own, &offset)) in progress.positions.iter_mut().zip(&record.head.offsets).enumerate() {
                 if offset < own.offset && !record.accepted().has(Cause::Truncated) {
@@ -174,6 +178,7 @@ impl Found {
         match progress.topic_id == topic_id || !upheld(Rule::TablesKeepTheirTopic) {
             true => Ok(progress),
             false if record.accepted().has(Cause::OtherTopic) => {
+                progress.leave_for(topic_id, record);
                 let (positions, unread, doubted_ends) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
                 let (has_json_subject, unclean_epochs, runs) = (false, None, BTreeMap::new());
                 Ok(Progress {

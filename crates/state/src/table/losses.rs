@@ -204,7 +204,8 @@ impl Progress {
             for (partition, end) in row_ends.chain(stored.doubted_ends.clone()) {
                 self.doubt_rows(partition, end);
             }
-            if Lineage::of(&topic.configs).is_some_and(|lineage| lineage.topic_id == stored.topic_id) {
+            let is_continued = |from: Lineage| from.topic_id == stored.topic_id || stored.has_origin(from.topic_id);
+            if Lineage::of(&topic.configs).is_some_and(is_continued) {
                 return Vec::from_iter(0..topic.partitions.len());
             }
         }

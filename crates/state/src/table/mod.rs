@@ -10,7 +10,7 @@
 //! `flaws` decides which wrong rows are a problem of the cluster, and `heartbeat` whether a node is the clone of another.
 //! `reason` has the kinds of a trouble and the causes that `table resume` lets pass, and `rebuild` keeps replaced rows.
 //! `losses` finds the places at which a log may lack records, and `inherited` keeps the files of a clone's original.
-//! `key_schemas` stops a table whose keys change their bytes.
+//! `key_schemas` stops a table whose keys change their bytes. `restored` and `origins` move a table to a restored topic.
 
 mod commit;
 mod configs;
@@ -22,6 +22,7 @@ mod inherited;
 mod key_schemas;
 mod losses;
 mod moved_keys;
+mod origins;
 mod placeholders;
 mod position;
 mod reason;
@@ -48,6 +49,7 @@ pub use inherited::{FileHold, LastMachine};
 pub use key_schemas::{KeyList, KeySchema, NO_KEY_SCHEMA, NUMBER_KEYS, is_plain_key};
 pub use losses::{LogHistory, Runs, SetBack};
 pub use moved_keys::{KeyOrder, KeyStamp, RecentKeys, RecentTimes, have_reached};
+pub use origins::{Origin, Restore};
 pub use placeholders::{Borrowed, Doubt, Unread};
 pub use position::{Gap, Position, Reading};
 pub use reason::{Accepted, Cause, Kind, Reason};

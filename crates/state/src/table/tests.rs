@@ -527,3 +527,16 @@ fn a_rebuild_keeps_the_last_copy() {
     assert!(!is_written_since(5, [4, 5].into_iter()));
     needs(Rule::WrittenTablesStay, || is_written_since(5, [4, 6].into_iter()));
 }
+
+#[test]
+fn a_deletion_waits_for_a_table_as_long_as_that_advances() {
+    let (before, ends) = (image_with_table(), TopicEnds::from([(LOG.topic, vec![Some(9)])]));
+    let waits = |offset: Offset, before: Option<&Tables>| {
+        let head = Head { topic_id: LOG.topic, offsets: vec![offset], ..Head::default() };
+        let table = Some(Table { head, ..Table::default() }.into());
+        let image = applied(image_with_table(), &[Record::Table(TableRecord { name: "t".into(), table })]);
+        image.topics_awaiting_tables(&[LOG.topic], &ends, before).contains(&LOG.topic)
+    };
+    assert_eq!([7, 8, 9].map(|offset| waits(offset, Some(before.tables()))), [false, true, false]);
+    assert_eq!([7, 8, 9].map(|offset| waits(offset, None)), [true, true, false]);
+}

@@ -6,7 +6,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{KEY_SCOPE_CONFIG, KeyScope, Kind, Mode, Phase, Reason, TABLE_CONFIG, Table, TableRecord, TableSettings};
+use super::{
+    KEY_SCOPE_CONFIG, KeyScope, Kind, Mode, Phase, Reason, TABLE_CONFIG, Table, TableRecord, TableSettings, Tables,
+};
 use crate::ids::{Offset, TopicId};
 use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
 use crate::metadata::{Image, Topic};
@@ -15,7 +17,7 @@ use crate::rule::{Rule, upheld};
 /// The end of each partition of some topics; `None` if its leader has not answered.
 pub type TopicEnds = BTreeMap<TopicId, Vec<Option<Offset>>>;
 
-/// Follows the name of a table in its line of [`Tables::troubles`](super::Tables::troubles).
+/// Follows the name of a table in its line of [`Tables::troubles`].
 pub const LACKS_DELETED_TOPIC: &str = "lacks records of its deleted topic";
 
 const REBUILD_STOPPED: &str = "the table was switched off, or its topic deleted, before its rebuild began. Its files stay as they are, and may \
@@ -98,8 +100,26 @@ impl Image {
         records.extend(changes);
     }
 
+    /// Returns those of the closed topics that stay for a further wait, because their tables lack records before `ends`.
+    ///
+    /// `before` has the tables at the start of a wait that was long enough for a turn. Tables take turns, so all get more time
+    /// as long as one of them advances.
+    pub fn topics_awaiting_tables(
+        &self,
+        closed: &[TopicId],
+        ends: &TopicEnds,
+        before: Option<&Tables>,
+    ) -> BTreeSet<TopicId> {
+        let lacking = BTreeSet::from_iter(closed.iter().copied().filter(|id| self.table_needs_time(*id, ends)));
+        let has_advanced = |id: &TopicId| {
+            let offsets = |tables: &Tables| Some(tables.table(&self.topic_by_id(*id)?.name)?.head.offsets.clone());
+            !lacking.contains(id) || before.is_none_or(|before| offsets(before) != offsets(self.tables()))
+        };
+        if closed.iter().any(has_advanced) { lacking } else { BTreeSet::new() }
+    }
+
     /// Returns whether the table of a topic has no trouble, and lacks records before these `ends`.
-    pub fn table_needs_time(&self, topic_id: TopicId, ends: &TopicEnds) -> bool {
+    fn table_needs_time(&self, topic_id: TopicId, ends: &TopicEnds) -> bool {
         let topic = self.topic_by_id(topic_id).filter(|topic| self.tables().is_enabled(&topic.name));
         let table = topic.and_then(|topic| self.tables().table(&topic.name));
         let known_ends = Vec::from_iter(ends.get(&topic_id).into_iter().flatten().map(|end| end.or(Some(0))));

@@ -66,6 +66,7 @@ impl TopicApis {
     ) -> Result<(), SubmitError> {
         let mut ids = Vec::from_iter(topics.iter().map(|topic| topic.id));
         let mut images = self.metadata.subscribe();
+        let before = (wait >= ABANDONED_WAIT).then(|| self.metadata.image().tables().clone());
         let is_gone = |id: &TopicId| self.metadata.borrow_image().topic_by_id(*id).is_none();
         let mut drained = tokio::select! {
             drained = self.drain(topics, wait) => drained.ok_or(SubmitError::NodeStops)?,
@@ -74,11 +75,8 @@ impl TopicApis {
         };
         let removal = self.metadata.submit(reactor, |controller| {
             let image = controller.image();
-            let needs_time = |id: &TopicId| image.table_needs_time(*id, &drained.ends);
-            // Tables take turns, so they get more time as long as each long wait ends one deletion.
-            if wait < ABANDONED_WAIT || !ids.iter().all(needs_time) {
-                ids.retain(|id| !needs_time(id));
-            }
+            let waiting = image.topics_awaiting_tables(&ids, &drained.ends, before.as_ref());
+            ids.retain(|id| !waiting.contains(id));
             drained.unsaved.retain(|id| ids.contains(id));
             let unsaved = drained.unsaved.iter().filter_map(|id| image.topic_by_id(*id));
             let reply = Vec::from_iter(unsaved.map(|topic| Arc::clone(&topic.name)));

@@ -1,0 +1,218 @@
+//! The earlier topics of a table, so that no restore of one doubles a row or hides a missing one (ADR 0083).
+//!
+//! Each restore makes a new topic, which has the records of the saved one up to the restored end, and then its own:
+//!
+//! ```text
+//!  saved topic      a b c d e f        the table has read it up to `e`, and has missed `f`
+//!  first restore    a b x y            it shares two offsets with the saved topic
+//!  second restore   a b c d e f        the table stops for the rows `x` and `y`, and then goes on at `f`
+//! ```
+
+use alloc::vec;
+use alloc::vec::Vec;
+use core::iter::successors;
+
+use super::{Cause, Head, Position, Progress, Stop, Table};
+use crate::ids::{Offset, TopicId};
+use crate::rule::{Rule, upheld};
+
+/// Each snapshot has the offsets of all.
+const ORIGINS_MAX: usize = 6;
+
+/// A topic of which a table has rows. The offsets are by partition, and 0 for further ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Origin {
+    pub topic_id: TopicId,
+    /// The topic from which it was restored, and whose records it has before `restored_ends`.
+    pub saved_id: Option<TopicId>,
+    pub restored_ends: Vec<Offset>,
+    /// The positions at which the table has left it.
+    pub read_ends: Vec<Offset>,
+}
+
+/// A topic whose restore is complete.
+#[derive(Debug, Clone)]
+pub struct Restore {
+    pub topic_id: TopicId,
+    pub saved_id: TopicId,
+    /// The end of the restored records in each restored partition.
+    pub ends: Vec<Offset>,
+}
+
+impl Origin {
+    /// Returns the restored ends, if one of the two was restored from the other.
+    fn shared_with<'a>(&'a self, other: &'a Origin) -> Option<&'a [Offset]> {
+        let pair = [(self, other), (other, self)].into_iter().find(|(one, saved)| one.saved_id == Some(saved.topic_id));
+        pair.map(|(restored, _)| &restored.restored_ends[..])
+    }
+}
+
+impl Progress {
+    /// Returns whether the table may move to a topic that was restored from `saved_id`. It never returns to a topic that it has
+    /// left: that one belongs to a cluster from which another has taken the table.
+    pub fn may_follow(&self, topic_id: TopicId, saved_id: TopicId, head: &Head) -> bool {
+        let has_left = self.has_origin(topic_id) || (head.topic_id == topic_id && head.sequence < self.sequence);
+        let is_earlier = self.has_origin(saved_id) && !has_left && upheld(Rule::TablesKnowEarlierTopics);
+        self.topic_id != topic_id && (self.topic_id == saved_id || is_earlier)
+    }
+
+    /// Gives the table the positions that it has in the saved topic, from which
+    /// [`Found::inherited_by`](super::Found::inherited_by) moves it on.
+    pub fn follow(&mut self, restore: &Restore, record: &Table) -> Result<(), Stop> {
+        let head = &record.head;
+        if !self.may_follow(restore.topic_id, restore.saved_id, head) {
+            return Ok(());
+        }
+        self.leave_topic();
+        let shared_ends = self.shared_ends(self.topic_id, restore);
+        self.check_shared(&shared_ends, restore, record)?;
+        let read_ends = self.read_ends(restore);
+        self.count_lacked(head, restore, &shared_ends, &read_ends);
+        if self.topic_id != restore.saved_id {
+            // An upsert table reads again from where the topics differ, because later records may have replaced its rows.
+            self.move_to(&if self.mode.is_upsert() { lowest(&self.offsets(), &shared_ends) } else { read_ends });
+            self.topic_id = restore.saved_id;
+        }
+        let (saved_id, restored_ends) = (Some(restore.saved_id), restore.ends.clone());
+        self.add_origin(Origin { topic_id: restore.topic_id, saved_id, restored_ends, read_ends: Vec::new() });
+        Ok(())
+    }
+
+    /// Notes that the table goes on with a topic that has none of its records. Acknowledged offsets are not counted again.
+    pub(super) fn leave_for(&mut self, topic_id: TopicId, record: &Table) {
+        let lacked = self.lacked_at_deletion(&record.head).min(record.missed_offsets());
+        self.lacked_offsets = self.lacked_offsets.saturating_add(lacked);
+        self.missed_offsets = self.missed_offsets.saturating_add(lacked);
+        self.leave_topic();
+        self.add_origin(Origin { topic_id, ..Origin::default() });
+    }
+
+    /// Notes the positions in the present topic, before the table moves to another.
+    fn leave_topic(&mut self) {
+        let (topic_id, read_ends) = (self.topic_id, self.offsets());
+        match self.origins.iter_mut().find(|origin| origin.topic_id == topic_id) {
+            Some(origin) => origin.read_ends = highest(&origin.read_ends, &read_ends),
+            None => self.origins.push(Origin { topic_id, read_ends, ..Origin::default() }),
+        }
+    }
+
+    fn add_origin(&mut self, next: Origin) {
+        let kept = [Some(next.topic_id), next.saved_id];
+        self.origins.retain(|origin| origin.topic_id != next.topic_id);
+        self.origins.push(next);
+        // The oldest topic that connects no others makes room, and its neighbour keeps what the table has read through it.
+        let neighbours = |one: &Origin| self.origins.iter().filter(|other| one.shared_with(other).is_some()).count();
+        let oldest = self.origins.iter().position(|one| !kept.contains(&Some(one.topic_id)) && neighbours(one) < 2);
+        let Some(oldest) = oldest.filter(|_| self.origins.len() > ORIGINS_MAX) else { return };
+        let oldest = self.origins.remove(oldest);
+        for other in &mut self.origins {
+            let read_ends = lowest(&oldest.read_ends, oldest.shared_with(other).unwrap_or_default());
+            other.read_ends = highest(&other.read_ends, &read_ends);
+        }
+    }
+
+    pub(super) fn has_origin(&self, topic_id: TopicId) -> bool {
+        self.origin(topic_id).is_some()
+    }
+
+    /// Returns whether the offsets of this topic say nothing about the positions, because the present one continues another.
+    pub(super) fn has_passed_over(&self, topic_id: TopicId) -> bool {
+        let saved_id = self.origin(self.topic_id).and_then(|present| present.saved_id);
+        topic_id != self.topic_id && saved_id.is_some_and(|saved_id| saved_id != topic_id)
+    }
+
+    fn origin(&self, topic_id: TopicId) -> Option<&Origin> {
+        self.origins.iter().find(|origin| origin.topic_id == topic_id)
+    }
+
+    /// Returns, for the restored partitions, the offsets before which a topic has the records of the saved one.
+    fn shared_ends(&self, topic_id: TopicId, restore: &Restore) -> Vec<Offset> {
+        let ancestors = |topic_id: TopicId| {
+            let all = successors(Some((topic_id, vec![Offset::MAX; restore.ends.len()])), |(topic_id, ends)| {
+                let origin = self.origin(*topic_id)?;
+                Some((origin.saved_id?, lowest(ends, &origin.restored_ends)))
+            });
+            all.take(self.origins.len() + 1)
+        };
+        let nearest = ancestors(topic_id).find_map(|(own_id, own_ends)| {
+            ancestors(restore.saved_id).find(|(id, _)| *id == own_id).map(|(_, ends)| lowest(&own_ends, &ends))
+        });
+        nearest.unwrap_or_default()
+    }
+
+    /// Returns the offsets before which the table has the records of the saved topic, from whichever topic.
+    fn read_ends(&self, restore: &Restore) -> Vec<Offset> {
+        let all =
+            self.origins.iter().map(|origin| lowest(&origin.read_ends, &self.shared_ends(origin.topic_id, restore)));
+        all.fold(Vec::new(), |known, ends| highest(&known, &ends))
+    }
+
+    /// Stops a table with rows that the saved topic never had, or of a partition that the restore lacks. A fetch finds those
+    /// beyond the restored end.
+    fn check_shared(&self, shared_ends: &[Offset], restore: &Restore, record: &Table) -> Result<(), Stop> {
+        let differs = |partition: &usize| self.positions[*partition].offset > at(shared_ends, *partition);
+        match (0..self.positions.len()).find(differs) {
+            Some(partition)
+                if !record.accepted().has(Cause::Truncated) && upheld(Rule::RowsOfOtherRestoresStopTables) =>
+            {
+                Err(Stop::Truncated { partition, offset: at(shared_ends, partition).min(at(&restore.ends, partition)) })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Counts the offsets that the table lacked at the last deletion as missed, without all that the restore brings back.
+    fn count_lacked(&mut self, head: &Head, restore: &Restore, shared_ends: &[Offset], read_ends: &[Offset]) {
+        let otherwise_missed = self.missed_offsets.saturating_sub(self.lacked_offsets);
+        self.lacked_offsets = if head.topic_id == restore.topic_id {
+            // An earlier turn has reported this count, and has not committed it.
+            head.totals.missed_offsets.saturating_sub(otherwise_missed)
+        } else {
+            let of_last_topic = count_between(read_ends, &lowest(shared_ends, &restore.ends));
+            let of_earlier_topics = count_between(&highest(read_ends, shared_ends), &restore.ends);
+            let earlier = self.lacked_offsets.saturating_sub(of_earlier_topics);
+            earlier.saturating_add(self.lacked_at_deletion(head).saturating_sub(of_last_topic))
+        };
+        self.missed_offsets = otherwise_missed.saturating_add(self.lacked_offsets);
+    }
+
+    /// A deletion counts the offsets that the table lacks in its record only. A last commit may have come after that.
+    fn lacked_at_deletion(&self, head: &Head) -> u64 {
+        let is_ahead = head.sequence < self.sequence;
+        // The record is from a backup, and the table has counted its offsets since.
+        if is_ahead && head.topic_id != self.topic_id {
+            return 0;
+        }
+        let read_since = if is_ahead { count_between(&head.offsets, &self.offsets()) } else { 0 };
+        let lacked = head.totals.missed_offsets.saturating_sub(self.missed_offsets).saturating_sub(read_since);
+        if upheld(Rule::RestoresKeepMissedOffsets) { lacked } else { 0 }
+    }
+
+    fn move_to(&mut self, offsets: &[Offset]) {
+        self.positions.resize(self.positions.len().max(offsets.len()), Position::first(0, 0));
+        for (partition, position) in self.positions.iter_mut().enumerate() {
+            *position = position.moved_to(at(offsets, partition), -1);
+        }
+    }
+
+    fn offsets(&self) -> Vec<Offset> {
+        self.positions.iter().map(|position| position.offset).collect()
+    }
+}
+
+fn at(offsets: &[Offset], partition: usize) -> Offset {
+    offsets.get(partition).copied().unwrap_or(0)
+}
+
+fn lowest(some: &[Offset], others: &[Offset]) -> Vec<Offset> {
+    some.iter().zip(others).map(|(one, other)| *one.min(other)).collect()
+}
+
+fn highest(some: &[Offset], others: &[Offset]) -> Vec<Offset> {
+    (0..some.len().max(others.len())).map(|partition| at(some, partition).max(at(others, partition))).collect()
+}
+
+fn count_between(starts: &[Offset], ends: &[Offset]) -> u64 {
+    let counts = ends.iter().enumerate().map(|(partition, end)| end.saturating_sub(at(starts, partition)));
+    counts.map(|count| u64::try_from(count).unwrap_or(0)).fold(0, u64::saturating_add)
+}

@@ -1,0 +1,106 @@
+"""A table whose topic is restored more than once, from an early backup, or after a rebuild."""
+
+from harness import commands, tables
+from harness.backups import Backups, destroy
+from harness.context import equal, eventually
+from harness.journal import produce_lines
+from harness.registry import breadth, case
+from harness.store import Directory
+from harness.table_readers import Readers
+
+TABLE = {"chronik.table": "append", "chronik.table.interval.ms": "50"}
+table_case = case(fresh=True, only_chronik=True, timeout_s=300)
+
+
+class Saved:
+    """A topic with a table, and a store for its backups."""
+
+    def __init__(self, cx):
+        self.cx, self.node = cx, tables.single_node(cx, store := Directory(cx))
+        self.backups, self.topic = Backups(cx, store), cx.topic(configs=TABLE)
+
+    def write(self, *values):
+        produce_lines(self.cx, self.topic, *values)
+        return tables.until_complete(self.node, self.topic)
+
+    def save(self):
+        return self.backups("create")["backup"]
+
+    def replace(self, backup):
+        commands.run(self.cx, "topic", "delete", self.topic, "--yes")
+        self.backups("restore", self.topic, "--backup", backup)
+
+    def resume(self, words):
+        eventually(lambda: words in (tables.status(self.node, self.topic).get("reason") or ""), lambda: tables.status(self.node, self.topic), 60)
+        tables.resume(self.node, self.topic)
+
+    def check(self, offsets, missed=0):
+        tables.until(self.node, self.topic, 60, state="running", behind_offsets=0, missed_offsets=missed)
+        equal(sorted(row["_offset"] for row in Readers.of(self.node).pyiceberg(self.topic)), offsets)
+
+
+@table_case
+def a_second_restore_doubles_no_row(cx):
+    saved = Saved(cx)
+    saved.write("a")
+    early = saved.save()
+    saved.write("b", "c")
+    late = saved.save()
+    for _ in range(2):
+        saved.replace(late)
+        saved.check([0, 1, 2])
+    saved.replace(early)
+    saved.resume("from offset 1 on")
+    saved.write("x")
+    saved.replace(late)
+    saved.resume("from offset 1 on")
+    saved.write("d")
+    saved.check([0, 1, 1, 2, 3])
+
+
+@breadth
+@table_case
+def offsets_stay_missed_until_a_restore_has_them(cx):
+    saved = Saved(cx)
+    saved.write("a")
+    # The table waits, because it was written in another mode.
+    tables.configure(saved.node, saved.topic, {"chronik.table": "upsert"})
+    tables.until(saved.node, saved.topic, state="waiting")
+    backups = []
+    for values in "b", "cde":
+        produce_lines(cx, saved.topic, *values)
+        backups.append(saved.save())
+    for backup, rows in zip(backups, (2, 5), strict=True):
+        saved.replace(backup)
+        tables.configure(saved.node, saved.topic, TABLE)
+        saved.check(list(range(rows)), missed=5 - rows)
+
+
+@breadth
+@table_case
+def the_rows_of_a_partition_that_a_restore_lacks_stop_the_table(cx):
+    saved = Saved(cx)
+    saved.write("a")
+    backup = saved.save()
+    commands.run(cx, "topic", "set", saved.topic, "--partitions", "2")
+    tables.send(cx, saved.topic, [(None, "b")], partition=1)
+    saved.check([0, 0])
+    saved.replace(backup)
+    saved.resume("partition 1 has lost its records from offset 0")
+    saved.check([0, 0])
+
+
+@breadth
+@table_case
+def a_restored_cluster_names_the_table_that_has_replaced_its_own(cx):
+    saved = Saved(cx)
+    old = saved.write("a")["location"]
+    saved.save()
+    tables.rebuild(cx, saved.topic)
+    eventually(lambda: tables.status(saved.node, saved.topic).get("location") not in (None, old), "the rebuild has begun")
+    new = saved.write("b")["location"]
+    destroy(cx, [saved.node])
+    saved.node.start()
+    saved.backups("restore", "--include", "tables")
+    saved.resume(new)
+    saved.check([0])
