@@ -138,22 +138,31 @@ fn a_new_epoch_continues_no_transaction_that_has_lost_its_marker() {
     assert!(!continues() && without(Rule::NewEpochsJoinNoTransaction, continues));
 }
 
-/// Returns the state after these batches, and the outcome of each of the `asked` ones.
-fn outcomes(log: &[IntactBatch], asked: &[IntactBatch]) -> (Producers, Vec<Option<bool>>) {
+/// Returns the state after these batches, as a rebuild finds it in a log that begins at `start_offset`.
+fn replay(log: &[IntactBatch], start_offset: i64) -> Producers {
     let mut producers = Producers::default();
     for &IntactBatch { producer_id, producer_epoch, offset, commit, .. } in log {
         let at = Appended { base_offset: offset, last_offset: offset, timestamp: 0 };
         let batch =
             ProducerBatch { producer_id, producer_epoch, first_sequence: 0, last_sequence: 0, is_transactional: true };
         match commit {
-            Some(commit) => producers.apply_marker(
-                &Marker { producer_id, producer_epoch, coordinator_epoch: 0, commit, transaction_version: 0 },
-                at,
-                0,
-            ),
+            Some(commit) => {
+                let marker =
+                    Marker { producer_id, producer_epoch, coordinator_epoch: 0, commit, transaction_version: 0 };
+                producers.apply_marker(&marker, at, 0);
+                if !commit {
+                    producers.widen_first_abort(start_offset);
+                }
+            }
             None => producers.apply(&batch, at, 0),
         }
     }
+    producers
+}
+
+/// Returns the state after these batches, and the outcome of each of the `asked` ones.
+fn outcomes(log: &[IntactBatch], asked: &[IntactBatch]) -> (Producers, Vec<Option<bool>>) {
+    let producers = replay(log, 0);
     let aborted = AbortedRanges::new(producers.aborted(0, i64::MAX).collect());
     let outcome = |batch: &IntactBatch| {
         let first_open = producers.iter().find(|(id, _)| *id == batch.producer_id)?.1.transaction_first_offset();
@@ -176,6 +185,10 @@ fn repair(seed: u64, tiered: usize, heeds_store: bool) -> (bool, Vec<i64>) {
     let intact = Vec::from_iter([before, after].concat().into_iter().filter(|batch| batch.commit.is_none()));
     let (mut producers, wanted) = outcomes(&log, &intact);
     let has_expired = tiered > 0 && random.chance(30) && producers.expire(1, 0) > 0;
+    // An earlier repair or a damaged index. Only stable records are tiered.
+    if producers.last_stable_offset(30) >= tiered as i64 && random.chance(50) {
+        producers.finish_rebuild(replay(&log[tiered..], tiered as i64));
+    }
     let mut lost = LostMarkers::new(&producers, producers.aborted(tiered as i64, i64::MAX).collect());
     if heeds_store {
         lost.assume_open_before(tiered as i64);
@@ -212,6 +225,7 @@ fn a_repair_keeps_the_outcome_of_tiered_records_or_says_that_it_cannot() {
     };
     assert_eq!((0..20_000).find(|seed| is_wrong(*seed, true)), None);
     assert!((0..5000).any(|seed| is_wrong(seed, false)));
+    assert!(without(Rule::RebuildsKeepEarlierAborts, || (0..5000).any(|seed| is_wrong(seed, true))));
 }
 
 #[test]

@@ -151,6 +151,31 @@ def a_repair_keeps_the_commit_of_tiered_records(cx):
 
 
 @tiering_case
+def a_second_repair_keeps_the_abort_of_tiered_records(cx):
+    """The first repair rebuilds the index of aborts from the local records."""
+    node, _, topic = in_directory(cx)
+    writer = transactions.producer(cx)
+    transactions.begin(writer, topic.name, b"aborted")
+    topic.seal()
+    topic.alter({"segment.ms": "1"})
+    writer.abort_transaction(30)
+    eventually(lambda: topic.seal() or topic.offset(EARLIEST_LOCAL) == 1, "only the marker is local")
+    topic.alter({"segment.ms": str(1 << 40)})
+    commands.run(cx, "produce", topic.name, stdin="plain\n")
+    segment = node.data_dir / "topics" / topic.id / "0" / f"{1:020}.log"
+    for _ in range(2):
+        node.stop()
+        stored = bytearray(segment.read_bytes())
+        stored[70] ^= 1
+        segment.write_bytes(stored)
+        commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
+        node.start()
+        equal(transactions.read(cx, topic.name), [b"plain"])
+        _, batches = topic.fetch(1)
+        equal((batches[22], batches[66:70]), (0x30, b"\0\0\0\0"))
+
+
+@tiering_case
 def a_dry_run_estimates_the_requests_of_the_store(cx):
     node = single_node(cx, store := S3(cx))
     topic = TieredTopic(cx, store, {"remote.storage.enable": "false", "segment.bytes": str(6 << 20)})

@@ -148,12 +148,16 @@ impl PartitionLog {
             if let Some(entry) = ProducerEntry::of(&batch).filter(|_| is_relevant) {
                 let (base_offset, last_offset, timestamp) =
                     (batch.base_offset(), batch.last_offset(), batch.max_timestamp());
+                let is_abort = matches!(&entry, ProducerEntry::Marker(marker) if !marker.commit);
                 self.apply_entry(
                     producers,
                     entry,
                     producers::Appended { base_offset, last_offset, timestamp },
                     timestamp,
                 );
+                if is_abort {
+                    producers.widen_first_abort(self.log_start_offset());
+                }
             }
         }
         Ok(())

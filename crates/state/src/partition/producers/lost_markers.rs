@@ -35,7 +35,7 @@ pub struct LostMarkers {
     local_start: Offset,
     /// A search for the aborts of expired producers has gone to the end of the log.
     has_searched: bool,
-    /// The producers of aborts that are in no index: these had no records, or a rebuild of the index has not seen the tiered ones.
+    /// The producers of aborts that are in no index: these had no records, or a version before 0.20.5 has rebuilt the index.
     unindexed: BTreeSet<ProducerId>,
     /// A transaction may lack its marker, or may still commit without some of its records.
     pub is_doubtful: bool,

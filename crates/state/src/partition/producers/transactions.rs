@@ -104,6 +104,18 @@ impl Producers {
         }
     }
 
+    /// In a rebuild, call this after each abort marker. The first marker of a producer may also abort records before
+    /// `start_offset`, in the tiered store. A repair takes each transaction that the index lacks for committed.
+    pub fn widen_first_abort(&mut self, start_offset: Offset) {
+        let Some(Transactions { markers, aborted, .. }) = self.transactions.as_deref_mut() else { return };
+        let Some(&RecentMarker { offset, producer_id, ref before, .. }) = markers.back() else { return };
+        let is_first = before.as_ref().is_none_or(|state| state.last_marker_offset().is_none());
+        if is_first && (1..=offset).contains(&start_offset) && upheld(Rule::RebuildsKeepEarlierAborts) {
+            aborted.truncate_to(offset);
+            aborted.push(AbortedTransaction { producer_id, first_offset: start_offset - 1, last_offset: offset });
+        }
+    }
+
     /// Frees the memory that would undo the markers below `high_watermark`.
     pub fn settle(&mut self, high_watermark: Offset) {
         let Some(transactions) = &mut self.transactions else { return };
