@@ -101,7 +101,7 @@ fn disk(error: &dyn std::error::Error, path: &Path, source: &io::Error) -> Probl
                 .to_owned()
         }
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
-            "free disk space, or choose a --data-dir on a disk with more space".to_owned()
+            "free disk space or inodes (df -i), or choose a --data-dir on a disk with more space".to_owned()
         }
         _ => "check the disk (dmesg), or choose another --data-dir".to_owned(),
     };
@@ -176,7 +176,10 @@ mod tests {
                 refused(ErrorKind::ReadOnlyFilesystem),
                 "choose a writable data_dir; a systemd service can write only where its unit allows it (ReadWritePaths=)",
             ),
-            (refused(ErrorKind::StorageFull), "free disk space, or choose a --data-dir on a disk with more space"),
+            (
+                refused(ErrorKind::StorageFull),
+                "free disk space or inodes (df -i), or choose a --data-dir on a disk with more space",
+            ),
             (refused(ErrorKind::Other), "check the disk (dmesg), or choose another --data-dir"),
             (
                 RunError::Start(StartError::Mark(ErrorKind::PermissionDenied.into())),

@@ -71,6 +71,8 @@ pub struct DiskSpace {
     pub total_bytes: u64,
     /// Bytes that this process can still write.
     pub usable_bytes: u64,
+    /// Files that this process can still create; none if the file system has no such limit.
+    pub usable_inodes: Option<u64>,
     /// Tells it from the other file systems that are mounted, if it is known.
     pub device: Option<u64>,
 }

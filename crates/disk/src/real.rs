@@ -62,6 +62,7 @@ impl Disk for RealDisk {
             device: std::fs::metadata(path).ok().as_ref().map(std::os::unix::fs::MetadataExt::dev),
             total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
             usable_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
+            usable_inodes: (stat.f_files > 0).then_some(stat.f_favail),
         })
     }
 

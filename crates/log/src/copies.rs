@@ -8,6 +8,7 @@ use std::any::Any;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use chronik_state::ids::LogId;
 
@@ -50,6 +51,7 @@ pub struct CopyingDisk {
     metadata: PathBuf,
     metadata_log: PathBuf,
     report: Report,
+    may_lack_inodes: AtomicBool,
 }
 
 impl CopyingDisk {
@@ -62,6 +64,7 @@ impl CopyingDisk {
             metadata: data_directory.join("metadata"),
             metadata_log: data_directory.join("topics").join(topic.to_string()).join(partition.to_string()),
             report: Arc::new(report),
+            may_lack_inodes: AtomicBool::new(false),
         }
     }
 
@@ -94,7 +97,12 @@ impl Disk for CopyingDisk {
         let file = self.disk.open(path, mode)?;
         let Some(copy_path) = self.copy_of(path) else { return Ok(file) };
         let is_read_only = mode == OpenMode::Read;
-        match self.disk.open(&copy_path, if is_read_only { mode } else { OpenMode::Write }) {
+        let copy = match is_read_only {
+            true => self.disk.open(&copy_path, mode),
+            false if self.lacks_inodes() => Err(io::ErrorKind::StorageFull.into()),
+            false => self.disk.open(&copy_path, OpenMode::Write),
+        };
+        match copy {
             // A start reads the identity before it takes the lock.
             Ok(copy) if is_read_only && is_identity(path) && is_emptied(file.as_ref(), copy.as_ref())? => Ok(copy),
             Ok(copy) => Ok(Arc::new(CopiedFile::new(file, copy, path, Arc::clone(&self.report)))),

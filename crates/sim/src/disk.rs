@@ -360,7 +360,8 @@ impl Disk for SimDisk {
         platters.check_power()?;
         let device = Device::of(path);
         let total_bytes = platters.capacity(device).unwrap_or(u64::MAX);
-        Ok(DiskSpace { total_bytes, usable_bytes: total_bytes.saturating_sub(platters.used_bytes(device)), device: None })
+        let usable_bytes = total_bytes.saturating_sub(platters.used_bytes(device));
+        Ok(DiskSpace { total_bytes, usable_bytes, usable_inodes: None, device: None })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Any + Send + Sync>> {

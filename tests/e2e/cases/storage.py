@@ -160,3 +160,28 @@ def a_node_starts_without_a_free_byte(cx):
         equal(commands.run(cx, "consume", topic, "--exit").out, "kept\n")
     commands.run(cx, "topic", "delete", topic, "--yes")
     eventually(lambda: len(os.listdir(node.data_dir / "topics")) == 1, "only the metadata log is left")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_node_starts_without_a_free_inode(cx):
+    if not frozen.available():
+        print("skipped: only root can mount a disk of its own, where there are loop devices")
+        return
+    node = cx.use(cx.new_broker("node", hanging_disk=True)).start()
+    topic = cx.topic()
+    commands.run(cx, "produce", topic, stdin="kept\n")
+    node.stop()
+    for spare in node.data_dir.glob("wal/*.spare"):
+        spare.unlink()
+    (filler := node.data_dir / "filler").mkdir()
+    for number in range(os.statvfs(filler).f_favail):
+        (filler / str(number)).touch()
+    equal(os.statvfs(filler).f_favail, 0)
+    for stop in (node.stop, node.kill, node.stop):
+        node.start()
+        equal(commands.run(cx, "consume", topic, "--exit").out, "kept\n")
+        stop()
+    node.start()
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    eventually(lambda: len(os.listdir(node.data_dir / "topics")) == 1, "only the metadata log is left")

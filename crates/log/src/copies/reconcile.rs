@@ -2,6 +2,7 @@
 
 use std::io::{self, IoSlice};
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use super::{CopyEvent, CopyingDisk, is_current, is_emptied, original_of};
 use crate::disk::{DiskFile, OpenMode, is_bad_sector};
@@ -9,6 +10,8 @@ use crate::disk::{DiskFile, OpenMode, is_bad_sector};
 const PIECE_BYTES: usize = 64 << 10;
 /// With less free space the copies are removed: a start has to write a vote.
 const START_BYTES: u64 = 64 << 10;
+/// The same with fewer free inodes: a start has to create a file of the write-ahead log.
+const START_INODES: u64 = 16;
 /// A new copy leaves this much space free.
 const LEFT_FREE_BYTES: u64 = 1 << 20;
 /// A copy while it is written. It has no file, so the next start removes it.
@@ -21,7 +24,8 @@ impl CopyingDisk {
     /// Fails only if a wrong copy would stay. The reader of a file reports the faults of that file.
     pub(super) fn reconcile(&self) -> io::Result<()> {
         self.remove_outdated_vote()?;
-        let is_full = self.free_bytes() < START_BYTES;
+        self.may_lack_inodes.store(true, Ordering::Relaxed);
+        let is_full = self.lacks_inodes() || self.free_bytes() < START_BYTES;
         for directory in [&self.root, &self.metadata, &self.metadata_log] {
             let names = self.disk.list(directory).unwrap_or_default();
             let mut has_changed = false;
@@ -89,13 +93,20 @@ impl CopyingDisk {
 
     fn write_copy(&self, from: &Path, to: &Path) -> io::Result<()> {
         let file = self.disk.open(from, OpenMode::Read)?;
-        if self.free_bytes() < file.length()? + LEFT_FREE_BYTES {
+        if self.lacks_inodes() || self.free_bytes() < file.length()? + LEFT_FREE_BYTES {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let copy = self.disk.open(to, OpenMode::Write)?;
         copy.set_length(0)?;
         each_piece(file.as_ref(), &mut |piece, position| copy.write_cached(&[IoSlice::new(piece)], position))?;
         copy.sync()
+    }
+
+    /// Returns whether the disk has been short of inodes since the start. No copy is created meanwhile.
+    pub(super) fn lacks_inodes(&self) -> bool {
+        let free = || self.disk.space(&self.root).ok().and_then(|space| space.usable_inodes);
+        let lacks = self.may_lack_inodes.load(Ordering::Relaxed) && free().is_some_and(|count| count < START_INODES);
+        self.may_lack_inodes.fetch_and(lacks, Ordering::Relaxed) && lacks
     }
 
     fn free_bytes(&self) -> u64 {
