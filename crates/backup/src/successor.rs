@@ -12,6 +12,8 @@ use crate::chain::Chain;
 use crate::error::Error;
 use crate::options::RestoreOptions;
 
+/// The note of a cluster that has gone on without a backup.
+const NO_URL: &str = "none";
 /// A node notes the time of the last point every few seconds.
 const UNKNOWN_MS_MAX: i64 = 60_000;
 
@@ -28,7 +30,7 @@ pub enum Former {
 
 /// Notes in `former` that the cluster goes on at `url`, if that journal is its own and has no writer.
 ///
-/// `known_ms` is the last time at which the node has known its cluster to write there.
+/// An empty `url` stands for no backup. `known_ms` is the last time at which the node has known its cluster to write there.
 pub async fn name(former: &Repository, cluster_id: &str, known_ms: Option<i64>, url: &str) -> Result<Former, Error> {
     let chain = Chain::new(former);
     let (number, last) = chain.last_readable().await?;
@@ -43,14 +45,21 @@ pub async fn name(former: &Repository, cluster_id: &str, known_ms: Option<i64>, 
     if !head.is_last && !chain.stays_silent(number + 1, takeover_watch_ms(head, last.entry.interval_ms)).await? {
         return Ok(Former::Growing);
     }
-    chain.journal.write_successor(head, url.to_owned()).await?;
+    chain.journal.write_successor(head, if url.is_empty() { NO_URL } else { url }).await?;
     Ok(Former::Noted)
 }
 
 /// Returns the words for the move, if the cluster has left the journal after `last`.
 pub(crate) async fn read(chain: &Chain<'_>, last: &Head) -> Result<Option<String>, Error> {
-    let (url, time) = (chain.journal.read_successor(last).await?, rfc3339(last.time_ms));
-    Ok(url.map(|url| harmless(&format!("after {time}, when the cluster moved its backup to {url}"))))
+    let notes = chain.journal.read_successors(last).await?;
+    let urls = Vec::from_iter(notes.iter().map(String::as_str).filter(|url| *url != NO_URL));
+    let what = match urls[..] {
+        _ if notes.is_empty() => return Ok(None),
+        [] => "went on under a metadata leader without a backup".to_owned(),
+        [url] => format!("moved its backup to {url}"),
+        _ => format!("or copies of it moved the backup to {}", urls.join(" and ")),
+    };
+    Ok(Some(harmless(&format!("after {}, when the cluster {what}", rfc3339(last.time_ms)))))
 }
 
 /// Returns a line for `Summary::lacks` if the restore of `point` is meant to reach beyond the move.

@@ -27,8 +27,9 @@ const STILL_WRITTEN: &str = "stop that cluster first. To start from its journal 
 const DISPUTED: &str = "if one of the clusters still runs and is the right one, run `chronik-server backup take-over` on it. \
                         Otherwise start without `backup.restore_if_empty`, choose the point with `chronik-server backup restore \
                         --until`, and run `chronik-server backup take-over`. See docs/operate/continuous-backup.md";
-const MOVED: &str = "set `backup.url` to that URL. If that journal is lost, or is that of a copy of the cluster, start without \
-                     `backup.restore_if_empty`, and run `chronik-server backup restore` and `chronik-server backup take-over`. \
+const MOVED: &str = "if the cluster has a later journal, set `backup.url` to that one; `chronik-server backup list --store URL` \
+                     shows it. If that is lost, has never begun or is that of a copy, start without `backup.restore_if_empty` and \
+                     `backup.never_start_empty`, and run `chronik-server backup restore` and `chronik-server backup take-over`. \
                      See docs/operate/continuous-backup.md";
 /// The remedy if a start cannot decide or complete its restore.
 pub const BY_HAND: &str = "start on empty data directories without `backup.restore_if_empty`, \

@@ -79,7 +79,8 @@ fn unrepaired(failure: &str) -> Problem {
     Problem::error(Code::Damaged, first_line(failure).to_owned())
         .why("this part of the data directory is neither known to be intact nor repaired")
         .fix(
-            "check the disk (df, dmesg), and restore the files as they were when the node last ran. A node of a \
+            "if the disk is full (df, df -i), free space and run the command again. Otherwise check the disk (dmesg), and \
+             restore the files as they were when the node last ran. A node of a \
              cluster can be replaced instead: chronik-server cluster replace-node",
         )
 }

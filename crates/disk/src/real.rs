@@ -62,7 +62,7 @@ impl Disk for RealDisk {
             device: std::fs::metadata(path).ok().as_ref().map(std::os::unix::fs::MetadataExt::dev),
             total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
             usable_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
-            usable_inodes: (stat.f_files > 0).then_some(stat.f_favail),
+            usable_inodes: (stat.f_files > 0 && (stat.f_favail > 0 || refuses_files(path))).then_some(stat.f_favail),
         })
     }
 
@@ -71,6 +71,19 @@ impl Disk for RealDisk {
         rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive)?;
         Ok(Box::new(file))
     }
+}
+
+/// Some network file systems report no free inode although they have no limit. A file without a name shows the truth.
+#[cfg(target_os = "linux")]
+fn refuses_files(directory: &Path) -> bool {
+    use rustix::fs::{Mode, OFlags};
+    let created = rustix::fs::open(directory, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty());
+    created.is_err_and(|error| super::is_full(&error.into()))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn refuses_files(_directory: &Path) -> bool {
+    false
 }
 
 #[cfg(test)]

@@ -71,6 +71,27 @@ pub(crate) async fn name_successor(journal: &Journal, cluster: &Cluster, known_m
     }
 }
 
+/// Gives the node's own journal a note while the metadata leader writes another or none: that node may not know this one.
+pub(crate) async fn name_leaders_journal(journal: &Journal, cluster: &Cluster, repository: &Repository) -> Infallible {
+    let mut noted = None;
+    while journal.node.cluster.is_some() {
+        sleep(LEADER_POLL).await;
+        if !*journal.has_paused.lock() {
+            noted = None;
+        } else if let Some(status) = journal.writers_status(cluster).await {
+            let leader = Some((journal.node.metadata.log_progress().term, status.url.clone()));
+            if status.url != repository.store.url() && *journal.had_journal.lock() && leader != noted {
+                match Box::pin(successor::name(repository, &journal.node.cluster_id, None, &status.url)).await {
+                    Ok(_) => noted = leader,
+                    // The status reports that the nodes differ.
+                    Err(_) => sleep(STORE_PATIENCE).await,
+                }
+            }
+        }
+    }
+    std::future::pending().await
+}
+
 struct Move<'a> {
     journal: &'a Journal,
     cluster: &'a Cluster,

@@ -50,7 +50,7 @@ pub(crate) async fn restore_if_empty(
     cluster: &Cluster,
     repository: &Repository,
 ) -> Result<(), String> {
-    let (mut warned, mut refusals) = (None::<Instant>, 0);
+    let (began, mut warned, mut refusals) = (Instant::now(), None::<Instant>, 0);
     loop {
         let term = journal.leading_term();
         let is_done = match (topics(journal), term) {
@@ -73,6 +73,14 @@ pub(crate) async fn restore_if_empty(
                     "the cluster has no topics, and `backup.never_start_empty` is set\n\n\
                      {url} has no journal, or one without topics\n\nFix: {NEVER_EMPTY}"
                 ));
+            }
+            Ok(_) if topics(journal) == Topics::None && warned.unwrap_or(began).elapsed() >= WARN_EVERY => {
+                warn!(
+                    url = repository.store.url(),
+                    "the node accepts no clients, because no metadata leader has begun to restore this journal. Check the \
+                     logs of the other nodes, and that all have the same [backup] table"
+                );
+                warned = Some(Instant::now());
             }
             Ok(_) => {}
             Err(error) => {

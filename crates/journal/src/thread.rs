@@ -74,6 +74,7 @@ async fn run(journal: &Journal, local: Settings) -> String {
         never = write_while_leading(journal, &cluster, &repository) => match never {},
         never = age::keep(journal, &cluster) => match never {},
         never = former::name_successor(journal, &cluster, known_ms) => match never {},
+        never = former::name_leaders_journal(journal, &cluster, &repository) => match never {},
         never = notes::keep(journal) => match never {},
     }
 }

@@ -43,8 +43,10 @@ pub(crate) fn restore(controller: &Controller, command: &LinkCommand) -> Decisio
     let unreadable = |_| MetadataError::InvalidRequest("The state of a mirror or table is of a later version.".into());
     let names = command.topics.iter().map(|topic| topic.name.as_str()).collect();
     // A dry run comes before the topics exist.
-    let checked = |saved| if command.dry_run { Vec::new() } else { saved };
+    let is_checked = |record: &Record| !command.dry_run || matches!(record, Record::Table(_));
+    let checked = |saved: Vec<Record>| saved.into_iter().filter(is_checked).collect();
     match saved.map_err(unreadable).and_then(|saved| controller.restore_state(&names, checked(saved))) {
+        Ok(_) if command.dry_run => Decision { reply: vec![Ok(false)], records: Vec::new() },
         Ok(records) => Decision { reply: vec![Ok(!records.is_empty())], records },
         Err(error) => Decision { records: Vec::new(), reply: vec![Err(error)] },
     }

@@ -54,7 +54,8 @@ impl World {
     }
 
     fn restore(&mut self, topic_id: TopicId, saved_id: TopicId, end: usize) -> Result<(), &'static str> {
-        let (record, restore) = (self.delete(), Restore { topic_id, saved_id, ends: vec![end as Offset] });
+        let (record, restore) =
+            (self.delete(), Restore { topic_id, saved_id, starts: vec![0], ends: vec![end as Offset] });
         self.logs.insert(topic_id, self.logs[&saved_id][..end].to_vec());
         if !self.progress.may_follow(topic_id, saved_id, &record.head) {
             self.create(topic_id);
@@ -111,6 +112,22 @@ fn run(seed: u64) -> Result<(), &'static str> {
     if world.progress.missed_offsets == lacked as u64 { Ok(()) } else { Err("the count of missed offsets is wrong") }
 }
 
+/// The table has begun at offset 3, and the restored topic begins at `start`.
+fn stops_after_late_start(start: Offset) -> bool {
+    let mut world = World::default();
+    world.produce(5);
+    world.progress.pass_to_start(0, 3);
+    world.move_to(5);
+    let restore =
+        Restore { topic_id: TopicId([1; 16]), saved_id: world.progress.topic_id, starts: vec![start], ends: vec![5] };
+    world.progress.clone().follow(&restore, &world.delete()).is_err()
+}
+
+#[test]
+fn restored_records_before_the_first_row_stop_the_table() {
+    assert_eq!([0, 2, 3, 4].map(stops_after_late_start), [true, true, false, false]);
+}
+
 #[test]
 fn each_record_has_one_row_or_is_counted_as_missed() {
     for seed in 0..5000 {
@@ -121,6 +138,6 @@ fn each_record_has_one_row_or_is_counted_as_missed() {
 #[test]
 fn each_rule_is_needed() {
     for rule in Rule::TABLE_ORIGINS {
-        assert!(without(rule, || (0..2000).any(|seed| run(seed).is_err())), "{rule:?}");
+        assert!(without(rule, || (0..2000).any(|seed| run(seed).is_err()) || !stops_after_late_start(0)), "{rule:?}");
     }
 }

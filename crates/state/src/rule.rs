@@ -584,6 +584,8 @@ rules! {
         RowsOfOtherRestoresStopTables,
         /// The offsets that a table lacked at a deletion stay missed unless a restore has them. Else their report ends.
         RestoresKeepMissedOffsets,
+        /// A table stops if a restore brings back records that it has passed. Else it lacks their rows without a report.
+        PassedRecordsStopTables,
     }
 
     /// The rules for transactions and groups after logs have lost their ends.

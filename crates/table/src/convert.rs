@@ -178,6 +178,9 @@ impl Converter {
             }
         }
         let count = next_offset.abs_diff(offsets.start).saturating_sub(converted);
+        if count > 0 && is_copy {
+            self.progress.pass_hole();
+        }
         if count > 0 && gaps_are_removals {
             let gap = Gap::Compacted { count, delete_retention_ms: self.delete_retention_ms, is_copy };
             self.progress.pass_gap(partition, gap, self.reading)?;

@@ -103,6 +103,10 @@ impl OpenTable<'_> {
         let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, lost: Vec::new(), failure: None };
         let is_resuming = self.record.phase == Phase::Resuming;
         reader.begin(&image, &mut converter.progress.positions, ends, is_resuming).await;
+        let is_new = |index: &usize| self.progress.positions.get(*index).is_none_or(|at| *at == Position::UNKNOWN);
+        for index in (0..converter.progress.positions.len()).filter(is_new) {
+            converter.progress.pass_to_start(index, converter.progress.positions[index].offset);
+        }
         ends.logs(topic).locate_losses(&context.tables.source, &converter.histories, &mut converter.progress).await?;
         if is_resuming {
             reader.find_missed(&mut converter).await;
@@ -365,6 +369,7 @@ impl<'a> Reader<'a> {
                 let Some(start) = self.start_offset(index).await else { return Ok(()) };
                 if position.offset < start {
                     converter.progress.pass_gap(index, Gap::Deleted(start.abs_diff(position.offset)), reading)?;
+                    converter.progress.pass_to_start(index, start);
                     converter.pass_unread(index, start, Offset::MAX);
                 }
                 if position.offset <= start {

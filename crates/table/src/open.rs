@@ -93,6 +93,9 @@ impl<'a> OpenTable<'a> {
             Stop::OtherTopic if is_restored => Trouble::Stop(Reason::from(stop).also(&Reason::plain(RESTORED_AGAIN))),
             stop => stop.into(),
         })?;
+        if let Some(topic) = &topic {
+            Box::pin(restored::begin(context, topic, &mut progress)).await?;
+        }
         if progress.mode != mode {
             return Err(Trouble::Wait(format!(
                 "the table was written as {}, and the topic's configs ask for {}. Change them back, or replace all rows with `table rebuild`",

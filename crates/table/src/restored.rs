@@ -1,12 +1,14 @@
 //! Moves a loaded table to the topic that was restored from one of its own (ADR 0083).
 
+use chronik_client::OffsetQuery;
 use chronik_state::backup::Lineage;
 use chronik_state::metadata::Topic;
-use chronik_state::table::{Found, Phase, Restore, Table};
+use chronik_state::table::{Found, Phase, Progress, Restore, Table};
 
 use crate::context::Context;
 use crate::error::Trouble;
 use crate::replaced::replacement_of;
+use crate::source::unreadable;
 
 /// Asks the store and the leaders only until the table has a commit with the restored topic.
 pub(crate) async fn follow(
@@ -28,12 +30,25 @@ pub(crate) async fn follow(
              as it is"
         )));
     }
-    let mut ends = Vec::new();
-    while let Some(epoch) = lineage.last_epoch(ends.len()) {
-        let end = context.tables.source.epoch_start(topic, ends.len(), epoch.saturating_add(1)).await;
-        ends.push(end.map_err(Trouble::Wait)?);
-    }
-    let restore = Restore { topic_id: topic.id, saved_id: lineage.topic_id, ends };
+    let restore = restore_of(context, topic, &lineage).await?;
     found.snapshot.as_mut().unwrap_or(&mut found.property).follow(&restore, record)?;
     Ok(found.inherited_by(topic))
+}
+
+/// Notes the origin of a restored topic that the table is about to read from its start.
+pub(crate) async fn begin(context: &Context, topic: &Topic, progress: &mut Progress) -> Result<(), Trouble> {
+    if let Some(lineage) = Lineage::of(&topic.configs).filter(|_| progress.positions.is_empty()) {
+        progress.begin_with(&restore_of(context, topic, &lineage).await?);
+    }
+    Ok(())
+}
+
+async fn restore_of(context: &Context, topic: &Topic, lineage: &Lineage) -> Result<Restore, Trouble> {
+    let (source, mut starts, mut ends) = (&context.tables.source, Vec::new(), Vec::new());
+    for (index, start) in source.offsets(topic, OffsetQuery::EARLIEST).await.into_iter().enumerate() {
+        let Some(epoch) = lineage.last_epoch(index) else { break };
+        starts.push(start.map_err(|reason| Trouble::Wait(unreadable(index, &reason)))?);
+        ends.push(source.epoch_start(topic, index, epoch.saturating_add(1)).await.map_err(Trouble::Wait)?);
+    }
+    Ok(Restore { topic_id: topic.id, saved_id: lineage.topic_id, starts, ends })
 }

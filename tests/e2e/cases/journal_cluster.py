@@ -61,6 +61,7 @@ def a_metadata_leader_without_the_journal_leaves_a_gap(cx):
         leader.kill()
         cluster.come_back([leader])
     eventually(lambda: all(mark.read_bytes() != old for mark, old in zip(marks, before, strict=True)), "the others notice the pause")
+    eventually(lambda: "leader without a backup" in str(journal.backups("verify", code=None)), "the journal says that it has ended", 90)
     odd.kill()
     journal.problem("BACKUP_GAP", PAUSE_GAP)
 

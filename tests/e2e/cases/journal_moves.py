@@ -109,3 +109,16 @@ def a_rolling_restart_leaves_the_note_at_the_last_entry(cx):
     for node in journal.nodes:
         until_settled(node, url)
     assert url in str(journal.backups("verify", code=commands.INCOMPLETE))
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_note_of_a_copy_does_not_hide_that_of_its_original(cx):
+    journal = start(cx, store := S3(cx))
+    original, copy = cx.broker, journal.attach(cx.new_broker("copy"), url=store.url + "-copy")
+    original.stop()
+    shutil.copytree(original.data_dir, copy.data_dir, dirs_exist_ok=True)
+    until_settled(copy.start(), store.url + "-copy")
+    journal.attach(original, url=store.url + "-new")
+    until_settled(original.start(), store.url + "-new")
+    assert f"{store.url}-copy and {store.url}-new" in str(journal.backups("verify", code=commands.INCOMPLETE))

@@ -1,11 +1,12 @@
 """One of a single node's disks loses records, and transactions and groups agree with what is left."""
 
 import contextlib
+import os
 import shutil
 import struct
 
 from confluent_kafka import KafkaException
-from harness import commands, disks, share, transactions
+from harness import commands, disks, frozen, share, transactions
 from harness.backups import commit, committed
 from harness.context import equal, eventually
 from harness.node_log import wait_for_log
@@ -155,7 +156,7 @@ def a_start_without_a_disk_aborts_its_transactions(cx):
     equal(values(cx, topic), sorted(kept * 2))
 
 
-def check_damaged_markers(cx, damaged, warns):
+def check_damaged_markers(cx, damaged, warns, before_repair=lambda: None):
     node, topic = cx.broker, cx.topic()
     producers, kept = [writer(cx, name) for name in NAMES[:3]], []
     for turn, outcomes in enumerate(["ccc", "aca", "cac", "aac"]):
@@ -173,6 +174,7 @@ def check_damaged_markers(cx, damaged, warns):
         position += 12 + struct.unpack_from(">i", stored, position + 8)[0]
         stored[position - 2] ^= offset in damaged
     segment.write_bytes(stored)
+    before_repair()
     equal("a transaction" in commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).error, warns)
     node.start()
     equal((transactions.read(cx, topic), transactions.replica_view(node, topic)[0]), (kept, 24))
@@ -186,6 +188,22 @@ def a_repair_writes_damaged_markers_again(cx):
 @own_node
 def a_repair_warns_if_further_damage_hides_whose_marker_is_lost(cx):
     check_damaged_markers(cx, (3, 5, 9, 10, 11, 16, 23), warns=True)
+
+
+@own_node
+def a_repair_that_a_full_disk_has_interrupted_keeps_the_outcomes(cx):
+    if not frozen.available():
+        print("skipped: only root can mount a disk of its own, where there are loop devices")
+        return
+    node = cx.use(cx.new_broker("node", hanging_disk=True)).start()
+
+    def fail_once():
+        with open(node.data_dir / "filler", "ab") as filler, contextlib.suppress(OSError):
+            os.posix_fallocate(filler.fileno(), 0, frozen.IMAGE_BYTES)
+        commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False, code=commands.FAILED)
+        (node.data_dir / "filler").unlink()
+
+    check_damaged_markers(cx, (3, 9, 10, 11, 16, 23), warns=True, before_repair=fail_once)
 
 
 @own_node

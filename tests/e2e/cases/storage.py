@@ -181,6 +181,7 @@ def a_node_starts_without_a_free_inode(cx):
     for stop in (node.stop, node.kill, node.stop):
         node.start()
         equal(commands.run(cx, "consume", topic, "--exit").out, "kept\n")
+        assert "inodes" in commands.run(cx, "cluster", "status", code=None).out
         stop()
     node.start()
     commands.run(cx, "topic", "delete", topic, "--yes")

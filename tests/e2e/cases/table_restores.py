@@ -1,12 +1,13 @@
 """A table whose topic is restored more than once, from an early backup, or after a rebuild."""
 
-from harness import commands, tables
+from harness import commands, tables, transactions
 from harness.backups import Backups, destroy
 from harness.context import equal, eventually
 from harness.journal import produce_lines
 from harness.registry import breadth, case
 from harness.store import Directory
 from harness.table_readers import Readers
+from harness.topics import delete_before
 
 TABLE = {"chronik.table": "append", "chronik.table.interval.ms": "50"}
 table_case = case(fresh=True, only_chronik=True, timeout_s=300)
@@ -29,6 +30,11 @@ class Saved:
     def replace(self, backup):
         commands.run(self.cx, "topic", "delete", self.topic, "--yes")
         self.backups("restore", self.topic, "--backup", backup)
+
+    def rebuild(self):
+        old = tables.until_complete(self.node, self.topic)["location"]
+        tables.rebuild(self.cx, self.topic)
+        eventually(lambda: tables.status(self.node, self.topic).get("location") not in (None, old), "the rebuild has begun")
 
     def resume(self, words):
         eventually(lambda: words in (tables.status(self.node, self.topic).get("reason") or ""), lambda: tables.status(self.node, self.topic), 60)
@@ -94,13 +100,70 @@ def the_rows_of_a_partition_that_a_restore_lacks_stop_the_table(cx):
 @table_case
 def a_restored_cluster_names_the_table_that_has_replaced_its_own(cx):
     saved = Saved(cx)
-    old = saved.write("a")["location"]
+    saved.write("a")
     saved.save()
-    tables.rebuild(cx, saved.topic)
-    eventually(lambda: tables.status(saved.node, saved.topic).get("location") not in (None, old), "the rebuild has begun")
+    saved.rebuild()
     new = saved.write("b")["location"]
     destroy(cx, [saved.node])
     saved.node.start()
     saved.backups("restore", "--include", "tables")
     saved.resume(new)
     saved.check([0])
+
+
+@breadth
+@table_case
+def a_table_that_began_late_stops_only_for_restored_records_before_its_first(cx):
+    saved = Saved(cx)
+    saved.write("a", "b", "c")
+    whole = saved.save()
+    delete_before(cx, saved.topic, 2)
+    saved.replace(rest := saved.save())
+    saved.rebuild()
+    saved.check([2])
+    saved.replace(rest)
+    saved.check([2])
+    saved.replace(whole)
+    saved.resume("before offset 2 of partition 0")
+    saved.check([2])
+    saved.replace(whole)
+    saved.check([2])
+
+
+@breadth
+@table_case
+def a_transaction_that_only_the_second_restore_has_stops_the_table(cx):
+    saved = Saved(cx)
+    saved.write("a")
+    tables.switch_off(saved.node, saved.topic)
+    transactions.begin(producer := transactions.producer(cx), saved.topic, b"open")
+    produce_lines(cx, saved.topic, "b")
+    early = saved.save()
+    producer.commit_transaction(30)
+    eventually(lambda: transactions.replica_view(saved.node, saved.topic)[0] == 4, "the marker is written")
+    late = saved.save()
+    saved.replace(early)
+    tables.configure(saved.node, saved.topic, TABLE)
+    saved.check([0, 2])
+    saved.replace(late)
+    tables.configure(saved.node, saved.topic, TABLE)
+    saved.resume("an earlier restore lacked them")
+
+
+@breadth
+@table_case
+def a_restore_that_is_to_continue_a_table_refuses_another_of_its_name(cx):
+    saved = Saved(cx)
+    saved.write("a", "b")
+    delete_before(cx, saved.topic, 1)
+    saved.save()
+    destroy(cx, [saved.node])
+    saved.node.start()
+    cx.topic(name=saved.topic, configs=TABLE)
+    saved.write("new")
+    commands.run(cx, "topic", "delete", saved.topic, "--yes")
+    assert "table delete" in " ".join(saved.backups.run("restore", "--include", "tables", code=commands.REFUSED).error.split())
+    commands.run(cx, "table", "delete", saved.topic, "--yes", "--http", f"127.0.0.1:{saved.node.http_port}")
+    eventually(lambda: not tables.status(saved.node, saved.topic), "the table is deleted")
+    saved.backups("restore", "--include", "tables")
+    saved.check([0, 1])

@@ -75,12 +75,17 @@ pub(super) async fn plan(
             listed("mirror", &Vec::from_iter(closed.iter().map(String::as_str)))
         ));
     }
+    // The cluster then refuses a saved table that is not the one that it has.
+    let insists = options.include.contains(&Part::Tables)
+        && !target.tables_url.is_empty()
+        && contents.state.tables_url == target.tables_url;
     contents.state.records.retain(|record| {
         // A table outlives its topic.
         let has_topic = record.topic.is_empty()
             || kept.contains(&record.topic)
             || (options.is_whole() && record.kind == SavedRecord::TABLE);
-        let is_present = record.kind == SavedRecord::TABLE && has(&target, SavedRecord::TABLE, &record.topic);
+        let is_present =
+            !insists && record.kind == SavedRecord::TABLE && has(&target, SavedRecord::TABLE, &record.topic);
         has_topic && !is_present && server_state::parts_of(&record.kind).iter().all(|part| options.restores(*part))
     });
     choose_tables(contents, &target, is_successor, options, observer)?;

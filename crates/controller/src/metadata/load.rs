@@ -209,6 +209,7 @@ impl Metadata {
             follows: config.follows(),
             published: watch::Sender::default(),
             is_published: AtomicBool::new(alone),
+            has_open_round: AtomicBool::new(false),
             is_current: AtomicBool::new(alone && !config.follows()),
             snapshots: Snapshots::new(snapshot_index, entries_between, bytes_between, config.memory.shares().metadata_log_bytes as u64),
             producer_ids: super::producer_ids::ProducerIds::default(),

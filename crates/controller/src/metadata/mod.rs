@@ -79,6 +79,8 @@ pub struct Metadata {
     /// Whether others on this node are told of changes: on one of several nodes only once it has been registered, for until
     /// then what it knows may be old.
     is_published: AtomicBool,
+    /// A round of the Raft group has begun and not ended. Only the holder of `raft` uses it.
+    has_open_round: AtomicBool,
     /// See [`Metadata::is_current`].
     is_current: AtomicBool,
     snapshots: snapshot::Snapshots,
@@ -270,7 +272,7 @@ impl Metadata {
         reactor: &Reactor,
         decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
     ) -> Result<R, SubmitError> {
-        let raft = self.raft.lock().await;
+        let raft = self.lock_between_rounds().await?;
         let offset = offset_of(raft.next_index());
         // Perhaps leader since a moment ago: what came before is being applied.
         let decision = decide(raft.decider().ok_or(SubmitError::NotController)?, offset);
@@ -319,10 +321,16 @@ impl Metadata {
         reactor: &Reactor,
         event: impl FnOnce(&mut MetadataRaft) -> R,
     ) -> Result<R, SubmitError> {
-        let mut raft = self.raft.lock().await;
+        let mut raft = self.lock_between_rounds().await?;
         let outcome = event(&mut raft);
         self.settle(&mut raft, reactor).await?;
         Ok(outcome)
+    }
+
+    /// A round that has failed never ends, and the member takes no further event. The node is stopping then.
+    async fn lock_between_rounds(&self) -> Result<MutexGuard<'_, MetadataRaft>, SubmitError> {
+        let raft = self.raft.lock().await;
+        if self.has_open_round.load(Ordering::Relaxed) { Err(SubmitError::NodeStops) } else { Ok(raft) }
     }
 
     async fn settle(&self, raft: &mut MetadataRaft, reactor: &Reactor) -> Result<(), SubmitError> {
@@ -330,7 +338,9 @@ impl Metadata {
         let sync = async |lsn: Lsn| {
             reactor.until(Position::synced(FIRST_STORE, lsn, false)).await.map_err(|_| MetadataRaftError::NodeStops)
         };
+        self.has_open_round.store(true, Ordering::Relaxed);
         let settled = raft.settle(now_ms(), sync, async |applied| self.take_in(applied).await).await;
+        self.has_open_round.store(settled.is_err(), Ordering::Relaxed);
         std::mem::forget(unfinished);
         if self.alone {
             raft.forget_entries();

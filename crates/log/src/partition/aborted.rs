@@ -7,6 +7,7 @@ use std::io::{self, IoSlice};
 
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::producers::{AbortedFile, AbortedIndex, AbortedTransaction, FILE_TRANSACTIONS};
+use parking_lot::MutexGuard;
 
 use super::{PartitionLog, ReadOutcome, ReadRequest, State};
 use crate::disk::{OpenMode, lacks_descriptors};
@@ -40,6 +41,16 @@ impl PartitionLog {
             let source = io::Error::other("the index of aborted transactions is being rebuilt");
             return Err(ReadError::Io { path: self.directory(), source });
         }
+        self.indexed_aborts(state, from, to)
+    }
+
+    /// The same from an index that may need a rebuild.
+    pub(super) fn indexed_aborts(
+        &self,
+        state: MutexGuard<'_, State>,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, ReadError> {
         let Some(index) = state.producers.aborted_index().filter(|_| from < to) else { return Ok(Vec::new()) };
         let from = from.max(index.start_offset());
         let files: Vec<_> = index.files(from, to).collect();

@@ -12,6 +12,9 @@ use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::mutation::Mutation;
 use crate::wal::{Lsn, SyncClass};
 
+/// With fewer free inodes the disk counts as full. They are left for the files of acknowledged records, and for a start.
+const RESERVE_INODES: u64 = 32;
+
 /// A tail is urgent, and a checkpoint, when it is so many times as large as when it is due.
 const URGENT_TAIL: u64 = 3;
 const URGENT_CHECKPOINT: u64 = 2;
@@ -270,15 +273,20 @@ impl Storage {
             shared.filling.store(space.usable_bytes < wanted, Ordering::Relaxed);
         };
         let spaces = || self.disk_space().ok().inspect(note_filling).into_iter().chain(wal_space());
-        let look = || spaces().map(|space| space.usable_bytes).min().unwrap_or(u64::MAX);
+        let look = || {
+            spaces().fold((u64::MAX, false), |(free, lacks_inodes), space| {
+                let is_short = space.usable_inodes.is_some_and(|count| count < RESERVE_INODES);
+                (free.min(space.usable_bytes), lacks_inodes || is_short)
+            })
+        };
         let reserve = shared.options.disk_reserve_bytes;
-        let mut free = look();
-        if free < reserve && shared.removed.any() {
+        let (mut free, mut lacks_inodes) = look();
+        if (free < reserve || lacks_inodes) && shared.removed.any() {
             shared.removed.release_all();
-            free = look();
+            (free, lacks_inodes) = look();
         }
         shared.free_bytes.store(free.saturating_sub(reserve), Ordering::Relaxed);
-        shared.full.store(free < reserve, Ordering::Relaxed);
+        shared.full.store(free < reserve || lacks_inodes, Ordering::Relaxed);
         shared.scarce.store(free < reserve / 2, Ordering::Relaxed);
     }
 

@@ -300,7 +300,7 @@ impl Schedule {
             UpkeepError::Full => {
                 // Once for as long as it lasts, not at every look.
                 if self.retry.replace(now + RETRY_PAUSE).is_none() {
-                    warn!("{}: produce requests are rejected until there is more free space", reason(upkeep));
+                    warn!("{}: produce requests are rejected until there is more free space, and free inodes", reason(upkeep));
                 }
             }
             UpkeepError::NoDescriptor => {

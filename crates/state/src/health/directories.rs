@@ -46,8 +46,10 @@ impl Examination {
                 if *leaders > 0 { Severity::Unavailable } else { Severity::Degraded },
                 "DISK_FULL",
                 match (bytes_text(*free_bytes), some_partitions(*leaders)) {
-                    (free, Some(led)) => format!("has only {free} free: produce requests for {led} are rejected"),
-                    (free, None) => format!("has only {free} free, and accepts no records"),
+                    (free, Some(led)) => {
+                        format!("has only {free} free, or too few inodes: produce requests for {led} are rejected")
+                    }
+                    (free, None) => format!("has only {free} free, or too few inodes, and accepts no records"),
                 },
                 "free space or inodes on that disk, delete topics or shorten their retention; it recovers by itself"
                     .into(),

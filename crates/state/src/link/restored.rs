@@ -73,7 +73,17 @@ impl Controller {
                 Record::Link(LinkRecord::Quota { ref entity, .. }) if !image.links().quotas.contains_key(entity) => {
                     records.push(record);
                 }
-                Record::Table(ref table) if image.tables().table(&table.name).is_none() => records.push(record),
+                Record::Table(ref saved) => match image.tables().table(&saved.name) {
+                    None => records.push(record),
+                    Some(own) if saved.table.as_ref().is_some_and(|table| table.id != own.id) => {
+                        let name = &saved.name;
+                        return Err(MetadataError::InvalidRequest(format!(
+                            "The cluster has another table `{name}` than the backup. To keep it, restore with --skip tables. To \
+                             continue the saved one, first run: chronik-server table delete {name}"
+                        )));
+                    }
+                    Some(_) => {}
+                },
                 _ => {}
             }
         }

@@ -71,7 +71,9 @@ pub struct Progress {
     pub unclean_epochs: Option<BTreeMap<i32, LeaderEpoch>>,
     /// The part of `missed_offsets` that deleted topics have left, and that a restore can bring back.
     pub lacked_offsets: u64,
-    /// The last topics of the table, with the present one; empty while that is its first.
+    /// By partition: the log start offset at which the table has begun, or to which it had to go on.
+    pub passed_ends: BTreeMap<usize, Offset>,
+    /// The last topics of the table, with the present one; empty while that is its first, and was not restored.
     pub origins: Vec<Origin>,
     /// The table has all records that were committed before this time. Until it first has, the time of its creation.
     pub complete_ms: TimestampMs,
@@ -111,7 +113,7 @@ pub enum Stop {
     #[error(
         "partition {partition} has lost its records from offset {offset} on, and the table has rows of them. \
          If this cluster runs on a copy of another's data, first give it another `tables.url`. \
-         `table resume` keeps these rows; `table rebuild` writes a new table"
+         `table resume` keeps these rows, and an upsert table their updates and deletions; `table rebuild` writes a new table"
     )]
     Truncated { partition: usize, offset: Offset },
     #[error(
@@ -136,6 +138,12 @@ pub enum Stop {
          got them. Their number is unknown. `table resume` acknowledges that, and keeps all rows"
     )]
     GivenUp { partition: i32 },
+    #[error(
+        "the restore may have brought back records before offset {offset} of partition {partition} that the table has passed, \
+         because they were deleted or an earlier restore lacked them. `table rebuild` writes a new table with all records of \
+         the topic; `table resume` goes on without them"
+    )]
+    PassedRecords { partition: usize, offset: Offset },
 }
 
 /// The permission to delete unused files.

@@ -28,6 +28,8 @@ pub struct Origin {
     pub restored_ends: Vec<Offset>,
     /// The positions at which the table has left it.
     pub read_ends: Vec<Offset>,
+    /// The table has passed restored offsets without records. A transaction that was open in the backup leaves such.
+    pub has_holes: bool,
 }
 
 /// A topic whose restore is complete.
@@ -35,6 +37,8 @@ pub struct Origin {
 pub struct Restore {
     pub topic_id: TopicId,
     pub saved_id: TopicId,
+    /// The log start offsets.
+    pub starts: Vec<Offset>,
     /// The end of the restored records in each restored partition.
     pub ends: Vec<Offset>,
 }
@@ -67,15 +71,37 @@ impl Progress {
         let shared_ends = self.shared_ends(self.topic_id, restore);
         self.check_shared(&shared_ends, restore, record)?;
         let read_ends = self.read_ends(restore);
+        self.check_passed(&read_ends, restore, record)?;
         self.count_lacked(head, restore, &shared_ends, &read_ends);
         if self.topic_id != restore.saved_id {
             // An upsert table reads again from where the topics differ, because later records may have replaced its rows.
             self.move_to(&if self.mode.is_upsert() { lowest(&self.offsets(), &shared_ends) } else { read_ends });
             self.topic_id = restore.saved_id;
         }
-        let (saved_id, restored_ends) = (Some(restore.saved_id), restore.ends.clone());
-        self.add_origin(Origin { topic_id: restore.topic_id, saved_id, restored_ends, read_ends: Vec::new() });
+        self.begin_with(restore);
         Ok(())
+    }
+
+    /// Notes the origin of the topic that the table reads from now on.
+    pub fn begin_with(&mut self, restore: &Restore) {
+        if !self.has_origin(restore.saved_id) {
+            self.add_origin(Origin { topic_id: restore.saved_id, ..Origin::default() });
+        }
+        let (saved_id, restored_ends) = (Some(restore.saved_id), restore.ends.clone());
+        self.add_origin(Origin { topic_id: restore.topic_id, saved_id, restored_ends, ..Origin::default() });
+    }
+
+    /// Notes that the table lacks records before the log start offset `start`.
+    pub fn pass_to_start(&mut self, partition: usize, start: Offset) {
+        if start > self.passed_ends.get(&partition).copied().unwrap_or(0) {
+            self.passed_ends.insert(partition, start);
+        }
+    }
+
+    /// See [`Origin::has_holes`].
+    pub fn pass_hole(&mut self) {
+        let present = self.origins.iter_mut().filter(|origin| origin.topic_id == self.topic_id);
+        present.for_each(|origin| origin.has_holes = true);
     }
 
     /// Notes that the table goes on with a topic that has none of its records. Acknowledged offsets are not counted again.
@@ -127,17 +153,21 @@ impl Progress {
 
     /// Returns, for the restored partitions, the offsets before which a topic has the records of the saved one.
     fn shared_ends(&self, topic_id: TopicId, restore: &Restore) -> Vec<Offset> {
-        let ancestors = |topic_id: TopicId| {
-            let all = successors(Some((topic_id, vec![Offset::MAX; restore.ends.len()])), |(topic_id, ends)| {
-                let origin = self.origin(*topic_id)?;
-                Some((origin.saved_id?, lowest(ends, &origin.restored_ends)))
-            });
-            all.take(self.origins.len() + 1)
-        };
-        let nearest = ancestors(topic_id).find_map(|(own_id, own_ends)| {
-            ancestors(restore.saved_id).find(|(id, _)| *id == own_id).map(|(_, ends)| lowest(&own_ends, &ends))
+        let nearest = self.ancestors(topic_id, restore).find_map(|(own_id, own_ends)| {
+            self.ancestors(restore.saved_id, restore)
+                .find(|(id, _)| *id == own_id)
+                .map(|(_, ends)| lowest(&own_ends, &ends))
         });
         nearest.unwrap_or_default()
+    }
+
+    /// Returns a topic and those from which it descends, each with the ends of the records that it has from there.
+    fn ancestors(&self, topic_id: TopicId, restore: &Restore) -> impl Iterator<Item = (TopicId, Vec<Offset>)> {
+        let all = successors(Some((topic_id, vec![Offset::MAX; restore.ends.len()])), |(topic_id, ends)| {
+            let origin = self.origin(*topic_id)?;
+            Some((origin.saved_id?, lowest(ends, &origin.restored_ends)))
+        });
+        all.take(self.origins.len() + 1)
     }
 
     /// Returns the offsets before which the table has the records of the saved topic, from whichever topic.
@@ -159,6 +189,37 @@ impl Progress {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Stops a table that may lack restored records before its positions. It cannot go back for them.
+    fn check_passed(&mut self, read_ends: &[Offset], restore: &Restore, record: &Table) -> Result<(), Stop> {
+        let mut passed_ends =
+            Vec::from_iter((0..read_ends.len()).map(|at| self.passed_ends.get(&at).copied().unwrap_or(0)));
+        // Only a later state of the saved topic can fill the holes of a restore.
+        let may_be_filled = |origin: &&Origin| {
+            origin.has_holes
+                && count_between(&origin.restored_ends, &restore.ends) > 0
+                && self.ancestors(restore.saved_id, restore).all(|(id, _)| id != origin.topic_id)
+        };
+        let filled = Vec::from_iter(self.origins.iter().filter(may_be_filled).map(|origin| origin.topic_id));
+        for topic_id in &filled {
+            passed_ends = highest(&passed_ends, &self.shared_ends(*topic_id, restore));
+        }
+        let mut lacked = lowest(&lowest(&passed_ends, read_ends), &restore.ends).into_iter().enumerate();
+        if let Some((partition, offset)) = lacked.find(|(partition, end)| *end > at(&restore.starts, *partition))
+            && !record.accepted().has(Cause::PassedRecords)
+            && upheld(Rule::PassedRecordsStopTables)
+        {
+            return Err(Stop::PassedRecords { partition, offset });
+        }
+        self.origins.iter_mut().for_each(|origin| origin.has_holes &= !filled.contains(&origin.topic_id));
+        // An operator has accepted the lack of the restored records, so a later restore of them stops no table.
+        for (partition, end) in &mut self.passed_ends {
+            if at(&restore.ends, *partition) >= *end && at(read_ends, *partition) >= *end {
+                *end = at(&restore.starts, *partition).min(*end);
+            }
+        }
+        Ok(())
     }
 
     /// Counts the offsets that the table lacked at the last deletion as missed, without all that the restore brings back.

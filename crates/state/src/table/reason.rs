@@ -48,10 +48,11 @@ pub enum Cause {
     LostSubject,
     GivenUp,
     UnknownKeys,
+    PassedRecords,
 }
 
 /// Each cause, and its name in the note.
-const CAUSES: [(Cause, &str); 7] = [
+const CAUSES: [(Cause, &str); 8] = [
     (Cause::OtherTopic, "another topic"),
     (Cause::Truncated, "truncation"),
     (Cause::MissedTombstone, "missed tombstones"),
@@ -59,6 +60,7 @@ const CAUSES: [(Cause, &str); 7] = [
     (Cause::LostSubject, "lost subject"),
     (Cause::GivenUp, "unclean election"),
     (Cause::UnknownKeys, "unknown keys"),
+    (Cause::PassedRecords, "passed records"),
 ];
 
 impl Kind {
@@ -72,6 +74,7 @@ impl Kind {
             Kind::Stop(Cause::LostSubject) => "whose JSON Schema has typed the values",
             Kind::Stop(Cause::GivenUp) => "may have given up records",
             Kind::Stop(Cause::UnknownKeys) => "the keys in a batch of partition",
+            Kind::Stop(Cause::PassedRecords) => "may have brought back records",
             Kind::DamagedFile => "the table has the damaged file",
             Kind::Unchecked => "the files of the table cannot be checked",
             Kind::Unguarded => "gets its rows, but a copy of its writer's disk could change it",
@@ -140,6 +143,7 @@ impl From<Stop> for Reason {
             Stop::OtherKeySchema { .. } => Cause::OtherKeySchema,
             Stop::LostSubject { .. } => Cause::LostSubject,
             Stop::GivenUp { .. } => Cause::GivenUp,
+            Stop::PassedRecords { .. } => Cause::PassedRecords,
         };
         let words = Kind::Stop(cause).words();
         Reason(match text.split_once(words) {

@@ -35,9 +35,11 @@ pub struct Discarder<'a> {
 }
 
 impl PartitionLog {
-    /// Takes the outcomes of the transactions, which the first discarded segment makes the log forget.
+    /// Takes the outcomes of the transactions, which the first discarded segment makes the log forget. After an interrupted
+    /// repair the index still has them, because no rebuild gets past the damage.
     pub fn discarder(&self) -> Discarder<'_> {
-        let aborted = self.aborted_transactions(self.log_start_offset(), self.log_end_offset()).ok();
+        let (start_offset, end_offset) = (self.log_start_offset(), self.log_end_offset());
+        let aborted = self.indexed_aborts(self.state.lock(), start_offset, end_offset).ok();
         let lacks_outcomes = aborted.is_none();
         let markers =
             aborted.and_then(|aborted| self.with_transactions(|producers| LostMarkers::new(producers, aborted)));

@@ -14,6 +14,7 @@ const JOURNAL: &str = "backups/journal";
 const CONDITION_CHECK: &str = "backups/condition-check";
 const DISPUTES: &str = "backups/disputes";
 const SUCCESSORS: &str = "backups/successors";
+const SUCCESSORS_MAX: usize = 16;
 const NOTE_BYTES_MAX: u64 = 1024;
 /// One page of a listing finds the last directory, and another its last entry.
 const ENTRIES_PER_DIRECTORY: u64 = 1000;
@@ -102,7 +103,7 @@ impl<'a> Journal<'a> {
 
     /// Notes that a running cluster has lost the journal. The note holds until the next seal; the first one stays.
     pub async fn write_dispute(&self, head: &Head, claim: String) -> Result<(), StoreError> {
-        self.write_note(&dispute_key(head), claim).await
+        self.write_note(&dispute_key(head), claim).await.map(drop)
     }
 
     /// Returns the claim against the present owner. The text is untrusted.
@@ -110,20 +111,31 @@ impl<'a> Journal<'a> {
         self.read_note(&dispute_key(head)).await
     }
 
-    /// Notes the URL at which the cluster has gone on after this entry. The first one stays.
-    pub async fn write_successor(&self, head: &Head, url: String) -> Result<(), StoreError> {
-        self.write_note(&successor_key(head), url).await
+    /// Notes a URL at which the cluster, or a copy of it, has gone on after this entry.
+    pub async fn write_successor(&self, head: &Head, url: &str) -> Result<(), StoreError> {
+        for key in successor_keys(head) {
+            if self.write_note(&key, url.to_owned()).await? {
+                break;
+            }
+        }
+        Ok(())
     }
 
-    /// Returns that URL. The text is untrusted.
-    pub async fn read_successor(&self, head: &Head) -> Result<Option<String>, StoreError> {
-        self.read_note(&successor_key(head)).await
+    /// Returns these URLs. The texts are untrusted.
+    pub async fn read_successors(&self, head: &Head) -> Result<Vec<String>, StoreError> {
+        let mut urls = Vec::new();
+        for key in successor_keys(head) {
+            let Some(url) = self.read_note(&key).await? else { break };
+            urls.push(url);
+        }
+        Ok(urls)
     }
 
-    async fn write_note(&self, key: &str, text: String) -> Result<(), StoreError> {
+    /// Returns false if the key has another text.
+    async fn write_note(&self, key: &str, text: String) -> Result<bool, StoreError> {
         match self.store.put_new(key, text.into()).await {
-            Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(()),
-            result => result,
+            Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(false),
+            result => result.map(|()| true),
         }
     }
 
@@ -246,8 +258,8 @@ fn dispute_key(head: &Head) -> String {
     format!("{DISPUTES}/{:016x}-{}", head.journal_id, head.seals.last().unwrap_or(&0))
 }
 
-fn successor_key(head: &Head) -> String {
-    format!("{SUCCESSORS}/{:016x}-{}", head.journal_id, head.number)
+fn successor_keys(head: &Head) -> impl Iterator<Item = String> {
+    (1..=SUCCESSORS_MAX).map(|count| format!("{SUCCESSORS}/{:016x}-{}-{count}", head.journal_id, head.number))
 }
 
 fn part_key(number: u64, name: &PartName) -> String {
