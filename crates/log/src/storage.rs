@@ -28,6 +28,7 @@ mod compact;
 mod flush;
 mod frugal;
 mod incremental_flush;
+mod inodes;
 mod log_copy;
 mod open;
 mod overwritten;

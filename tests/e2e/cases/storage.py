@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import struct
 
 from harness import commands, frozen, wire
@@ -174,10 +175,7 @@ def a_node_starts_without_a_free_inode(cx):
     node.stop()
     for spare in node.data_dir.glob("wal/*.spare"):
         spare.unlink()
-    (filler := node.data_dir / "filler").mkdir()
-    for number in range(os.statvfs(filler).f_favail):
-        (filler / str(number)).touch()
-    equal(os.statvfs(filler).f_favail, 0)
+    leave_inodes(node, 0)
     for stop in (node.stop, node.kill, node.stop):
         node.start()
         equal(commands.run(cx, "consume", topic, "--exit").out, "kept\n")
@@ -186,3 +184,29 @@ def a_node_starts_without_a_free_inode(cx):
     node.start()
     commands.run(cx, "topic", "delete", topic, "--yes")
     eventually(lambda: len(os.listdir(node.data_dir / "topics")) == 1, "only the metadata log is left")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_node_whose_own_partitions_take_the_last_inodes_starts_again_and_again(cx):
+    if not frozen.available():
+        print("skipped: only root can mount a disk of its own, where there are loop devices")
+        return
+    node = cx.use(cx.new_broker("node", hanging_disk=True)).start()
+    topic = cx.topic(partitions=100)
+    leave_inodes(node, 120)
+    producer = cx.producer(linger_ms=1000)
+    for partition in range(100):
+        producer.produce(topic, b"kept", partition=partition)
+    equal(producer.flush(60), 0)
+    for stop in [node.stop, node.kill] * 4:
+        stop()
+        node.start()
+    shutil.rmtree(node.data_dir / "filler")
+    equal(commands.run(cx, "consume", topic, "--exit").out, "kept\n" * 100)
+
+
+def leave_inodes(node, count):
+    (filler := node.data_dir / "filler").mkdir()
+    for number in range(os.statvfs(filler).f_favail - count):
+        (filler / str(number)).touch()

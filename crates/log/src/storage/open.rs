@@ -12,7 +12,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use rustc_hash::FxHashSet;
 
 use super::replay::{Entries, Logs, replay};
-use super::{Recovered, Storage};
+use super::{Recovered, Storage, inodes};
 use crate::checkpoint::{CheckpointFile, Loaded};
 use crate::chunk::ChunkPool;
 use crate::damage::Damages;
@@ -68,6 +68,7 @@ impl Storage {
             is_torn.store(true, Ordering::Relaxed);
             crate::torn::mark(marked_disk.as_ref(), &root).map_err(StorageError::io("marking a torn write in", &root))
         };
+        let free_inode = |directory: &Path| inodes::free_for_start(marked_disk.as_ref(), &root, directory);
         let opening = |directory: &WalDirectory| Opening {
             disk: &disk,
             pool: &pool,
@@ -81,6 +82,7 @@ impl Storage {
             noted,
             refuses_older,
             before_cut,
+            free_inode: &free_inode,
         };
         let mut moved_wal = None;
         if wal_directory.needs_relocation(&options) {

@@ -82,6 +82,8 @@ pub(crate) struct Opening<'a> {
     pub(crate) refuses_older: bool,
     /// Is called before the log gives up entries (true), or only an empty newest file.
     pub(crate) before_cut: &'a dyn Fn(bool) -> io::Result<()>,
+    /// Is called with the log's directory before a start creates a file there.
+    pub(crate) free_inode: &'a dyn Fn(&Path),
 }
 
 impl Opening<'_> {
@@ -236,6 +238,7 @@ impl Opening<'_> {
             Some(spare) => spare,
             None => {
                 next_number += 1;
+                (self.free_inode)(&directory);
                 self.first_file(&directory.join(format!("{next_number:010}.spare")), file_bytes)?
             }
         };
