@@ -38,7 +38,9 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
         return not_ours("repair", &config.data_dir, owner);
     }
     crate::file_modes::restrict_new_files();
-    let (problem, exit) = match repair_stopped(&config, *accept_data_loss) {
+    let announce =
+        |offset, cause: &str| print::remark(&format!("giving up damaged records from offset {offset} on: {cause}"));
+    let (problem, exit) = match repair_stopped(&config, *accept_data_loss, &announce) {
         Ok(examined) => {
             tell(&examined, output.output);
             if *accept_data_loss && !examined.wal_losses.is_empty() && examined.has_followers {

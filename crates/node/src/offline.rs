@@ -11,7 +11,7 @@ use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
     wal_file_bytes,
 };
-use chronik_replica::repair::offline::{BeforeDiscard, Damage, find_damage};
+use chronik_replica::repair::offline::{Announce, BeforeDiscard, Damage, find_damage};
 use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
@@ -89,7 +89,7 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
 ///
 /// # Errors
 /// [`CompactError`]; all intact records of segments are there in any case.
-pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, CompactError> {
+pub fn repair_stopped(config: &Config, discards: bool, announce: &Announce<'_>) -> Result<Examined, CompactError> {
     let (disk, identity) = identify(config)?;
     let open = |accepted_loss| open_stopped(Arc::clone(&disk), config, accepted_loss);
     let mut opened = open(AcceptedLoss::Nothing);
@@ -119,10 +119,10 @@ pub fn repair_stopped(config: &Config, discards: bool) -> Result<Examined, Compa
         }
         Ok(discarder)
     };
-    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards, before_discard);
+    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards, before_discard, announce);
     let mut wal_losses = Vec::from_iter(recovered.wal_loss);
     for Directory { path, storage, recovered, .. } in &stores.open[1..] {
-        let (found, failed) = find_damage(storage, path, discards, before_discard);
+        let (found, failed) = find_damage(storage, path, discards, before_discard, announce);
         damaged.extend(found);
         failures.extend(failed.into_iter().chain(storage.close(now_ms()).err().map(|error| error.to_string())));
         wal_losses.extend(recovered.wal_loss.clone());

@@ -242,3 +242,15 @@ fn an_abort_that_is_in_no_index_leaves_the_outcome_of_tiered_records_in_doubt() 
     assert!(!is_doubtful(&producers, producers.aborted(100, i64::MAX).collect()));
     assert!(is_doubtful(&producers, Vec::new()) && is_doubtful(&Producers::default(), Vec::new()));
 }
+
+#[test]
+fn a_repair_trusts_no_index_from_which_a_truncation_has_taken_a_settled_abort() {
+    let records = IntactBatch { producer_id: 1, producer_epoch: 0, offset: 10, timestamp_ms: 0, commit: None };
+    let mut producers = replay(&[records, IntactBatch { offset: 50, commit: Some(false), ..records }], 0);
+    producers.settle(51);
+    producers.request_rebuild_for_discard();
+    assert!(producers.has_outcomes());
+    producers.truncate_to(40);
+    producers.request_rebuild_for_discard();
+    assert!(!producers.has_outcomes());
+}

@@ -27,6 +27,9 @@ pub struct Damage {
 /// Stores whatever must outlast a crash, before a log gives up its first records. Returns the discarder for that log.
 pub type BeforeDiscard<'a> = dyn Fn(&PartitionLog) -> io::Result<Discarder<'_>> + 'a;
 
+/// Gets the first damaged offset of a segment and its cause, before its records are given up: a later run no longer finds them.
+pub type Announce<'a> = dyn Fn(Offset, &str) + 'a;
+
 /// Reads all records in the storage of a stopped node. With `discards`, empty batches take the place of the damaged ones.
 /// Returns the damage, and the errors of the partitions and segments that could not be read or written.
 pub fn find_damage(
@@ -34,6 +37,7 @@ pub fn find_damage(
     data_dir: &Path,
     discards: bool,
     before_discard: &BeforeDiscard<'_>,
+    announce: &Announce<'_>,
 ) -> (Vec<Damage>, Vec<String>) {
     storage.load_damaged_segments();
     let mut ids = storage.log_ids();
@@ -47,7 +51,7 @@ pub fn find_damage(
         for base in bases.unwrap_or_default() {
             // The markers of a segment depend on all batches before it.
             let discards = discards && failures.len() == failures_before;
-            match examine(storage, &log, base, discards.then_some(&mut discarder), before_discard) {
+            match examine(storage, &log, base, discards.then_some(&mut discarder), before_discard, announce) {
                 Ok(Some((offset, cause, discarded))) => {
                     let has_doubtful_transactions = discarder.as_ref().is_some_and(Discarder::is_doubtful);
                     found.push(Damage {
@@ -78,6 +82,7 @@ fn examine<'a>(
     base: Offset,
     discarder: Option<&mut Option<Discarder<'a>>>,
     before_discard: &BeforeDiscard<'_>,
+    announce: &Announce<'_>,
 ) -> Result<Option<Finding>, Box<dyn Error>> {
     let Checked::Damaged(place) = log.check(Place::start_of(base), u64::MAX, now_ms())? else {
         storage.forget_damaged(log.id(), base);
@@ -92,6 +97,7 @@ fn examine<'a>(
         Some(discarder) => discarder,
         None => discarder.insert(before_discard(log)?),
     };
+    announce(offset, &cause);
     let discarded = discarder.discard(place, now_ms())?;
     storage.forget_damaged(log.id(), base);
     Ok(Some((offset, cause, discarded)))

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::compaction::SPAN_MAX;
+use chronik_state::partition::producers::Producers;
 use chronik_state::partition::stream::BatchBounds;
 use parking_lot::MutexGuard;
 
@@ -122,6 +123,10 @@ impl SegmentCopy<'_> {
     /// # Panics
     /// If the copy is not complete.
     pub fn finish(self) -> Result<(), CompactError> {
+        self.finish_with(Producers::request_rebuild)
+    }
+
+    pub(super) fn finish_with(self, request_rebuild: fn(&mut Producers)) -> Result<(), CompactError> {
         assert_eq!(self.next_offset(), None, "the copy is complete");
         let (rewrite, log, offsets) = (self.rewrite, self.rewrite.log, self.output.base..self.output.end_offset);
         if offsets.end <= self.start_offset.max(offsets.start) {
@@ -135,7 +140,7 @@ impl SegmentCopy<'_> {
         })?;
         // It may have aborted records that the index of this replica never had, or lack markers that the index lists.
         if self.has_transactions || log.has_transactions.load(Ordering::Acquire) {
-            log.state.lock().producers.request_rebuild();
+            request_rebuild(&mut log.state.lock().producers);
             log.has_transactions.store(true, Ordering::Release);
             rewrite.release_positions(self.extent.end)?;
         }

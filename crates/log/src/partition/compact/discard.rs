@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::compaction::SPAN_MAX;
-use chronik_state::partition::producers::{IntactBatch, LostMarkers, Marker};
+use chronik_state::partition::producers::{IntactBatch, LostMarkers, Marker, Producers};
 use chronik_state::partition::stream::BatchBounds;
 
 use super::scan::Scan;
@@ -39,7 +39,8 @@ impl PartitionLog {
     /// repair the index still has them, because no rebuild gets past the damage.
     pub fn discarder(&self) -> Discarder<'_> {
         let (start_offset, end_offset) = (self.log_start_offset(), self.log_end_offset());
-        let aborted = self.indexed_aborts(self.state.lock(), start_offset, end_offset).ok();
+        let state = Some(self.state.lock()).filter(|state| state.producers.has_outcomes());
+        let aborted = state.and_then(|state| self.indexed_aborts(state, start_offset, end_offset).ok());
         let lacks_outcomes = aborted.is_none();
         let markers =
             aborted.and_then(|aborted| self.with_transactions(|producers| LostMarkers::new(producers, aborted)));
@@ -89,7 +90,7 @@ impl Discarder<'_> {
                 position = copy.keep_from(start.0)?;
             }
         }
-        copy.finish().map(|()| lost)
+        copy.finish_with(Producers::request_rebuild_for_discard).map(|()| lost)
     }
 
     /// Returns whether a transaction may have lost its outcome, or may still commit without some of its records.

@@ -37,8 +37,6 @@ pub struct LostMarkers {
     has_searched: bool,
     /// The producers of aborts that are in no index: these had no records, or a version before 0.20.5 has rebuilt the index.
     unindexed: BTreeSet<ProducerId>,
-    /// The index awaits a rebuild. That may follow a truncation, after which it lacks the aborts that were written again.
-    may_lack_aborts: bool,
     /// A transaction may lack its marker, or may still commit without some of its records.
     pub is_doubtful: bool,
 }
@@ -59,7 +57,7 @@ impl LostMarkers {
             local_start: Offset::MIN,
             has_searched: false,
             unindexed: BTreeSet::new(),
-            may_lack_aborts: producers.needs_rebuild(),
+            // An interrupted repair has not reported its doubts.
             is_doubtful: producers.needs_rebuild(),
         }
     }
@@ -113,9 +111,8 @@ impl LostMarkers {
             BTreeSet::from_iter(self.open.values().filter(|last| self.commits(last)).map(|last| last.producer_id));
         let mut unseen = committed.clone();
         if !unseen.is_empty() {
-            look_ahead(committed.len() <= room && !self.may_lack_aborts, &mut |next| {
-                let is_unindexed = next.commit == Some(false) && !self.abort_markers.contains_key(&next.offset);
-                if unseen.remove(&next.producer_id) && (self.commits(&next) || (is_unindexed && self.may_lack_aborts)) {
+            look_ahead(committed.len() <= room, &mut |next| {
+                if unseen.remove(&next.producer_id) && self.commits(&next) {
                     committed.remove(&next.producer_id);
                 }
                 !unseen.is_empty()

@@ -89,7 +89,7 @@ impl Producers {
 
 impl Transactions {
     fn write(&self, writer: &mut SnapshotWriter) {
-        writer.unsigned(self.needs_rebuild.into());
+        writer.unsigned(u64::from(self.needs_rebuild) + u64::from(self.keeps_outcomes));
         writer.signed(self.settled_end_offset);
         writer.unsigned(self.markers.len() as u64);
         for marker in &self.markers {
@@ -103,7 +103,8 @@ impl Transactions {
     }
 
     fn read(reader: &mut SnapshotReader<'_>) -> Result<Self, SnapshotError> {
-        let (needs_rebuild, settled_end_offset) = (reader.unsigned()? != 0, reader.signed()?);
+        let (rebuild_flag, settled_end_offset) = (reader.unsigned()?, reader.signed()?);
+        let (needs_rebuild, keeps_outcomes) = (rebuild_flag != 0, rebuild_flag == 2);
         let markers = (0..reader.unsigned()?).map(|_| {
             let (offset, producer_id, stable_offset) = (reader.signed()?, reader.signed()?, reader.signed()?);
             let before = (reader.unsigned()? != 0).then(|| ProducerState::read(reader)).transpose()?;
@@ -111,7 +112,14 @@ impl Transactions {
         });
         let markers = markers.collect::<Result<_, _>>()?;
         let aborted = AbortedIndex::read(reader)?;
-        Ok(Transactions { needs_rebuild, settled_end_offset, markers, aborted, ..Transactions::default() })
+        Ok(Transactions {
+            needs_rebuild,
+            keeps_outcomes,
+            settled_end_offset,
+            markers,
+            aborted,
+            ..Transactions::default()
+        })
     }
 }
 

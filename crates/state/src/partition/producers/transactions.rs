@@ -45,6 +45,8 @@ pub(super) struct Transactions {
     pub(super) settled_end_offset: Offset,
     pub(super) aborted: AbortedIndex,
     pub(super) needs_rebuild: bool,
+    /// Only a repair that gives records up has asked for the rebuild.
+    pub(super) keeps_outcomes: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -178,7 +180,20 @@ impl Producers {
 
     /// See [`needs_rebuild`](Self::needs_rebuild).
     pub fn request_rebuild(&mut self) {
-        self.transactions.get_or_insert_default().needs_rebuild = true;
+        let transactions = self.transactions.get_or_insert_default();
+        (transactions.needs_rebuild, transactions.keeps_outcomes) = (true, false);
+    }
+
+    /// The same before damaged records are given up. That changes no outcome, and an interrupted repair needs them again.
+    pub fn request_rebuild_for_discard(&mut self) {
+        let keeps_outcomes = self.has_outcomes();
+        let transactions = self.transactions.get_or_insert_default();
+        (transactions.needs_rebuild, transactions.keeps_outcomes) = (true, keeps_outcomes);
+    }
+
+    /// True if each transaction that is neither open nor in the index of aborts has committed.
+    pub fn has_outcomes(&self) -> bool {
+        self.transactions.as_ref().is_none_or(|transactions| !transactions.needs_rebuild || transactions.keeps_outcomes)
     }
 
     /// Takes over `rebuilt`, to which the batches and markers of all transactional producers in the log were applied.
@@ -216,6 +231,7 @@ impl Producers {
         }
         transactions.aborted.truncate_to(end_offset);
         transactions.needs_rebuild |= end_offset < transactions.settled_end_offset;
+        transactions.keeps_outcomes &= end_offset >= transactions.settled_end_offset;
     }
 
     pub(super) fn list_open_transactions(&mut self) {
