@@ -16,6 +16,7 @@ use crate::options::RestoreOptions;
 const NO_URL: &str = "none";
 /// A node notes the time of the last point every few seconds.
 const UNKNOWN_MS_MAX: i64 = 60_000;
+const WATCHES_MAX: usize = 3;
 
 /// The state of the journal at a cluster's former URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +34,22 @@ pub enum Former {
 /// An empty `url` stands for no backup. `known_ms` is the last time at which the node has known its cluster to write there.
 pub async fn name(former: &Repository, cluster_id: &str, known_ms: Option<i64>, url: &str) -> Result<Former, Error> {
     let chain = Chain::new(former);
+    // A request of a deposed metadata leader may arrive late.
+    for _ in 0..WATCHES_MAX {
+        match name_if_silent(&chain, cluster_id, known_ms, url).await? {
+            Former::Growing => {}
+            found => return Ok(found),
+        }
+    }
+    Ok(Former::Growing)
+}
+
+async fn name_if_silent(
+    chain: &Chain<'_>,
+    cluster_id: &str,
+    known_ms: Option<i64>,
+    url: &str,
+) -> Result<Former, Error> {
     let (number, last) = chain.last_readable().await?;
     let head = &last.entry.head;
     if number == 0 {

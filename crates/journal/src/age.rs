@@ -24,6 +24,7 @@ pub(crate) async fn keep(journal: &Journal, cluster: &Cluster) -> Infallible {
     let mut written_ms = *journal.covered_ms.lock();
     let mut is_place_written = *journal.had_journal.lock() && !*journal.has_paused.lock();
     let (url, mut began) = (journal.config.store.location.to_string(), Instant::now());
+    let mut is_remembered = false;
     loop {
         let answer = journal.writers_status(cluster).await;
         // A leader without this journal knows of no pause, so the node that writes next reports it.
@@ -37,11 +38,11 @@ pub(crate) async fn keep(journal: &Journal, cluster: &Cluster) -> Infallible {
         let status = answer.unwrap_or_default();
         journal.note_writer(status.writer_id);
         let has_point = status.point_ms.or(status.newest_ms).is_some();
+        if has_point && !is_remembered && status.url == url {
+            is_remembered = former::remember(journal).await;
+        }
         if has_point && !is_place_written && status.url == url {
-            let had_journal = std::mem::replace(&mut *journal.had_journal.lock(), true);
-            if !had_journal {
-                former::remember(journal).await;
-            }
+            *journal.had_journal.lock() = true;
             // The gap of a pause is stored with the first point after it.
             let is_recent = status.lag_ms.is_some_and(|lag_ms| lag_ms < began.elapsed().as_millis() as i64);
             if is_recent || !*journal.has_paused.lock() {

@@ -34,14 +34,10 @@ struct Place {
     url: String,
 }
 
-/// Adds the present URL to the file. Call it once the cluster has a point there.
-pub(crate) async fn remember(journal: &Journal) {
+/// Adds the present URL to the file, and returns whether that has it. Call it once the cluster has a point there.
+pub(crate) async fn remember(journal: &Journal) -> bool {
     let own = Place::of(&journal.config.store);
-    let add = move |places: &mut Vec<Place>| {
-        places.retain(|place| place.url != own.url);
-        places.push(own);
-    };
-    edit(journal, add).await;
+    edit(journal, move |places| places.extend(Some(own).filter(|own| !places.contains(own)))).await.is_ok()
 }
 
 /// Gives each former journal its note. `known_ms` is the time of the last point that the node knew at its start.
@@ -67,7 +63,7 @@ pub(crate) async fn name_successor(journal: &Journal, cluster: &Cluster, known_m
                 break place.clone();
             }
         };
-        edit(journal, move |places| places.push(place)).await;
+        let _ = edit(journal, move |places| places.push(place)).await;
     }
 }
 
@@ -133,7 +129,20 @@ impl Move<'_> {
         if *self.journal.had_journal.lock() {
             remember(self.journal).await;
         }
-        edit(self.journal, |_| ()).await.into_iter().filter(|place| place.url != self.url).collect()
+        // A node never writes to the journal that it restores from.
+        let config = &self.journal.config;
+        let kept = [Some(&config.store), config.source.as_ref()].map(|store| store.map(Place::of));
+        loop {
+            match edit(self.journal, |_| ()).await {
+                Ok(places) => {
+                    return places.into_iter().filter(|place| !kept.iter().flatten().any(|it| it == place)).collect();
+                }
+                Err(error) => {
+                    *self.journal.former_failure.lock() = Some(format!("metadata/{FILE} cannot be read: {error}"))
+                }
+            }
+            sleep(STORE_PATIENCE).await;
+        }
     }
 
     /// During a rolling restart, the metadata leader may still write the former journal.
@@ -184,13 +193,10 @@ impl Place {
     }
 }
 
-/// Returns the places after the change; none if the disk fails.
-async fn edit(journal: &Journal, change: impl FnOnce(&mut Vec<Place>) + Send + 'static) -> Vec<Place> {
+/// Returns the places after the change.
+async fn edit(journal: &Journal, change: impl FnOnce(&mut Vec<Place>) + Send + 'static) -> io::Result<Vec<Place>> {
     let directory = journal.node.config.data_dir.join("metadata");
-    on_another_thread(move || edit_file(&directory, change)).await.unwrap_or_else(|error| {
-        warn!("metadata/{FILE} cannot be updated, so a former journal may not name a new `backup.url`: {error}");
-        Vec::new()
-    })
+    on_another_thread(move || edit_file(&directory, change)).await
 }
 
 fn edit_file(directory: &Path, change: impl FnOnce(&mut Vec<Place>)) -> io::Result<Vec<Place>> {

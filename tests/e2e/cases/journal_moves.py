@@ -75,8 +75,9 @@ def a_refused_note_is_reported_and_a_return_ends_the_note(cx):
     restart(node, store.url)
     journal.wait()
     journal.backups("verify")
-    # With a directory, the node no longer has a bucket's settings.
-    restart(node, new_directory(cx))
+    # The node cannot tell another name of the service from another service.
+    node.tables["tier"]["endpoint"] = store.table["endpoint"].replace("127.0.0.1", "localhost")
+    restart(node, store.url)
     journal.problem("BACKUP_FORMER_URL", "no longer has the endpoint")
 
 
