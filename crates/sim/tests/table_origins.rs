@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_sim::random::Random;
 use chronik_state::ids::{Offset, TopicId};
 use chronik_state::rule::{Rule, without};
-use chronik_state::table::{Found, Head, Phase, Position, Progress, Restore, Table, Totals};
+use chronik_state::table::{
+    Accepted, Found, Gap, Head, Mode, Phase, Position, Progress, Reading, Restore, Table, Totals,
+};
 
 /// A record is known by the topic to which it was produced, and its offset.
 type Record = (TopicId, usize);
@@ -126,6 +128,31 @@ fn stops_after_late_start(start: Offset) -> bool {
 #[test]
 fn restored_records_before_the_first_row_stop_the_table() {
     assert_eq!([0, 2, 3, 4].map(stops_after_late_start), [true, true, false, false]);
+}
+
+#[test]
+fn a_late_start_in_one_topic_stops_no_restore_of_another() {
+    let mut world = World::default();
+    world.produce(5);
+    world.progress.pass_to_start(0, 3);
+    world.move_to(5);
+    world.create(TopicId([1; 16]));
+    world.produce(2);
+    assert_eq!(world.read(2).and(world.restore(TopicId([2; 16]), TopicId([1; 16]), 2)), Ok(()));
+}
+
+#[test]
+fn an_upsert_table_that_was_current_with_an_early_backup_may_lack_a_tombstone_of_a_later_one() {
+    let mut world = World::default();
+    world.progress.mode = Mode::Upsert;
+    world.produce(5);
+    world.move_to(2);
+    let gap = Gap::Compacted { count: 1, delete_retention_ms: 1000, is_copy: true };
+    let stops = [(1, 2), (2, 5)].map(|(number, end)| {
+        world.restore(TopicId([number; 16]), TopicId::default(), end).unwrap();
+        world.progress.pass_gap(0, gap, Reading { accepted: Accepted::NONE, now_ms: 0 }).is_err()
+    });
+    assert_eq!(stops, [false, true]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use chronik_iceberg::{
 use chronik_runtime::clock::now_ms;
 use chronik_state::backup::Lineage;
 use chronik_state::ids::TopicId;
-use chronik_state::table::{Flaws, Head, KeyScope, Mode, Progress, Reason, Stop, Table, Totals};
+use chronik_state::table::{Flaws, Head, KeyScope, Mode, Progress, Report, Table, Totals};
 use chronik_table_rows::{MAPPING_PROPERTY, Mapping, ParquetFile};
 
 use crate::catalog::{Catalog, LoadedTable};
@@ -20,8 +20,6 @@ use crate::names::{self, FileKind};
 use crate::progress;
 use crate::restored;
 use crate::tables::address;
-
-const RESTORED_AGAIN: &str = "the topic was restored, so the table may have its records from an earlier restore. `table resume` would double those rows";
 
 pub(crate) struct OpenTable<'a> {
     pub(crate) context: &'a Context,
@@ -83,20 +81,19 @@ impl<'a> OpenTable<'a> {
         metadata.check_writable()?;
         let unreadable =
             || Trouble::invalid(format_args!("the table's property {} is missing or unreadable", progress::PROPERTY));
-        let mut found = progress::find(metadata).ok_or_else(unreadable)?;
+        let found = progress::find(metadata).ok_or_else(unreadable)?;
         let topic = context.tables.handles.metadata.image().topic_by_id(topic_id).cloned();
-        if let Some(topic) = &topic {
-            found = Box::pin(restored::follow(context, &record, topic, found)).await?;
-        }
-        let is_restored = topic.as_ref().is_some_and(|topic| Lineage::of(&topic.configs).is_some());
-        let mut progress = found.continuation(&record, topic_id).map_err(|stop| match stop {
-            Stop::OtherTopic if is_restored => Trouble::Stop(Reason::from(stop).also(&Reason::plain(RESTORED_AGAIN))),
-            stop => stop.into(),
-        })?;
-        if let Some(topic) = &topic {
-            Box::pin(restored::begin(context, topic, &mut progress)).await?;
-        }
-        if progress.mode != mode {
+        let (mut progress, stop) = match topic.as_ref().filter(|topic| Lineage::of(&topic.configs).is_some()) {
+            None => (found.continuation(&record, topic_id)?, None),
+            Some(topic) => {
+                let stored = found.snapshot.clone().filter(|stored| stored.outdates(&record.head, topic_id));
+                match (Box::pin(restored::continuation(context, &record, topic, found)).await, stored) {
+                    (Err(stop @ Trouble::Stop(_)), Some(stored)) => (stored, Some(stop)),
+                    (continued, _) => (continued?, None),
+                }
+            }
+        };
+        if progress.mode != mode && stop.is_none() {
             return Err(Trouble::Wait(format!(
                 "the table was written as {}, and the topic's configs ask for {}. Change them back, or replace all rows with `table rebuild`",
                 progress.mode.name(),
@@ -122,6 +119,10 @@ impl<'a> OpenTable<'a> {
             OpenTable { context, catalog, name, record, loaded, progress, mapping, manifests: Vec::new(), keys: None };
         if let Some(snapshot) = table.loaded.metadata.current_snapshot() {
             table.manifests = table.manifests_of(snapshot).await?;
+        }
+        if let Some(stop) = stop {
+            context.tables.report(&table.name, table.record.id, Report::Commit(table.head())).await?;
+            return Err(stop);
         }
         table.keys = context.take_keys(&table.name, table.loaded.metadata.current_snapshot_id);
         Ok(table)

@@ -74,18 +74,20 @@ struct Stored {
     #[serde(default, skip_serializing_if = "is_default")]
     lacked_offsets: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    passed_ends: Vec<(usize, i64)>,
+    passed_ends: Vec<i64>,
 }
 
 /// The fields of an [`Origin`], in their order.
-type StoredOrigin = (String, Option<String>, Vec<i64>, Vec<i64>, bool);
+type StoredOrigin = (String, Option<String>, Vec<i64>, Vec<i64>, Vec<i64>, bool);
 
 fn store_origin(origin: &Origin) -> StoredOrigin {
-    let saved_id = origin.saved_id.map(|id| format_id(id.0));
-    (format_id(origin.topic_id.0), saved_id, origin.restored_ends.clone(), origin.read_ends.clone(), origin.has_holes)
+    let Origin { topic_id, saved_id, restored_ends, read_ends, passed_ends, has_holes } = origin.clone();
+    (format_id(topic_id.0), saved_id.map(|id| format_id(id.0)), restored_ends, read_ends, passed_ends, has_holes)
 }
 
-fn parse_origin((topic_id, saved_id, restored_ends, read_ends, has_holes): StoredOrigin) -> Option<Origin> {
+fn parse_origin(
+    (topic_id, saved_id, restored_ends, read_ends, passed_ends, has_holes): StoredOrigin,
+) -> Option<Origin> {
     let saved_id = match saved_id {
         Some(id) => Some(TopicId(parse_id(&id)?)),
         None => None,
@@ -96,6 +98,7 @@ fn parse_origin((topic_id, saved_id, restored_ends, read_ends, has_holes): Store
         saved_id,
         restored_ends,
         read_ends,
+        passed_ends,
         has_holes,
     })
 }
@@ -134,7 +137,7 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         key_values: progress.key_values.clone(),
         reached_key_schemas: Vec::from_iter(progress.reached_key_schemas.clone()),
         growth: progress.growth,
-        passed_ends: Vec::from_iter(progress.passed_ends.clone()),
+        passed_ends: progress.passed_ends.clone(),
         lacked_offsets: progress.lacked_offsets,
         origins: progress.origins.iter().map(store_origin).collect(),
         first_copy: progress.is_first_copy,
@@ -233,7 +236,7 @@ fn parse(json: &str) -> Option<Progress> {
         key_values: stored.key_values,
         reached_key_schemas: stored.reached_key_schemas.into_iter().collect(),
         growth: stored.growth,
-        passed_ends: stored.passed_ends.into_iter().collect(),
+        passed_ends: stored.passed_ends,
         lacked_offsets: stored.lacked_offsets,
         origins: stored.origins.into_iter().map(parse_origin).collect::<Option<_>>()?,
         is_first_copy: stored.first_copy,
@@ -301,7 +304,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],true]],"lacked_offsets":36,"passed_ends":[[1,37]]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37]}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

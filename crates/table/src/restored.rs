@@ -3,20 +3,33 @@
 use chronik_client::OffsetQuery;
 use chronik_state::backup::Lineage;
 use chronik_state::metadata::Topic;
-use chronik_state::table::{Found, Phase, Progress, Restore, Table};
+use chronik_state::table::{Found, Phase, Progress, Reason, Restore, Stop, Table};
 
 use crate::context::Context;
 use crate::error::Trouble;
 use crate::replaced::replacement_of;
 use crate::source::unreadable;
 
-/// Asks the store and the leaders only until the table has a commit with the restored topic.
-pub(crate) async fn follow(
+const RESTORED_AGAIN: &str = "the topic was restored, so the table may have its records from an earlier restore. `table resume` would double those rows";
+
+/// As [`Found::continuation`], for a topic with a lineage.
+pub(crate) async fn continuation(
     context: &Context,
     record: &Table,
     topic: &Topic,
-    mut found: Found,
-) -> Result<Found, Trouble> {
+    found: Found,
+) -> Result<Progress, Trouble> {
+    let found = follow(context, record, topic, found).await?;
+    let mut progress = found.continuation(record, topic.id).map_err(|stop| match stop {
+        Stop::OtherTopic => Trouble::Stop(Reason::from(stop).also(&Reason::plain(RESTORED_AGAIN))),
+        stop => stop.into(),
+    })?;
+    begin(context, record, topic, &mut progress).await?;
+    Ok(progress)
+}
+
+/// Asks the store and the leaders only until the table has a commit with the restored topic.
+async fn follow(context: &Context, record: &Table, topic: &Topic, mut found: Found) -> Result<Found, Trouble> {
     let Some(lineage) = Lineage::of(&topic.configs) else { return Ok(found) };
     if !found.snapshot.as_ref().unwrap_or(&found.property).may_follow(topic.id, lineage.topic_id, &record.head) {
         return Ok(found);
@@ -36,9 +49,9 @@ pub(crate) async fn follow(
 }
 
 /// Notes the origin of a restored topic that the table is about to read from its start.
-pub(crate) async fn begin(context: &Context, topic: &Topic, progress: &mut Progress) -> Result<(), Trouble> {
+async fn begin(context: &Context, record: &Table, topic: &Topic, progress: &mut Progress) -> Result<(), Trouble> {
     if let Some(lineage) = Lineage::of(&topic.configs).filter(|_| progress.positions.is_empty()) {
-        progress.begin_with(&restore_of(context, topic, &lineage).await?);
+        progress.begin_with(&restore_of(context, topic, &lineage).await?, &record.head);
     }
     Ok(())
 }

@@ -162,8 +162,38 @@ def a_restore_that_is_to_continue_a_table_refuses_another_of_its_name(cx):
     cx.topic(name=saved.topic, configs=TABLE)
     saved.write("new")
     commands.run(cx, "topic", "delete", saved.topic, "--yes")
-    assert "table delete" in " ".join(saved.backups.run("restore", "--include", "tables", code=commands.REFUSED).error.split())
+    assert "table delete" in " ".join(saved.backups.run("restore", "--include", "tables", code=commands.FAILED).error.split())
     commands.run(cx, "table", "delete", saved.topic, "--yes", "--http", f"127.0.0.1:{saved.node.http_port}")
     eventually(lambda: not tables.status(saved.node, saved.topic), "the table is deleted")
     saved.backups("restore", "--include", "tables")
     saved.check([0, 1])
+
+
+@breadth
+@table_case
+def a_table_that_stops_in_a_restored_cluster_shows_its_rows_from_after_the_backup(cx):
+    saved = Saved(cx)
+    saved.write("a")
+    saved.replace(saved.save())
+    saved.write("b", "c")
+    destroy(cx, [saved.node])
+    saved.node.start()
+    saved.backups("restore", "--include", "tables")
+    equal(tables.until(saved.node, saved.topic, state="stopped")["rows"], 3)
+    saved.resume("from offset 1 on")
+    saved.check([0, 1, 2])
+
+
+@breadth
+@table_case
+def the_restore_of_a_topic_that_the_table_never_read_ends_only_its_own_missed_offsets(cx):
+    saved = Saved(cx)
+    saved.write("a")
+    commands.run(cx, "topic", "delete", saved.topic, "--yes")
+    produce_lines(cx, cx.topic(name=saved.topic, configs=TABLE), "b", "c")
+    tables.until(saved.node, saved.topic, state="stopped")
+    backup = saved.save()
+    produce_lines(cx, saved.topic, "lost")
+    saved.replace(backup)
+    saved.resume("would double")
+    saved.check([0, 0, 1], missed=1)

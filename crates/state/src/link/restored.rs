@@ -78,7 +78,7 @@ impl Controller {
                     Some(own) if saved.table.as_ref().is_some_and(|table| table.id != own.id) => {
                         let name = &saved.name;
                         return Err(MetadataError::InvalidRequest(format!(
-                            "The cluster has another table `{name}` than the backup. To keep it, restore with --skip tables. To \
+                            "The cluster has another table `{name}` than the backup. To \
                              continue the saved one, first run: chronik-server table delete {name}"
                         )));
                     }

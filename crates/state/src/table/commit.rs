@@ -72,7 +72,7 @@ pub struct Progress {
     /// The part of `missed_offsets` that deleted topics have left, and that a restore can bring back.
     pub lacked_offsets: u64,
     /// By partition: the log start offset at which the table has begun, or to which it had to go on.
-    pub passed_ends: BTreeMap<usize, Offset>,
+    pub passed_ends: Vec<Offset>,
     /// The last topics of the table, with the present one; empty while that is its first, and was not restored.
     pub origins: Vec<Origin>,
     /// The table has all records that were committed before this time. Until it first has, the time of its creation.

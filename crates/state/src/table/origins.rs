@@ -11,6 +11,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 use core::iter::successors;
+use core::mem;
 
 use super::{Cause, Head, Position, Progress, Stop, Table};
 use crate::ids::{Offset, TopicId};
@@ -28,6 +29,8 @@ pub struct Origin {
     pub restored_ends: Vec<Offset>,
     /// The positions at which the table has left it.
     pub read_ends: Vec<Offset>,
+    /// Its [`Progress::passed_ends`] at that time.
+    pub passed_ends: Vec<Offset>,
     /// The table has passed restored offsets without records. A transaction that was open in the backup leaves such.
     pub has_holes: bool,
 }
@@ -44,6 +47,12 @@ pub struct Restore {
 }
 
 impl Origin {
+    /// Adds the offsets that the table has read or passed through `other`.
+    fn take_over(&mut self, other: &Origin, shared_ends: &[Offset]) {
+        self.read_ends = highest(&self.read_ends, &lowest(&other.read_ends, shared_ends));
+        self.passed_ends = highest(&self.passed_ends, &lowest(&other.passed_ends, shared_ends));
+    }
+
     /// Returns the restored ends, if one of the two was restored from the other.
     fn shared_with<'a>(&'a self, other: &'a Origin) -> Option<&'a [Offset]> {
         let pair = [(self, other), (other, self)].into_iter().find(|(one, saved)| one.saved_id == Some(saved.topic_id));
@@ -71,19 +80,42 @@ impl Progress {
         let shared_ends = self.shared_ends(self.topic_id, restore);
         self.check_shared(&shared_ends, restore, record)?;
         let read_ends = self.read_ends(restore);
-        self.check_passed(&read_ends, restore, record)?;
+        self.check_passed(restore, record)?;
         self.count_lacked(head, restore, &shared_ends, &read_ends);
         if self.topic_id != restore.saved_id {
             // An upsert table reads again from where the topics differ, because later records may have replaced its rows.
             self.move_to(&if self.mode.is_upsert() { lowest(&self.offsets(), &shared_ends) } else { read_ends });
             self.topic_id = restore.saved_id;
         }
-        self.begin_with(restore);
+        self.add_restore(restore);
         Ok(())
     }
 
-    /// Notes the origin of the topic that the table reads from now on.
-    pub fn begin_with(&mut self, restore: &Restore) {
+    /// Notes a restored topic that the table reads from its start. If the table was stopped throughout the saved topic, its
+    /// deletion has counted these offsets as missed.
+    pub fn begin_with(&mut self, restore: &Restore, head: &Head) {
+        if head.topic_id != restore.topic_id {
+            let regained = count_between(&restore.starts, &restore.ends).min(self.lacked_offsets);
+            self.lacked_offsets -= regained;
+            self.missed_offsets = self.missed_offsets.saturating_sub(regained);
+        }
+        self.add_restore(restore);
+    }
+
+    /// Returns whether a table that stops before a restored topic first reports its stored version. The record from a backup
+    /// would hide the later rows from readers, and from the question of a rebuild.
+    pub fn outdates(&self, head: &Head, topic_id: TopicId) -> bool {
+        let counts_deletion = head.topic_id == self.topic_id && head.totals.missed_offsets > self.missed_offsets;
+        head.topic_id != topic_id && head.sequence < self.sequence && !counts_deletion
+    }
+
+    /// Returns whether the table has come from another topic than the saved one. The time at which it was complete there says
+    /// nothing about the age of the restored records that it lacks.
+    pub(super) fn has_changed_branch(&self) -> bool {
+        matches!(&self.origins[..], [.., left, present] if present.saved_id.is_some_and(|id| id != left.topic_id))
+    }
+
+    fn add_restore(&mut self, restore: &Restore) {
         if !self.has_origin(restore.saved_id) {
             self.add_origin(Origin { topic_id: restore.saved_id, ..Origin::default() });
         }
@@ -93,8 +125,9 @@ impl Progress {
 
     /// Notes that the table lacks records before the log start offset `start`.
     pub fn pass_to_start(&mut self, partition: usize, start: Offset) {
-        if start > self.passed_ends.get(&partition).copied().unwrap_or(0) {
-            self.passed_ends.insert(partition, start);
+        if start > at(&self.passed_ends, partition) {
+            self.passed_ends.resize(self.passed_ends.len().max(partition + 1), 0);
+            self.passed_ends[partition] = start;
         }
     }
 
@@ -115,10 +148,11 @@ impl Progress {
 
     /// Notes the positions in the present topic, before the table moves to another.
     fn leave_topic(&mut self) {
-        let (topic_id, read_ends) = (self.topic_id, self.offsets());
+        let (topic_id, read_ends, passed_ends) = (self.topic_id, self.offsets(), mem::take(&mut self.passed_ends));
+        let left = Origin { topic_id, read_ends, passed_ends, ..Origin::default() };
         match self.origins.iter_mut().find(|origin| origin.topic_id == topic_id) {
-            Some(origin) => origin.read_ends = highest(&origin.read_ends, &read_ends),
-            None => self.origins.push(Origin { topic_id, read_ends, ..Origin::default() }),
+            Some(origin) => origin.take_over(&left, &left.read_ends),
+            None => self.origins.push(left),
         }
     }
 
@@ -132,8 +166,8 @@ impl Progress {
         let Some(oldest) = oldest.filter(|_| self.origins.len() > ORIGINS_MAX) else { return };
         let oldest = self.origins.remove(oldest);
         for other in &mut self.origins {
-            let read_ends = lowest(&oldest.read_ends, oldest.shared_with(other).unwrap_or_default());
-            other.read_ends = highest(&other.read_ends, &read_ends);
+            let shared_ends = oldest.shared_with(other).unwrap_or_default().to_vec();
+            other.take_over(&oldest, &shared_ends);
         }
     }
 
@@ -192,31 +226,31 @@ impl Progress {
     }
 
     /// Stops a table that may lack restored records before its positions. It cannot go back for them.
-    fn check_passed(&mut self, read_ends: &[Offset], restore: &Restore, record: &Table) -> Result<(), Stop> {
-        let mut passed_ends =
-            Vec::from_iter((0..read_ends.len()).map(|at| self.passed_ends.get(&at).copied().unwrap_or(0)));
-        // Only a later state of the saved topic can fill the holes of a restore.
-        let may_be_filled = |origin: &&Origin| {
-            origin.has_holes
+    fn check_passed(&mut self, restore: &Restore, record: &Table) -> Result<(), Stop> {
+        for index in 0..self.origins.len() {
+            let origin = &self.origins[index];
+            let restored_ends = lowest(&self.shared_ends(origin.topic_id, restore), &restore.ends);
+            // Only a later state of the saved topic can fill the holes of a restore.
+            let fills_holes = origin.has_holes
+                && restored_ends.iter().any(|end| *end > 0)
                 && count_between(&origin.restored_ends, &restore.ends) > 0
-                && self.ancestors(restore.saved_id, restore).all(|(id, _)| id != origin.topic_id)
-        };
-        let filled = Vec::from_iter(self.origins.iter().filter(may_be_filled).map(|origin| origin.topic_id));
-        for topic_id in &filled {
-            passed_ends = highest(&passed_ends, &self.shared_ends(*topic_id, restore));
-        }
-        let mut lacked = lowest(&lowest(&passed_ends, read_ends), &restore.ends).into_iter().enumerate();
-        if let Some((partition, offset)) = lacked.find(|(partition, end)| *end > at(&restore.starts, *partition))
-            && !record.accepted().has(Cause::PassedRecords)
-            && upheld(Rule::PassedRecordsStopTables)
-        {
-            return Err(Stop::PassedRecords { partition, offset });
-        }
-        self.origins.iter_mut().for_each(|origin| origin.has_holes &= !filled.contains(&origin.topic_id));
-        // An operator has accepted the lack of the restored records, so a later restore of them stops no table.
-        for (partition, end) in &mut self.passed_ends {
-            if at(&restore.ends, *partition) >= *end && at(read_ends, *partition) >= *end {
-                *end = at(&restore.starts, *partition).min(*end);
+                && self.ancestors(restore.saved_id, restore).all(|(id, _)| id != origin.topic_id);
+            let passed_ends = lowest(if fills_holes { &origin.read_ends } else { &origin.passed_ends }, &restored_ends);
+            let lacked =
+                passed_ends.into_iter().enumerate().find(|(partition, end)| *end > at(&restore.starts, *partition));
+            if let Some((partition, offset)) = lacked
+                && !record.accepted().has(Cause::PassedRecords)
+                && upheld(Rule::PassedRecordsStopTables)
+            {
+                return Err(Stop::PassedRecords { partition, offset });
+            }
+            // An operator has accepted the lack of the restored records, so a later restore of them stops no table.
+            let origin = &mut self.origins[index];
+            origin.has_holes &= !fills_holes;
+            for (partition, end) in origin.passed_ends.iter_mut().enumerate() {
+                if *end <= at(&restored_ends, partition) {
+                    *end = at(&restore.starts, partition).min(*end);
+                }
             }
         }
         Ok(())

@@ -115,7 +115,7 @@ impl Progress {
             // A later record has replaced each of them, so an upsert table lacks nothing else. Compaction overtakes only a
             // table that it no longer waits for, and the present config does not tell how long it kept tombstones then.
             Gap::Compacted { delete_retention_ms, is_copy, .. } if self.mode.is_upsert() => {
-                (0, !is_copy || behind_ms >= delete_retention_ms)
+                (0, !is_copy || behind_ms >= delete_retention_ms || self.has_changed_branch())
             }
             Gap::Compacted { count, .. } => (count, false),
         };
