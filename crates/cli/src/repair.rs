@@ -38,8 +38,6 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
         return not_ours("repair", &config.data_dir, owner);
     }
     crate::file_modes::restrict_new_files();
-    let announce =
-        |offset, cause: &str| print::remark(&format!("giving up damaged records from offset {offset} on: {cause}"));
     let (problem, exit) = match repair_stopped(&config, *accept_data_loss, &announce) {
         Ok(examined) => {
             tell(&examined, output.output);
@@ -75,6 +73,14 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     };
     print::problems(&[problem]);
     exit
+}
+
+fn announce(cause: &str, lost: &[std::ops::Range<i64>], is_doubtful: bool) {
+    let offsets = Vec::from_iter(lost.iter().map(|lost| format!("{} to {}", lost.start, lost.end - 1))).join(", ");
+    let doubt = if is_doubtful { ", and perhaps the outcome of a transaction" } else { "" };
+    if !lost.is_empty() {
+        print::remark(&format!("giving up offsets {offsets}{doubt}: {cause}"));
+    }
 }
 
 fn unrepaired(failure: &str) -> Problem {

@@ -201,7 +201,7 @@ def a_repair_that_a_full_disk_has_interrupted_keeps_the_outcomes(cx):
         with open(node.data_dir / "filler", "ab") as filler, contextlib.suppress(OSError):
             os.posix_fallocate(filler.fileno(), 0, frozen.IMAGE_BYTES)
         failed = commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False, code=commands.FAILED)
-        assert "giving up damaged records from offset 3 on" in failed.error
+        assert "giving up offsets 3 to 3, 9 to 11, 16 to 16, 23 to 23" in failed.error
         (node.data_dir / "filler").unlink()
 
     check_damaged_markers(cx, (3, 9, 10, 11, 16, 23), warns=True, before_repair=fail_once)

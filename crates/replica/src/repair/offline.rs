@@ -27,8 +27,8 @@ pub struct Damage {
 /// Stores whatever must outlast a crash, before a log gives up its first records. Returns the discarder for that log.
 pub type BeforeDiscard<'a> = dyn Fn(&PartitionLog) -> io::Result<Discarder<'_>> + 'a;
 
-/// Gets the first damaged offset of a segment and its cause, before its records are given up: a later run no longer finds them.
-pub type Announce<'a> = dyn Fn(Offset, &str) + 'a;
+/// Gets the cause, the offsets and the doubt of a [`Damage`] before its records are given up: a later run no longer finds them.
+pub type Announce<'a> = dyn Fn(&str, &[Range<Offset>], bool) + 'a;
 
 /// Reads all records in the storage of a stopped node. With `discards`, empty batches take the place of the damaged ones.
 /// Returns the damage, and the errors of the partitions and segments that could not be read or written.
@@ -97,8 +97,8 @@ fn examine<'a>(
         Some(discarder) => discarder,
         None => discarder.insert(before_discard(log)?),
     };
-    announce(offset, &cause);
-    let discarded = discarder.discard(place, now_ms())?;
+    let discarded =
+        discarder.discard_after(place, now_ms(), &|lost, is_doubtful| announce(&cause, lost, is_doubtful))?;
     storage.forget_damaged(log.id(), base);
     Ok(Some((offset, cause, discarded)))
 }

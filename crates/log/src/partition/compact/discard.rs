@@ -58,6 +58,16 @@ impl Discarder<'_> {
 
     /// Writes the segment that is damaged at `place` again, with all its intact batches. Returns the offsets that it has lost.
     pub fn discard(&mut self, place: Place, now_ms: TimestampMs) -> Result<Vec<Range<Offset>>, CompactError> {
+        self.discard_after(place, now_ms, &|_, _| ())
+    }
+
+    /// The same. `announce` gets the offsets, and the result of [`Discarder::is_doubtful`], while the segment is still unchanged.
+    pub fn discard_after(
+        &mut self,
+        place: Place,
+        now_ms: TimestampMs,
+        announce: &impl Fn(&[Range<Offset>], bool),
+    ) -> Result<Vec<Range<Offset>>, CompactError> {
         let (log, bases) = (self.log, self.log.segments(now_ms)?);
         let mut copy = log.copy_segment(place, now_ms)?;
         let extents = |wanted: Range<Offset>| {
@@ -90,6 +100,7 @@ impl Discarder<'_> {
                 position = copy.keep_from(start.0)?;
             }
         }
+        announce(&lost, self.is_doubtful());
         copy.finish_with(Producers::request_rebuild_for_discard).map(|()| lost)
     }
 
