@@ -84,7 +84,7 @@ impl<'a> OpenTable<'a> {
         let found = progress::find(metadata).ok_or_else(unreadable)?;
         let topic = context.tables.handles.metadata.image().topic_by_id(topic_id).cloned();
         let (mut progress, stop) = match topic.as_ref().filter(|topic| Lineage::of(&topic.configs).is_some()) {
-            None => (found.continuation(&record, topic_id)?, None),
+            None => (restored::explained_continuation(found, &record, topic_id, false)?, None),
             Some(topic) => {
                 let stored = found.snapshot.clone().filter(|stored| stored.outdates(&record.head, topic_id));
                 match (Box::pin(restored::continuation(context, &record, topic, found)).await, stored) {

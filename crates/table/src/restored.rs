@@ -2,6 +2,7 @@
 
 use chronik_client::OffsetQuery;
 use chronik_state::backup::Lineage;
+use chronik_state::ids::TopicId;
 use chronik_state::metadata::Topic;
 use chronik_state::table::{Found, Phase, Progress, Reason, Restore, Stop, Table};
 
@@ -10,6 +11,8 @@ use crate::error::Trouble;
 use crate::replaced::replacement_of;
 use crate::source::unreadable;
 
+const TAKEN_OVER: &str =
+    "the table had this topic before another cluster continued it. `table resume` would double its rows";
 const RESTORED_AGAIN: &str = "the topic was restored, so the table may have its records from an earlier restore. `table resume` would double those rows";
 
 /// As [`Found::continuation`], for a topic with a lineage.
@@ -20,12 +23,24 @@ pub(crate) async fn continuation(
     found: Found,
 ) -> Result<Progress, Trouble> {
     let found = follow(context, record, topic, found).await?;
-    let mut progress = found.continuation(record, topic.id).map_err(|stop| match stop {
-        Stop::OtherTopic => Trouble::Stop(Reason::from(stop).also(&Reason::plain(RESTORED_AGAIN))),
-        stop => stop.into(),
-    })?;
+    let mut progress = explained_continuation(found, record, topic.id, true)?;
     begin(context, record, topic, &mut progress).await?;
     Ok(progress)
+}
+
+/// As [`Found::continuation`]. A stop for another topic says if the table may have rows of this one already.
+pub(crate) fn explained_continuation(
+    found: Found,
+    record: &Table,
+    topic_id: TopicId,
+    is_restored: bool,
+) -> Result<Progress, Trouble> {
+    let has_left = found.property.origins.iter().any(|origin| origin.topic_id == topic_id);
+    let warning = has_left.then_some(TAKEN_OVER).or(is_restored.then_some(RESTORED_AGAIN));
+    found.continuation(record, topic_id).map_err(|stop| match (stop, warning) {
+        (Stop::OtherTopic, Some(warning)) => Trouble::Stop(Reason::from(stop).also(&Reason::plain(warning))),
+        _ => stop.into(),
+    })
 }
 
 /// Asks the store and the leaders only until the table has a commit with the restored topic.

@@ -161,6 +161,11 @@ def a_restored_table_stops_while_its_original_runs(cx):
     original.stop()
     commands.run(cx, "table", "resume", topic, "--http", f"http://127.0.0.1:{restored.http_port}", bootstrap=False)
     tables.until(restored, topic, state="running", rows=2)
+    produce_lines(cx, topic, "c")
+    tables.until(restored, topic, rows=3)
+    restored.stop()
+    cx.use(original.start())
+    assert "would double its rows" in tables.until(original, topic, state="stopped")["reason"]
 
 
 @breadth
