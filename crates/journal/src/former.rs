@@ -19,7 +19,7 @@ use tracing::{info, warn};
 
 use crate::journal::{Journal, STORE_PATIENCE};
 
-/// In `metadata` of the data directory. Each line has an endpoint, which may be empty, a space and a URL.
+/// In `metadata` of the data directory. Each line has an endpoint, which may be empty, a space and a URL. The last is the newest.
 const FILE: &str = "journal-urls";
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -37,7 +37,17 @@ struct Place {
 /// Adds the present URL to the file, and returns whether that has it. Call it once the cluster has a point there.
 pub(crate) async fn remember(journal: &Journal) -> bool {
     let own = Place::of(&journal.config.store);
-    edit(journal, move |places| places.extend(Some(own).filter(|own| !places.contains(own)))).await.is_ok()
+    let add = move |places: &mut Vec<Place>| {
+        places.retain(|place| *place != own);
+        places.push(own);
+    };
+    edit(journal, add).await.is_ok()
+}
+
+/// Notes a pause of the journal if the last run had its URL at another endpoint. The mark of the URL does not show that.
+pub(crate) async fn note_other_endpoint(journal: &Journal) {
+    let (own, places) = (Place::of(&journal.config.store), edit(journal, |_| ()).await.unwrap_or_default());
+    *journal.has_paused.lock() |= places.last().is_some_and(|last| last.url == own.url && *last != own);
 }
 
 /// Gives each former journal its note. `known_ms` is the time of the last point that the node knew at its start.
@@ -58,7 +68,7 @@ pub(crate) async fn name_successor(journal: &Journal, cluster: &Cluster, known_m
         // A node that still has the former URL ends the note if it leads, and may never return.
         let place = loop {
             sleep(LEADER_POLL).await;
-            let url = task.writers_url().await;
+            let url = task.writers_url().await.filter(|url| *url != task.url);
             if let Some(place) = former.iter().find(|place| Some(&place.url) == url.as_ref()) {
                 break place.clone();
             }
@@ -107,7 +117,7 @@ impl Move<'_> {
             let mut failure = None;
             for place in former.iter().cloned() {
                 match Box::pin(self.note(&place)).await {
-                    Err(cause) => failure = Some(harmless(&format!("{}: {cause}", place.url))),
+                    Err(cause) => failure = Some(harmless(&format!("{}: {cause}", place.describe()))),
                     Ok(Former::Growing) if !self.has_moved().await => {}
                     Ok(_) => _ = edit(self.journal, move |places| places.retain(|other| *other != place)).await,
                 }
@@ -178,6 +188,10 @@ impl Move<'_> {
 impl Place {
     fn of(config: &StoreConfig) -> Place {
         Place { endpoint: config.service_endpoint().unwrap_or_default().to_owned(), url: config.location.to_string() }
+    }
+
+    fn describe(&self) -> String {
+        if self.endpoint.is_empty() { self.url.clone() } else { format!("{} at {}", self.url, self.endpoint) }
     }
 
     /// The node contacts no service but the one that its configuration names.

@@ -68,6 +68,7 @@ async fn run(journal: &Journal, local: Settings) -> String {
         journal.may_serve.send_replace(true);
         return std::future::pending().await;
     }
+    former::note_other_endpoint(journal).await;
     let known_ms = *journal.covered_ms.lock();
     tokio::select! {
         biased;

@@ -74,11 +74,13 @@ def a_refused_note_is_reported_and_a_return_ends_the_note(cx):
     journal.backups("verify", code=commands.INCOMPLETE)
     restart(node, store.url)
     journal.wait()
-    journal.backups("verify")
+    gaps = journal.backups("verify")["gaps"]
     # The node cannot tell another name of the service from another service.
     node.tables["tier"]["endpoint"] = store.table["endpoint"].replace("127.0.0.1", "localhost")
     restart(node, store.url)
     journal.problem("BACKUP_FORMER_URL", "no longer has the endpoint")
+    journal.wait()
+    equal(len(journal.backups("verify")["gaps"]), len(gaps) + 1)
 
 
 @breadth

@@ -166,8 +166,8 @@ fn chain_troubles(status: &JournalStatus) -> [Option<Trouble>; 5] {
             "BACKUP_FORMER_URL",
             "a former journal does not name this one, so a restore from it would seem complete",
             &status.former_failure,
-            "let the node write there once. Or remove that URL from all saved files, and delete `metadata/journal-urls` \
-             from `data_dir` of each node",
+            "if that store is only away or refuses the write, mend that: the node tries again. Otherwise make sure that no saved \
+             file leads there, and delete `metadata/journal-urls` from `data_dir` of each node",
         ),
     ]
 }
