@@ -163,7 +163,9 @@ def the_audit_file_follows_its_name(cx):
     equal(path.stat().st_mode & 0o777, 0o600)
     path.parent.rename(cx.directory / "moved")
     cx.topic(name="spilled")
-    assert trail(node.log_path, resource="spilled") and "Audit lines go to standard error" in node.log_path.read_text()
+    # The thread of the audit file does not wait for that of standard error.
+    eventually(lambda: trail(node.log_path, resource="spilled"), "the line reaches standard error")
+    assert "Audit lines go to standard error" in node.log_path.read_text()
 
     node.stop()
     node.tables["audit"] = {"enabled": False}
