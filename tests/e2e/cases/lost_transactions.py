@@ -175,7 +175,8 @@ def check_damaged_markers(cx, damaged, warns, before_repair=lambda: None):
         stored[position - 2] ^= offset in damaged
     segment.write_bytes(stored)
     before_repair()
-    equal("a transaction" in commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).error, warns)
+    remarks = commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).error
+    equal(["outcome of a transaction" in remarks, "warning: a transaction" in remarks], [warns] * 2)
     node.start()
     equal((transactions.read(cx, topic), transactions.replica_view(node, topic)[0]), (kept, 24))
 
