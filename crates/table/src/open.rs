@@ -121,7 +121,8 @@ impl<'a> OpenTable<'a> {
             table.manifests = table.manifests_of(snapshot).await?;
         }
         if let Some(stop) = stop {
-            context.tables.report(&table.name, table.record.id, Report::Commit(table.head())).await?;
+            let head = table.record.head.showing(table.head());
+            context.tables.report(&table.name, table.record.id, Report::Commit(head)).await?;
             return Err(stop);
         }
         table.keys = context.take_keys(&table.name, table.loaded.metadata.current_snapshot_id);

@@ -102,11 +102,10 @@ impl Progress {
         self.add_restore(restore);
     }
 
-    /// Returns whether a table that stops before a restored topic first reports its stored version. The record from a backup
-    /// would hide the later rows from readers, and from the question of a rebuild.
+    /// Returns whether a table that stops before a restored topic first [shows](Head::showing) its stored version. The record
+    /// from a backup would hide the later rows from readers, and from the question of a rebuild.
     pub fn outdates(&self, head: &Head, topic_id: TopicId) -> bool {
-        let counts_deletion = head.topic_id == self.topic_id && head.totals.missed_offsets > self.missed_offsets;
-        head.topic_id != topic_id && head.sequence < self.sequence && !counts_deletion
+        head.topic_id != topic_id && head.sequence < self.sequence
     }
 
     /// Returns whether the table has come from another topic than the saved one. The time at which it was complete there says

@@ -196,6 +196,18 @@ impl Tables {
     }
 }
 
+impl Head {
+    /// Returns this head with the files and rows of a later version, which may be that of another cluster. The topic and the
+    /// offsets stay: they say which rows this cluster [may delete](super::Progress::unproven).
+    #[must_use]
+    pub fn showing(&self, later: Head) -> Head {
+        let Head { metadata_location, version, committed_ms, totals, .. } = later;
+        let Totals { rows, bad_rows, files, bytes, .. } = totals;
+        let totals = Totals { rows, bad_rows, files, bytes, ..self.totals };
+        Head { metadata_location, version, committed_ms, totals, ..self.clone() }
+    }
+}
+
 impl Table {
     /// Returns the number of missed offsets that no operator has acknowledged.
     pub fn missed_offsets(&self) -> u64 {
