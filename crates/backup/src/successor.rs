@@ -4,13 +4,12 @@
 
 use chronik_state::backup::journal::Head;
 use chronik_state::backup::liveness::takeover_watch_ms;
-use chronik_tier::backup::{Repository, Summary};
+use chronik_tier::backup::Repository;
 use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
 
 use crate::chain::Chain;
 use crate::error::Error;
-use crate::options::RestoreOptions;
 
 /// The note of a cluster that has gone on without a backup.
 const NO_URL: &str = "none";
@@ -79,29 +78,15 @@ pub(crate) async fn read(chain: &Chain<'_>, last: &Head) -> Result<Option<String
     Ok(Some(harmless(&format!("after {}, when the cluster {what}", rfc3339(last.time_ms)))))
 }
 
-/// Returns a line for `Summary::lacks` if the restore of `point` is meant to reach beyond the move.
-pub(crate) async fn left_out(
-    repository: &Repository,
-    point: &Summary,
-    options: &RestoreOptions,
-) -> Result<Option<String>, Error> {
-    let chain = Chain::new(repository);
+/// Returns the last entry of a cluster that has left the journal, and a line for `Summary::lacks`.
+pub(crate) async fn of_cluster(chain: &Chain<'_>, cluster_id: &str) -> Result<Option<(Head, String)>, Error> {
     let mut last = chain.last_readable().await?.1.entry.head;
-    // A takeover brings no records: the note is at the last entry of the point's own cluster.
-    while last.cluster_id != point.cluster_id {
+    // A takeover brings no records: the note is at the last entry of the cluster itself.
+    while last.cluster_id != cluster_id {
         let Some(seal) = last.seals.last().filter(|seal| (2..=last.number).contains(*seal)) else { return Ok(None) };
         let Some(before) = chain.try_read(seal - 1).await? else { return Ok(None) };
         last = before.entry.head;
     }
-    if last.number == 0 || options.until_ms.is_some_and(|until_ms| until_ms <= last.time_ms) {
-        return Ok(None);
-    }
-    let Some(moved) = read(&chain, &last).await? else { return Ok(None) };
-    let newest = match last.choose(false) {
-        Some(number) => chain.try_read(number).await?.map(|stored| stored.entry.head.time_ms),
-        None => None,
-    };
-    // Named topics with an earlier last point were deleted before the move.
-    let is_deleted = !options.transfer.topics.is_empty() && Some(point.point_ms) < newest;
-    Ok((!is_deleted).then(|| format!("all changes {moved}")))
+    let moved = if last.number > 0 { read(chain, &last).await? } else { None };
+    Ok(moved.map(|moved| (last, format!("all changes {moved}"))))
 }

@@ -46,7 +46,7 @@ def a_former_url_restores_no_cluster_and_names_the_new_one(cx):
     produce_lines(cx, "orders", "late")
     journal.wait()
     eventually(lambda: journal.store.keys(NOTES), "the former journal has its note")
-    for command in ["verify"], ["restore", "orders", "--prefix", "last."]:
+    for command in ["verify"], ["restore", "orders", "--prefix", "last."], ["restore", "orders", "deleted", "--prefix", "both."]:
         assert url in str(journal.backups(*command, code=commands.INCOMPLETE))
     journal.backups("restore", "orders", "--prefix", "earlier.", "--until", before)
     journal.backups("restore", "deleted")

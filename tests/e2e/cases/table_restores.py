@@ -1,5 +1,8 @@
 """A table whose topic is restored more than once, from an early backup, or after a rebuild."""
 
+from pathlib import Path
+from urllib.parse import urlparse
+
 from harness import commands, tables, transactions
 from harness.backups import Backups, destroy
 from harness.context import equal, eventually
@@ -162,7 +165,7 @@ def a_restore_that_is_to_continue_a_table_refuses_another_of_its_name(cx):
     cx.topic(name=saved.topic, configs=TABLE)
     saved.write("new")
     commands.run(cx, "topic", "delete", saved.topic, "--yes")
-    assert "table delete" in " ".join(saved.backups.run("restore", "--include", "tables", code=commands.FAILED).error.split())
+    assert "table delete" in " ".join(saved.backups.run("restore", "--include", "tables", code=commands.REFUSED).error.split())
     commands.run(cx, "table", "delete", saved.topic, "--yes", "--http", f"127.0.0.1:{saved.node.http_port}")
     eventually(lambda: not tables.status(saved.node, saved.topic), "the table is deleted")
     saved.backups("restore", "--include", "tables")
@@ -182,6 +185,23 @@ def a_table_that_stops_in_a_restored_cluster_shows_its_rows_from_after_the_backu
     equal(tables.until(saved.node, saved.topic, state="stopped")["rows"], 3)
     saved.resume("from offset 1 on")
     saved.check([0, 1, 2])
+
+
+@breadth
+@table_case
+def a_restored_cluster_deletes_no_table_with_rows_from_after_the_backup(cx):
+    saved = Saved(cx)
+    saved.write("a")
+    saved.replace(saved.save())
+    last = Path(urlparse(saved.write("b", "c")["metadata_location"]).path)
+    destroy(cx, [saved.node])
+    saved.node.start()
+    saved.backups("restore", "--include", "tables")
+    tables.until(saved.node, saved.topic, state="stopped")
+    commands.run(cx, "topic", "delete", saved.topic, "--yes")
+    commands.run(cx, "table", "delete", saved.topic, "--yes", "--http", f"127.0.0.1:{saved.node.http_port}")
+    eventually(lambda: not tables.status(saved.node, saved.topic), "the cluster has given the table up")
+    assert last.exists(), "the original may only be down"
 
 
 @breadth

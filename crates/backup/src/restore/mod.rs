@@ -13,6 +13,7 @@ mod gaps;
 mod groups;
 mod later;
 mod missing_offsets;
+mod moved;
 mod newer;
 mod omitted;
 mod others;

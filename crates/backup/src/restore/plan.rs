@@ -17,14 +17,14 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use super::choice::{self, Choice};
 use super::earlier::{DISORDER_MS_MAX, Earlier, Place, has_records, places};
 use super::tail::Tail;
-use super::{gaps, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state};
+use super::{gaps, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state};
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::parse_id;
 use crate::progress::Observer;
-use crate::{schemas, successor};
+use crate::schemas;
 
 /// A record with an earlier timestamp than this before `--until` counts as written by then.
 const IN_FLIGHT_MS_MAX: i64 = 1000;
@@ -82,7 +82,7 @@ pub(super) async fn make(
         manifest.summary.lacks.extend(lacks);
     }
     if label.is_some() || (options.backup.is_none() && manifest.summary.journal_number.is_some()) {
-        let lacks = Box::pin(successor::left_out(repository, &manifest.summary, asked)).await?;
+        let lacks = Box::pin(moved::left_out(repository, &manifest.summary, asked)).await?;
         manifest.summary.lacks.extend(lacks);
     }
     if options.backup.is_none() {

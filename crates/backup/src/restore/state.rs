@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use chronik_client::Cluster;
 use chronik_client::links::{Action, LinkCommand, PartitionReport, SavedRecord, SavedState, TopicCommand};
+use chronik_client::{Cluster, ErrorCode};
 use chronik_operations::links;
 use chronik_state::backup::{LINEAGE_CONFIG, Lineage, RESTORE_CONFIG};
 use chronik_state::ids::TopicId;
@@ -75,19 +75,14 @@ pub(super) async fn plan(
             listed("mirror", &Vec::from_iter(closed.iter().map(String::as_str)))
         ));
     }
-    // The cluster then refuses a saved table that is not the one that it has.
-    let insists = options.include.contains(&Part::Tables)
-        && !target.tables_url.is_empty()
-        && contents.state.tables_url == target.tables_url;
     contents.state.records.retain(|record| {
         // A table outlives its topic.
         let has_topic = record.topic.is_empty()
             || kept.contains(&record.topic)
             || (options.is_whole() && record.kind == SavedRecord::TABLE);
-        let is_present =
-            !insists && record.kind == SavedRecord::TABLE && has(&target, SavedRecord::TABLE, &record.topic);
-        has_topic && !is_present && server_state::parts_of(&record.kind).iter().all(|part| options.restores(*part))
+        has_topic && server_state::parts_of(&record.kind).iter().all(|part| options.restores(*part))
     });
+    leave_out_present_tables(contents, &target, options, cluster, observer).await?;
     choose_tables(contents, &target, is_successor, options, observer)?;
     contents.state.records.retain(|_| target.can_restore);
     Ok(())
@@ -112,6 +107,9 @@ pub(super) async fn write(cluster: &Cluster, records: &[StateRecord], dry_run: b
         let attempt = async || {
             let result = links::command(cluster, &command).await?.and_then(|mut reply| reply.results.pop());
             let result = result.ok_or_else(|| links::without_links("restore the mirrors and tables"))?;
+            if result.error_code == i32::from(ErrorCode::InvalidRequest.code()) && dry_run {
+                return Err(Error::NeedsChoice { what: harmless(&result.error_message), fix: String::new() });
+            }
             check("restore the mirrors and tables", result.error_code as i16, Some(result.error_message.as_str()))
         };
         let part = server_state::parts_of(&records[0].kind)[0];
@@ -149,6 +147,31 @@ async fn leave_out_running_mirrors(
     contents.topics.retain(|topic| !running.contains(&topic.name));
     contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| !running.contains(&offset.topic)));
     contents.groups.retain(|group| !group.offsets.is_empty());
+    Ok(())
+}
+
+/// The cluster keeps the tables that it has. With `--include tables`, they have to be the saved ones if these are within its reach.
+async fn leave_out_present_tables(
+    Contents { state, .. }: &mut Contents,
+    target: &SavedState,
+    options: &RestoreOptions,
+    cluster: &Cluster,
+    observer: &dyn Observer,
+) -> Result<(), Error> {
+    let is_present =
+        |record: &mut StateRecord| record.kind == SavedRecord::TABLE && has(target, SavedRecord::TABLE, &record.topic);
+    let present = Vec::from_iter(state.records.extract_if(.., is_present));
+    if present.is_empty() || !options.include.contains(&Part::Tables) || state.tables_url.is_empty() {
+        return Ok(());
+    }
+    if state.tables_url == target.tables_url && target.can_restore {
+        return write(cluster, &present, true).await;
+    }
+    let names = listed("table", &Vec::from_iter(present.iter().map(|record| record.topic.as_str())));
+    observer.remark(&harmless(&format!(
+        "warning: {names}: this cluster keeps its own. The files that the backup names are in {}",
+        state.tables_url
+    )));
     Ok(())
 }
 

@@ -91,7 +91,8 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
         ));
     }
     if let Some(point) = &mut verification.verdict.last_good {
-        let lacks = Box::pin(successor::left_out(repository, point, &Default::default())).await?;
+        let lacks =
+            Box::pin(successor::of_cluster(&Chain::new(repository), &point.cluster_id)).await?.map(|(_, line)| line);
         point.lacks.extend(lacks);
     }
     Ok(Some(Verdict { backups: verification.backups.len(), ..verification.verdict }))
