@@ -127,7 +127,7 @@ impl ScheduledFile {
         let mut rest = buffers.as_mut_slice();
         while !rest.is_empty() {
             let left = total_bytes(rest);
-            let piece = self.scheduler.piece_bytes(left);
+            let piece = self.scheduler.write_piece_bytes(left);
             // A small last piece would go to the page cache.
             let bytes = if left - piece < DIRECT_BYTES as u64 { left } else { piece };
             let _turn = self.scheduler.turn(class, bytes, true, true);

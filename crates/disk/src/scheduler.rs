@@ -15,6 +15,8 @@ pub const STALLED_AFTER: Duration = Duration::from_millis(200);
 const BACKGROUND_LASTS_US: u64 = 50_000;
 /// More small commits are expected for so long after the last one.
 const SMALL_COMMITS_LAST_US: u64 = 200_000;
+/// Large commits do not steer the window, and each of them may wait for one piece of a write.
+const LOADED_WRITE_BYTES_MAX: u64 = 512 << 10;
 
 /// The scheduler of a node's disk (ADR 0048).
 pub struct Scheduler {
@@ -92,6 +94,11 @@ impl Machines {
         while let Some(open) = self.turns.pop_front_if(|open| now_us >= open.stalled_from_us) {
             self.end_turn(open, now_us);
         }
+    }
+
+    fn write_piece_bytes(&mut self, bytes: u64, now_us: u64) -> u64 {
+        let piece_bytes = self.queue.piece_bytes(bytes);
+        if self.policy.is_loaded(now_us) { piece_bytes.min(LOADED_WRITE_BYTES_MAX) } else { piece_bytes }
     }
 
     fn wake_next(&self) {
@@ -215,6 +222,12 @@ impl Scheduler {
         self.machines.lock().queue.piece_bytes(bytes)
     }
 
+    /// The same for a write past the page cache.
+    pub(super) fn write_piece_bytes(&self, bytes: u64) -> u64 {
+        let (mut machines, now_us) = self.lock();
+        machines.write_piece_bytes(bytes, now_us)
+    }
+
     /// Returns whether the window has room for `bytes` in one request.
     pub(super) fn takes_whole(&self, bytes: u64) -> bool {
         self.machines.lock().queue.takes_whole(bytes)
@@ -278,6 +291,20 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
+
+    #[test]
+    fn writes_go_in_small_pieces_while_large_commits_load_the_disk() {
+        let mut machines = Machines::default();
+        for _ in 0..100 {
+            let bytes = machines.write_piece_bytes(8 << 20, 0);
+            let ticket = machines.queue.enqueue(IoClass::SegmentWrite, bytes, Arc::default());
+            let turn = machines.queue.begin(ticket, 0).unwrap();
+            machines.queue.finish(turn, true, 0);
+        }
+        (1..=100).for_each(|time_ms| machines.policy.on_commit(400 << 10, 1_000, time_ms * 1_000));
+        let pieces = [100_000, 1_000_000].map(|now_us| machines.write_piece_bytes(8 << 20, now_us));
+        assert_eq!(pieces, [512 << 10, 4 << 20]);
+    }
 
     #[test]
     fn a_stalled_call_leaves_the_window_to_a_cold_read() {

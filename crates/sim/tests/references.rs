@@ -443,6 +443,26 @@ fn a_cut_that_has_removed_segments_is_not_forgotten_with_an_unwritten_reference(
 }
 
 #[test]
+fn a_flush_waits_for_a_large_write_to_each_segment_and_leaves_room_for_producers() {
+    const BATCH_BYTES: usize = 64 << 10;
+    for (partitions, due_mib) in [(32, 8), (80, 16)] {
+        let node = Node::ready();
+        let mut turns = (0..partitions).cycle();
+        let mut append = || {
+            node.append_as(turns.next().unwrap(), BATCH_BYTES, SyncClass::Interval);
+            node.round();
+        };
+        (0..2 * partitions).for_each(|_| append());
+        node.storage.sync_appended().unwrap();
+        let batches = (1..1_000).find(|_| {
+            append();
+            node.storage.wants_flush()
+        });
+        assert_eq!(batches, Some((due_mib << 20) / BATCH_BYTES), "{partitions} partitions");
+    }
+}
+
+#[test]
 fn unsynced_records_are_flushed_before_they_pile_up() {
     for bytes in [LARGE, 500] {
         let node = Node::ready();

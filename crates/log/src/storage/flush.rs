@@ -8,7 +8,7 @@ use crate::errors::{Fatal, UpkeepError};
 
 /// Unsynced bytes of the write-ahead log from which a flush is due. Its sync takes no turns, so it has to stay short.
 const ENTRY_BYTES: u64 = 1 << 20;
-/// The same for batches that are written to their segment only.
+/// The same for batches that are written to their segment only, in few segments.
 const REFERRED_BYTES: u64 = 4 << 20;
 
 impl Storage {
@@ -53,7 +53,11 @@ impl Storage {
         self.shared.wal.written_lsn() >= self.shared.wal.durable_lsn() + ENTRY_BYTES
     }
 
+    /// A flush syncs each segment, however little it has got. So it waits for a large write to each, as a pass does.
     fn has_unflushed_batches(&self) -> bool {
-        self.shared.references.unsynced_bytes() >= REFERRED_BYTES || self.needs_flush()
+        let (references, options) = (&self.shared.references, &self.shared.options);
+        let wanted_bytes = references.last_synced_segments() * options.step_bytes_min;
+        let due_bytes = wanted_bytes.min(options.checkpoint_distance_bytes / 4).max(REFERRED_BYTES);
+        references.unsynced_bytes() >= due_bytes || self.needs_flush()
     }
 }

@@ -47,6 +47,7 @@ pub(crate) struct References {
     /// The end of the last reference that waits for a sync. It changes only under the lock of the queue.
     synced_class_lsn: AtomicU64,
     pub(super) last_round_bytes: AtomicU64,
+    pub(super) last_synced_segments: AtomicU64,
     /// The end of the last round that producers waited for, by the scheduler's clock; 0 before the first.
     pub(super) round_ended_us: AtomicU64,
     pub(crate) wants_space: AtomicBool,
@@ -77,6 +78,11 @@ impl References {
         }
         let safe_bytes = self.safe_trailing_bytes.load(Ordering::SeqCst);
         unsynced_bytes + (self.trailing_bytes.load(Ordering::SeqCst) - safe_bytes)
+    }
+
+    /// Returns the number of segments in the last sync.
+    pub(crate) fn last_synced_segments(&self) -> u64 {
+        self.last_synced_segments.load(Ordering::Relaxed)
     }
 
     pub(crate) fn count_trailing(&self, bytes: u64) {

@@ -1,6 +1,7 @@
 //! Syncs the segments that hold written batches of references, side by side (ADR 0026).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use rustc_hash::FxHashSet;
 
@@ -54,6 +55,7 @@ impl Shared {
         if count == 0 {
             return Ok(());
         }
+        references.last_synced_segments.store(segments.len() as u64, Ordering::Relaxed);
         if self.options.lacks(Mutation::ReferenceBeforeSegments) {
             segments.clear();
         } else if self.options.lacks(Mutation::RoundBeforeAllSegments) {
