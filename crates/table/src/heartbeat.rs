@@ -15,11 +15,10 @@ use tracing::warn;
 use crate::context::Context;
 use crate::error::Trouble;
 use crate::inherited;
-use crate::names;
+use crate::names::{self, BEATS_FOLDER};
 use crate::set_back::{self, Evidence};
+use crate::strangers;
 
-/// Below `tables.url`. The directory of a table ends with its id.
-const FOLDER: &str = "writers";
 /// In the data directory.
 const BEATS_FILE: &str = "table-beats";
 const DIRECTORY_PERIOD: Duration = Duration::from_secs(1);
@@ -56,7 +55,7 @@ pub(crate) fn silence(context: &Context) -> Option<Reason> {
     context.is_silent.get().then(|| {
         let rest = format!(
             ": the node cannot write its heartbeat, and its log has the error. Let it read and overwrite the objects in \
-             `{FOLDER}/` below `tables.url`"
+             `{BEATS_FOLDER}/` below `tables.url`"
         );
         Reason::of(Kind::Unguarded, &rest)
     })
@@ -107,7 +106,7 @@ pub(crate) async fn take_over(context: &Context) -> Result<(), Trouble> {
     }
     let (own, last) = look(context).await?;
     let (is_copy, prefix) = (context.standing() == Standing::Copy, own.split('-').next().unwrap_or_default());
-    let listed = context.catalog()?.warehouse().store().list(FOLDER).await?;
+    let listed = context.catalog()?.warehouse().store().list(BEATS_FOLDER).await?;
     let keys = listed.into_iter().map(|object| object.key);
     let copies = keys.filter(|key| key.starts_with(prefix) && (is_copy || *key != own)).collect();
     if living(context, copies).await?.is_some() {
@@ -149,7 +148,7 @@ pub(crate) async fn has_last_beat(context: &Context, key: &str) -> Result<bool, 
 
 /// Returns the key of a node's beat. A copy of the files has another `birth`, and so cannot displace its original.
 pub(crate) fn key_of(directory_id: u128, birth: u64) -> String {
-    format!("{FOLDER}/{directory_id:032x}-{birth:016x}")
+    format!("{BEATS_FOLDER}/{directory_id:032x}-{birth:016x}")
 }
 
 async fn beat(context: &Context) -> Result<(), Trouble> {
@@ -166,7 +165,8 @@ async fn beat(context: &Context) -> Result<(), Trouble> {
         (Err(_), Some(found)) => Beat { pulse: names::new_id().unsigned_abs(), ..found },
         (Err(error), None) => return Err(Trouble::Wait(format!("{BEATS_FILE} cannot be written: {error}"))),
     };
-    Ok(context.catalog()?.warehouse().store().put(&key, line(next).into()).await?)
+    let text = format!("{} {}\n", line(next).trim_end(), strangers::cluster_word(context));
+    Ok(context.catalog()?.warehouse().store().put(&key, text.into()).await?)
 }
 
 /// Reads the beat of this node from the store, and updates the standing, which a copy notes on its disk. Returns the key and the beat.
@@ -204,7 +204,7 @@ fn observe(context: &Context, found: Option<Beat>, lines: &[u8]) {
 }
 
 /// A damaged beat counts as none, so that its node replaces it.
-async fn read(context: &Context, key: &str) -> Result<Option<Beat>, Trouble> {
+pub(crate) async fn read(context: &Context, key: &str) -> Result<Option<Beat>, Trouble> {
     match context.catalog()?.warehouse().store().read(key).await {
         Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
         bytes => Ok(parse(&String::from_utf8_lossy(&bytes?))),

@@ -10,7 +10,7 @@
 //! - `registry`, `requests`
 //! - `key_schemas`, `tables`
 //! - `context`, `drain`, `mirror`, `replaceable`, `status`
-//! - `inherited`, `set_back`
+//! - `inherited`, `set_back`, `strangers`
 //! - `replaced`
 //! - `restored`
 //! - `convert`, `heartbeat`, `open`
@@ -53,6 +53,7 @@ mod scrub;
 mod set_back;
 mod source;
 mod status;
+mod strangers;
 mod sweep;
 mod tables;
 mod thread;

@@ -4,6 +4,11 @@ use chronik_runtime::ids::random_id;
 
 use crate::catalog::MANIFESTS_FOLDER;
 
+/// The heartbeats of the nodes, below `tables.url`. The directory of a table ends with its id.
+pub(crate) const BEATS_FOLDER: &str = "writers";
+/// Follows the directory of a table in the mark of a writer.
+pub(crate) const OWNER_PREFIX: &str = "/metadata/owner-";
+
 /// Leaves room for the id in a file system's 255 bytes.
 const TOPIC_CHARACTERS_MAX: usize = 200;
 

@@ -18,9 +18,9 @@ use twox_hash::XxHash32;
 use crate::context::Context;
 use crate::error::Trouble;
 use crate::heartbeat;
+use crate::names::OWNER_PREFIX;
 use crate::set_back::{self, Evidence};
 
-const PREFIX: &str = "/metadata/owner-";
 /// In the data directory: the hashes of the hosts that the node has had, oldest first.
 const HOSTS_FILE: &str = "table-hosts";
 const HOSTS_MAX: usize = 4096;
@@ -107,7 +107,16 @@ pub(crate) async fn rival(context: &Context, record: &Table) -> Result<Option<St
     if let Some(beat) = heartbeat::rival(context, record.id).await? {
         return Ok(Some(beat));
     }
-    heartbeat::living(context, beats_of_strangers(context, &all)).await
+    let strangers = beats_of_strangers(context, &all);
+    for key in &strangers {
+        // A node that has made this deletion wait may only be restarting.
+        let url = context.catalog()?.warehouse().url_of(key);
+        if record.reason().is_some_and(|reason| reason.contains(key)) && heartbeat::read(context, key).await?.is_some()
+        {
+            return Ok(Some(url));
+        }
+    }
+    heartbeat::living(context, strangers).await
 }
 
 /// Stops a table that is new to this node, or resumes, while a node of another cluster has marked it and still runs.
@@ -180,7 +189,7 @@ fn note_host(data_dir: &Path, host: u32) -> (Vec<u32>, bool) {
 
 impl Owner {
     fn parse(key: &str) -> Option<Owner> {
-        let (directory_id, rest) = key.rsplit_once(PREFIX)?.1.split_once('-')?;
+        let (directory_id, rest) = key.rsplit_once(OWNER_PREFIX)?.1.split_once('-')?;
         let (birth, host) = rest.split_once('-')?;
         Some(Owner {
             directory_id: u128::from_str_radix(directory_id, 16).ok()?,
@@ -190,7 +199,7 @@ impl Owner {
     }
 
     fn key(&self, directory: &str) -> String {
-        format!("{directory}{PREFIX}{:032x}-{:016x}-{:08x}", self.directory_id, self.birth, self.host)
+        format!("{directory}{OWNER_PREFIX}{:032x}-{:016x}-{:08x}", self.directory_id, self.birth, self.host)
     }
 
     fn has_copy(&self, other: &Owner) -> bool {

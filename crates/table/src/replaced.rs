@@ -17,6 +17,7 @@ use crate::context::Context;
 use crate::error::Trouble;
 use crate::inherited;
 use crate::names;
+use crate::strangers;
 use crate::tables::address;
 
 const PREFIX: &str = "/metadata/replaces-";
@@ -159,6 +160,7 @@ async fn delete_replaced(context: &Context, name: &str, own: &str, unmarked: &[u
             continue;
         }
         inherited::check_deletion(context, &objects)?;
+        strangers::check_deletion(context, &objects).await?;
         pending.extend(marks_among(&objects));
         found.push(directory);
     }

@@ -11,8 +11,8 @@ use crate::error::Trouble;
 use crate::replaced::replacement_of;
 use crate::source::unreadable;
 
-const TAKEN_OVER: &str =
-    "the table had this topic before another cluster continued it. `table resume` would double its rows";
+const TAKEN_OVER: &str = "the table had this topic before another cluster continued it. `table resume` would double its rows, and keep the \
+     rows, updates and deletions of that cluster";
 const RESTORED_AGAIN: &str = "the topic was restored, so the table may have its records from an earlier restore. `table resume` would double those rows";
 
 /// As [`Found::continuation`], for a topic with a lineage.

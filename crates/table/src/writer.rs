@@ -29,6 +29,7 @@ use crate::open::OpenTable;
 use crate::owner;
 use crate::replaced::Replaced;
 use crate::rewrite::Settled;
+use crate::strangers;
 use crate::tables::{Tables, address};
 
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -212,6 +213,11 @@ impl Writer {
                     context.create_root().await?;
                     let catalog = context.catalog()?;
                     let has_other_rows = has_other_history(context, name, &record).await?;
+                    if !has_other_rows && !context.tables.handles.metadata.image().tables().is_enabled(name) {
+                        let marks =
+                            catalog.warehouse().store().list(&format!("{}/metadata", record.head.directory)).await?;
+                        strangers::check_deletion(context, &marks).await?;
+                    }
                     let rival = owner::rival(context, &record).await?;
                     let image = context.tables.handles.metadata.image();
                     // Switching the table off has stopped its rebuild meanwhile.

@@ -64,7 +64,7 @@ impl Change {
         }
         if self == Change::Rebuild && before["metadata_location"].is_string() {
             print::remark(&format!(
-                "note: the old rows stay readable by the metadata file {} until the new table has been complete and without a \
+                "note: the files of the old table, whose metadata file is {}, stay as they are until the new table has been complete and without a \
                  problem for `tables.snapshot_retention`",
                 cell(&before["metadata_location"])
             ));

@@ -52,7 +52,7 @@ async fn delete(arguments: &DeleteArguments, cluster: &Cluster, topics: &[Topic]
     }
     for name in lacking_records(cluster, &deleted).await {
         crate::print::remark(&format!(
-            "warning: the table of `{name}` lacks records of the topic; `chronik-server table describe {name}` shows how many"
+            "warning: the table of `{name}` lacks records of the topic, or had stopped; see `chronik-server table describe {name}`"
         ));
     }
     let outcome = |name: &str| {

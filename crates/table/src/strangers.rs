@@ -1,0 +1,45 @@
+//! Keeps the tables that another cluster has written, until an operator declares that cluster lost (ADR 0108).
+//!
+//! A silent node may only be down. So its heartbeat counts as long as the object exists, if it names another cluster.
+
+use std::collections::BTreeSet;
+
+use chronik_tier::{ErrorKind, Object};
+use twox_hash::XxHash32;
+
+use crate::context::Context;
+use crate::error::Trouble;
+use crate::names::{BEATS_FOLDER, OWNER_PREFIX};
+
+/// Returns the last word of this cluster's heartbeats in the store; empty before the cluster has an ID.
+pub(crate) fn cluster_word(context: &Context) -> String {
+    let image = context.tables.handles.metadata.image();
+    image.cluster_id().map(|id| format!("{:08x}", XxHash32::oneshot(0, id.as_bytes()))).unwrap_or_default()
+}
+
+/// Fails if one of a table's `objects` is the mark of a node whose heartbeat names another cluster.
+pub(crate) async fn check_deletion(context: &Context, objects: &[Object]) -> Result<(), Trouble> {
+    let (warehouse, own_word, mut urls) = (context.catalog()?.warehouse(), cluster_word(context), Vec::new());
+    for key in BTreeSet::from_iter(objects.iter().filter_map(|object| beat_of_mark(&object.key))) {
+        let beat = match warehouse.store().read(&key).await {
+            Err(error) if error.kind == ErrorKind::NotFound => continue,
+            beat => beat?,
+        };
+        if String::from_utf8_lossy(&beat).split_ascii_whitespace().nth(3).is_some_and(|word| word != own_word) {
+            urls.push(warehouse.url_of(&key));
+        }
+    }
+    if urls.is_empty() {
+        return Ok(());
+    }
+    Err(Trouble::Wait(format!(
+        "another cluster has written the table and may only be down, so its files stay. If that cluster is still in use, give \
+         this one another `tables.url`. If it is gone for good, delete {}",
+        urls.join(" and ")
+    )))
+}
+
+fn beat_of_mark(key: &str) -> Option<String> {
+    let (node, _host) = key.rsplit_once(OWNER_PREFIX)?.1.rsplit_once('-')?;
+    Some(format!("{BEATS_FOLDER}/{node}"))
+}
