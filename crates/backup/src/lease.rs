@@ -1,10 +1,17 @@
 //! Runs the work of a task until it is interrupted, or until its lease on the store ends.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use chronik_tier::backup::{Lease, Purpose, Repository};
 use futures_util::future::LocalBoxFuture;
+use tokio::time::timeout;
 
 use crate::error::Error;
 use crate::progress::Observer;
+
+/// An interrupted task waits so long for the lease that it has asked for, to release it.
+const ACQUIRE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Runs `work` under a lease, which is also released after an interruption.
 pub(crate) async fn with_lease<T>(
@@ -13,11 +20,23 @@ pub(crate) async fn with_lease<T>(
     work: LocalBoxFuture<'_, Result<T, Error>>,
     observer: &dyn Observer,
 ) -> Result<T, Error> {
-    let mut lease = Lease::acquire(&repository.store, purpose).await?;
+    let (mut interrupted, mut acquiring) = (observer.interrupted(), pin!(Lease::acquire(&repository.store, purpose)));
+    let mut lease = tokio::select! {
+        // First, or a signal would end the process after it has written the lease.
+        biased;
+        () = &mut interrupted => {
+            if let Ok(Ok(lease)) = timeout(ACQUIRE_PATIENCE, acquiring).await {
+                lease.release().await;
+            }
+            return Err(Error::Interrupted);
+        }
+        acquired = &mut acquiring => acquired?,
+    };
     let result = tokio::select! {
         biased;
         error = lease.keep() => Err(error.into()),
-        result = until_interrupted(work, observer) => result,
+        () = interrupted => Err(Error::Interrupted),
+        result = work => result,
     };
     lease.release().await;
     result

@@ -33,7 +33,7 @@ const MOVED: &str = "if the cluster has a later journal, set `backup.url` to tha
                      See docs/operate/continuous-backup.md";
 /// The remedy if a start cannot decide or complete its restore.
 pub const BY_HAND: &str = "start on empty data directories without `backup.restore_if_empty`, \
-                           and run `chronik-server backup restore` with --until or --newest. \
+                           and run `chronik-server backup restore` with --until or --newest; a broken journal needs --until. \
                            Then run `chronik-server backup take-over`. See docs/operate/continuous-backup.md";
 /// The same for `backup.restore_from`.
 pub const BORROW_BY_HAND: &str = "correct `backup.restore_from`, or start on empty data directories without it, and run \

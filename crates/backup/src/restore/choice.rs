@@ -208,6 +208,12 @@ pub(super) async fn make(
         (found, wanted) = (Some(chain.read(earlier).await?.entry.head), Wanted::BeforeDeletion);
     }
     observer.remark("warning: the journal has no point at that time, so the restore takes a backup");
+    if last.exact_number.is_some() && last.exact_ms > until_ms {
+        let time = rfc3339(last.exact_ms);
+        observer.remark(&format!(
+            "note: its points are later, up to {time}. A topic that is younger needs a later --until"
+        ));
+    }
     let bases = || summaries.iter().filter(|summary| last.owns_base(summary.journal_id));
     // The newest base lacks a deleted topic.
     let base = bases()

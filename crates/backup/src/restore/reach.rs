@@ -136,7 +136,10 @@ impl Candidate<'_> {
             Wanted::End => shortfall == Shortfall::Long && wanted_ms.saturating_sub(known_ms) > CHOICE_MS,
             _ => shortfall == Shortfall::Long,
         };
-        if !stops && shortfall == Shortfall::Usual {
+        // The journal of this cluster has not reached that time during the wait.
+        let is_behind =
+            matches!(wanted, Wanted::Time(_)) && self.writer_ms.is_some_and(|ms| ms.max(known_ms) < wanted_ms);
+        if !stops && !is_behind && shortfall == Shortfall::Usual {
             return Ok(None);
         }
         let (known, wanted, why) = (rfc3339(known_ms), rfc3339(wanted_ms), self.reason(next.as_ref(), chain).await);

@@ -33,7 +33,17 @@ pub(super) async fn run(arguments: &ListArguments, repository: &Repository) -> R
     let columns = [left("BACKUP"), left("POINT"), left("CLUSTER"), right("TOPICS"), right("SIZE"), left("SCOPE")];
     print_rows(&columns, rows.collect(), output);
     let exit = if unreadable.is_empty() { Exit::Done } else { Exit::Incomplete };
-    unreadable.into_iter().for_each(|(_, error)| _ = Failure::from(error).print());
+    for (id, error) in unreadable {
+        let is_damaged = matches!(error, chronik_tier::backup::BackupError::Damaged { .. });
+        let mut failure = Failure::from(error);
+        if is_damaged {
+            failure.problem.fix += &format!(
+                "\nthen run `backup delete {}`: until then, `restore` and `delete` need the ID of a backup",
+                escaped(&id)
+            );
+        }
+        failure.print();
+    }
     if summaries.iter().any(|summary| summary.journal_number.is_some())
         && let Err(error) = super::journal::remark_on_points(repository).await
     {

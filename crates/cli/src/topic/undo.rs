@@ -47,6 +47,11 @@ impl Undo {
                 _ => {}
             }
         }
+        if topics.iter().any(|topic| known.get(&topic.id.to_bytes()[..]).is_some_and(|found| found.gap.is_some())) {
+            print::remark(
+                "note: an upload that is under way may still save some of these. Restore first, and send only what that lacks",
+            );
+        }
         for (point_ms, names) in by_point {
             let drained =
                 JournalStatus { url: status.url.clone(), point_ms: Some(point_ms), ..JournalStatus::default() };

@@ -1,0 +1,34 @@
+"""A command of `backup` whose wait ends early: by a signal, or because the journal does not advance."""
+
+import signal
+
+from harness.backups import Backups
+from harness.context import equal, eventually
+from harness.journal import Journal, produce_lines
+from harness.registry import breadth, case
+from harness.store import S3
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_signal_ends_a_lease_that_is_still_being_checked(cx):
+    cx.use(cx.new_broker("node")).start()
+    backups = Backups(cx, store := S3(cx))
+    fault = store.fail("slow", methods=("HEAD",), path="/leases/", delay_s=100)
+    process = backups.start("create")
+    eventually(lambda: fault.hits, "the command has written its lease", 60)
+    process.send_signal(signal.SIGTERM)
+    store.heal()
+    equal((process.wait(60), store.keys("backups/leases/")), (130, []))
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_restore_says_that_the_journal_has_not_reached_the_present(cx):
+    journal = Journal(cx, store := S3(cx)).start()
+    produce_lines(cx, topic := cx.topic(), "early")
+    journal.wait()
+    store.fail("forbidden", methods=("PUT",))
+    produce_lines(cx, topic, "late")
+    # A warning, or after a longer time a refusal.
+    assert "the restore may lack" in journal.backups.run("restore", topic, "--prefix", "copy.", code=None).error
