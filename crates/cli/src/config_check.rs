@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use chronik_client::{Cluster, Settings, Topics};
 use chronik_config::{Code, LoadedConfig, Problem};
+use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use crate::arguments::{NodeArguments, OldFlags};
 use crate::configuration::{link_sources, load};
@@ -30,6 +31,7 @@ pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
     }
     directories().for_each(|directory| print::problems(file_modes::exposed(directory).as_slice()));
     // Only warnings: the disks may be mounted later, or be closed to this user.
+    directories().for_each(|directory| print::problems(read_only(directory).as_slice()));
     for what in chronik_node::unusable_directories(&loaded.node) {
         print::problems(&[
             Problem::warning(Code::Disk, what).fix("mount the disk, or correct `data_dirs` (docs/operate/disks.md)")
@@ -67,6 +69,14 @@ fn obstacle(directory: &Path) -> Option<Problem> {
     let file = directory.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir())?;
     let what = format!("{} cannot be a directory of the node: {} is a file", directory.display(), file.display());
     Some(Problem::error(Code::Disk, what).fix("correct `data_dirs`, `data_dir` or `wal_dir`, or move the file"))
+}
+
+fn read_only(directory: &Path) -> Option<Problem> {
+    let nearest = std::path::absolute(directory).ok()?.ancestors().find_map(|path| statvfs(path).ok())?;
+    nearest.f_flag.contains(StatVfsMountFlags::RDONLY).then(|| {
+        let what = format!("{} lies on a read-only file system, so a start could not use it", directory.display());
+        Problem::warning(Code::Disk, what).fix("mount the disk for writing; `dmesg` shows whether it has had errors")
+    })
 }
 
 fn untried(loaded: &LoadedConfig, online: bool) -> Option<String> {

@@ -136,13 +136,16 @@ impl Directories {
     /// Describes the stores that have not failed, for placements. It is empty on a node without a ledger.
     pub fn online(&self, has_failed: impl Fn(u8) -> bool) -> Vec<OnlineStore> {
         let online = self.open.iter().zip(0..).filter(|(_, index)| self.has_ledger() && !has_failed(*index));
-        let describe = |(directory, index): (&Directory, u8)| OnlineStore {
-            id: directory.id,
-            index,
-            takes_replicas: self.takes_replicas(index),
-            is_cordoned: self.is_cordoned(index),
-            is_full: directory.storage.is_full(),
-            free_bytes: directory.space().map_or(0, |space| space.usable_bytes),
+        let describe = |(directory, index): (&Directory, u8)| {
+            let (storage, space) = (&directory.storage, directory.space());
+            OnlineStore {
+                id: directory.id,
+                index,
+                takes_replicas: self.takes_replicas(index),
+                is_cordoned: self.is_cordoned(index),
+                is_full: storage.is_full() || space.is_some_and(|space| storage.is_too_little(&space)),
+                free_bytes: space.map_or(0, |space| space.usable_bytes),
+            }
         };
         online.map(describe).collect()
     }

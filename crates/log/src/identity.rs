@@ -141,7 +141,25 @@ impl Identity {
             return Ok(());
         }
         let found = Identity::read_any(disk, directory).map_err(io::Error::other)?;
-        found.map_or(Ok(()), |found| found.write(disk, directory, &directory.join(FILE_NAME), needs_ledger))
+        let (Some(found), path) = (found, directory.join(FILE_NAME)) else { return Ok(()) };
+        match found.write(disk, directory, &path, needs_ledger) {
+            // The file only keeps earlier releases out for longer. The next save of the ledger tries again.
+            Err(error) if crate::disk::is_full(&error) && !needs_ledger => Ok(()),
+            Err(error) if crate::disk::is_full(&error) => found.overwrite_version(disk, &path),
+            written => written,
+        }
+    }
+
+    /// Sets [`Identity::needs_ledger`] by changing one byte in place, which takes neither a block nor an inode.
+    fn overwrite_version(&self, disk: &dyn Disk, path: &Path) -> io::Result<()> {
+        let text = read(disk, path)?;
+        let is_version = |line: &&str| line.split_once('=').is_some_and(|(key, _)| key.trim() == "version");
+        let line = text.lines().find(is_version).ok_or_else(|| io::Error::other("it has no version"))?;
+        let start: usize = text.split_inclusive('\n').take_while(|line| !is_version(line)).map(str::len).sum();
+        let version = if self.founded_alone { VERSION_ALONE_LEDGER } else { VERSION_LEDGER };
+        let file = disk.open(path, OpenMode::Existing)?;
+        file.write_at(&[io::IoSlice::new(version.as_bytes())], (start + line.trim_end().len() - version.len()) as u64)?;
+        file.sync()
     }
 
     fn write(&self, disk: &dyn Disk, directory: &Path, path: &Path, needs_ledger: bool) -> io::Result<()> {

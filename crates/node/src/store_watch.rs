@@ -266,7 +266,9 @@ impl Guard {
 }
 
 fn stamp(stores: &Stores, store: &Store) -> bool {
-    let stamped = stores.directories.open[usize::from(store.index)].stamp();
+    let directory = &stores.directories.open[usize::from(store.index)];
+    let stamped = directory.stamp();
+    store.note_space(directory.space());
     if let Some(error) = stamped.as_ref().err().filter(|error| !is_full(error) && !lacks_descriptors(error)) {
         store.shutdown.fail(&format_args!("its label cannot be written: {error}"));
     }

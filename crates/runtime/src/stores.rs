@@ -118,6 +118,7 @@ impl Stores {
             let failure = store.shutdown.failure().map(str::to_owned).or_else(|| store.stall.borrow().clone());
             let failure = failure.filter(|_| store.is_offline());
             let space = directory.space().filter(|_| failure.is_none());
+            store.note_space(space);
             let store = failure.map_or(Ok(&**store), |why| Err(why.lines().next().unwrap_or_default().to_owned()));
             DirectoryState { name: directory.path.display().to_string(), store, space }
         });
@@ -219,6 +220,13 @@ impl Stores {
 }
 
 impl Store {
+    /// Wakes upkeep if another program has filled the disk, so that appends and placements agree with the status.
+    pub fn note_space(&self, space: Option<DiskSpace>) {
+        if !self.storage.is_full() && space.is_some_and(|space| self.storage.is_too_little(&space)) {
+            self.commit.maintenance.ask_for_room();
+        }
+    }
+
     /// Returns whether the store has failed or stalls, and the node runs without it.
     #[inline]
     pub fn is_offline(&self) -> bool {

@@ -290,6 +290,12 @@ impl Storage {
         shared.scarce.store(free < reserve / 2, Ordering::Relaxed);
     }
 
+    /// Returns whether upkeep would refuse appends if it found this `space`. It looks only when it has work.
+    pub fn is_too_little(&self, space: &chronik_disk::DiskSpace) -> bool {
+        space.usable_bytes < self.shared.options.disk_reserve_bytes
+            || space.usable_inodes.is_some_and(|count| count < RESERVE_INODES)
+    }
+
     /// Whether half of what is kept free is taken, too. The rest is for what a node has to write to go on and to start again, and for what
     /// makes room; whoever else may append when the disk is full does not now. Takes no lock.
     pub fn is_scarce(&self) -> bool {

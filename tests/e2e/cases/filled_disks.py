@@ -1,0 +1,74 @@
+"""Another program fills one of a node's disks, or the disk is mounted read-only."""
+
+import os
+import subprocess
+from pathlib import Path
+
+from harness.broker import Chronik
+from harness.context import equal, eventually
+from harness.disks import give, joined_values, layout, move, write_to_each
+from harness.registry import breadth, case
+from harness.status import wait_for_status
+
+
+def with_tmpfs(path, options, *command):
+    mount = f'mkdir -p "$0" && mount -t tmpfs -o {options},mode=700 tmpfs "$0" && exec "$@"'
+    return ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, path, *command]
+
+
+class SmallFirstDisk(Chronik):
+    """A node whose `data_dir` is a small disk in a mount namespace of the process."""
+
+    def _command(self):
+        return with_tmpfs(self.data_dir, "size=64m", *super()._command())
+
+    def file(self, name):
+        return Path(f"/proc/{self.pid}/root{self.data_dir}/{name}")
+
+
+def start(cx):
+    node = cx.end_with_case(SmallFirstDisk(cx.directory / "node", storage={"disk_reserve": "32MiB"}))
+    give(node, "data", "second")
+    return cx.use(node.start())
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def new_partitions_avoid_a_disk_that_the_status_calls_full(cx):
+    node = start(cx)
+    node.file("filler").write_bytes(bytes(34 << 20))
+    wait_for_status(cx, "has only")
+    topic = cx.topic(partitions=4)
+    equal(layout(node, topic), {"data": [], "second": [0, 1, 2, 3]})
+    write_to_each(cx, topic, range(4), b"a")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def the_first_replica_leaves_a_data_dir_without_a_free_block(cx):
+    node = start(cx)
+    write_to_each(cx, topic := cx.topic(), [0], b"a")
+
+    def move_to(name):
+        equal(move(node, topic, 0, node.directory / name), 0)
+        eventually(lambda: layout(node, topic) == {"data": [], "second": []} | {name: [0]}, f"the replica is in {name}", 60)
+
+    move_to("data")
+    eventually(lambda: list(node.file("topics").glob("*/0/*.log")), "the record is in a segment")
+    identity = node.file("node.properties").read_text()
+    assert identity.startswith("version=2\n"), identity
+    subprocess.run(["cp", "/dev/zero", node.file("filler")], capture_output=True, check=False)
+    move_to("second")
+    equal(node.file("node.properties").read_text(), identity.replace("version=2", "version=4"))
+    write_to_each(cx, topic, [0], b"b")
+    equal(joined_values(cx, topic, 1), [b"ab"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def the_check_of_a_configuration_names_a_read_only_disk(cx):
+    disk = cx.directory.resolve() / "disk"
+    for mode in "ro", "rw":
+        command = with_tmpfs(disk, mode, os.environ["E2E_SERVER"], "config", "check", "--data-dir", disk / "data")
+        words = subprocess.run(command, capture_output=True, text=True, check=True).stderr.split()
+        equal("read-only" in words, mode == "ro")
