@@ -36,9 +36,15 @@ const ALIVE: &str = "another copy of this node's data directory is running, and 
 
 /// Runs until the thread of the tables ends.
 pub(crate) async fn run(context: Rc<Context>) {
-    let mut failures = 0_u64;
+    let (mut failures, mut images) = (0_u64, context.tables.handles.metadata.subscribe());
     loop {
-        let result = if context.tables.has_shared_tables() { beat(&context).await } else { Ok(()) };
+        if !context.tables.has_shared_tables() {
+            failures = 0;
+            context.is_silent.set(false);
+            // The first beat does not wait for a period: only a beat guards a table.
+            let _ = images.wait_for(|()| context.tables.has_shared_tables()).await;
+        }
+        let result = beat(&context).await;
         failures = if result.is_ok() { 0 } else { failures + 1 };
         context.is_silent.set(failures >= FAILURES_BEFORE_WARNING);
         if failures == FAILURES_BEFORE_WARNING

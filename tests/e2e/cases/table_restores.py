@@ -219,8 +219,7 @@ def the_restore_of_a_topic_that_the_table_never_read_ends_only_its_own_missed_of
     saved.check([0, 0, 1], missed=1)
 
 
-@table_case
-def a_restored_cluster_deletes_the_table_of_its_original_only_without_that_heartbeat(cx):
+def delete_table_of_original(cx, rebuilds):
     saved = Saved(cx)
     place = Path(urlparse(saved.write("a")["location"]).path)
     (beat,) = eventually(lambda: [path for path in place.parent.glob("writers/*") if "#" not in path.name], "the original has a heartbeat")
@@ -228,15 +227,24 @@ def a_restored_cluster_deletes_the_table_of_its_original_only_without_that_heart
     destroy(cx, [saved.node])
     saved.node.start()
     saved.backups("restore", "--include", "tables")
-    saved.check([0])
-    # First as the cluster's own table, and then as one that a rebuild has replaced.
-    for is_replaced in False, True:
-        tables.switch_off(saved.node, saved.topic)
-        commands.run(cx, "table", "delete", saved.topic, "--yes", "--no-wait", "--http", f"127.0.0.1:{saved.node.http_port}")
-        eventually(lambda: not place.exists() or beat.name in str(tables.status(saved.node, saved.topic)), "the deletion waits", 60)
-        assert list(place.rglob("*.parquet")), "the original may only be down"
-        if not is_replaced:
-            tables.configure(saved.node, saved.topic, TABLE)
-            saved.check([0])
+    saved.write("b")
+    if rebuilds:
+        saved.rebuild()
+    saved.check([0, 1])
+    tables.switch_off(saved.node, saved.topic)
+    commands.run(cx, "table", "delete", saved.topic, "--yes", "--no-wait", "--http", f"127.0.0.1:{saved.node.http_port}")
+    eventually(lambda: not place.exists() or beat.name in str(tables.status(saved.node, saved.topic)), "the deletion waits", 60)
+    assert list(place.rglob("*.parquet")), "the original may only be down"
     beat.unlink()
-    eventually(lambda: not place.exists() and not tables.status(saved.node, saved.topic), "both tables are deleted", 60)
+    eventually(lambda: not place.exists() and not tables.status(saved.node, saved.topic), "the table is deleted", 60)
+
+
+@table_case
+def a_restored_cluster_deletes_the_table_of_its_original_only_without_that_heartbeat(cx):
+    delete_table_of_original(cx, rebuilds=False)
+
+
+@breadth
+@table_case
+def a_rebuilt_table_of_the_original_is_deleted_only_without_that_heartbeat(cx):
+    delete_table_of_original(cx, rebuilds=True)
