@@ -2,12 +2,13 @@
 //!
 //! Each node of a cluster with tables beats, because its clone may be elected to write any of them.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::config::tables::TablesPlace;
-use chronik_state::table::{Beat, Heartbeat, Kind, Reason, Standing};
+use chronik_state::table::{Beat, Heartbeat, Kind, Phase, Reason, Standing};
 use chronik_tier::{ErrorKind, directory_birth, read_local, replace_local};
 use tokio::time::sleep;
 use tracing::warn;
@@ -52,6 +53,32 @@ pub(crate) async fn run(context: Rc<Context>) {
         {
             warn!("the node cannot show that it lives, so a clone of its disk could change its tables: {reason}");
         }
+        sleep(period(&context)).await;
+    }
+}
+
+/// Lets the beats of this node guard its tables that are switched off, and so get no mark from a writer. Runs as [`run`] does.
+pub(crate) async fn guard_idle_tables(context: Rc<Context>) {
+    let (handles, mut guarded) = (&context.tables.handles, BTreeSet::new());
+    let mut images = handles.metadata.subscribe();
+    while images.wait_for(|()| context.tables.has_shared_tables()).await.is_ok() {
+        let image = handles.metadata.image();
+        let is_idle =
+            |name: &str| !image.tables().is_enabled(name) && image.table_writer(name) == Some(handles.config.node_id);
+        for table in image
+            .tables()
+            .names()
+            .into_iter()
+            .filter(|name| is_idle(name))
+            .filter_map(|name| image.tables().table(name))
+        {
+            if table.phase == Phase::Running && !guarded.contains(&table.id) {
+                let hold = async { strangers::hold(&context, &table.head.directory, &look(&context).await?.0).await };
+                // The beats and the check of the files report a failing store.
+                guarded.extend(hold.await.ok().map(|()| table.id));
+            }
+        }
+        drop(image);
         sleep(period(&context)).await;
     }
 }

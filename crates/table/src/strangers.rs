@@ -1,15 +1,19 @@
-//! Keeps the tables that another cluster has written, until an operator declares that cluster lost (ADR 0108).
+//! Keeps the tables that another cluster has too, until an operator declares that cluster lost (ADR 0108).
 //!
 //! A silent node may only be down. So its heartbeat counts as long as the object exists, if it names another cluster.
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use chronik_tier::{ErrorKind, Object};
 use twox_hash::XxHash32;
 
 use crate::context::Context;
 use crate::error::Trouble;
 use crate::names::{BEATS_FOLDER, OWNER_PREFIX};
+
+/// Follows the directory of a table in the mark of a node that keeps it without writing it.
+const HOLDER_PREFIX: &str = "/metadata/holder-";
 
 /// Returns the last word of this cluster's heartbeats in the store; empty before the cluster has an ID.
 pub(crate) fn cluster_word(context: &Context) -> String {
@@ -33,13 +37,29 @@ pub(crate) async fn check_deletion(context: &Context, objects: &[Object]) -> Res
         return Ok(());
     }
     Err(Trouble::Wait(format!(
-        "another cluster has written the table and may only be down, so its files stay. If that cluster is still in use, give \
-         this one another `tables.url`. If it is gone for good, delete {}",
+        "another cluster has the table too, or one that it has replaced, and may only be down. So those files stay. If that \
+         cluster is still in use, give the copy another `tables.url`. If it is gone for good, delete {}",
         urls.join(" and ")
     )))
 }
 
+/// Marks a table that no member has written, so that other clusters do not delete it. `beat_key` is that of this node.
+pub(crate) async fn hold(context: &Context, directory: &str, beat_key: &str) -> Result<(), Trouble> {
+    let store = context.catalog()?.warehouse().store();
+    let objects = store.list(&format!("{directory}/metadata")).await?;
+    let image = context.tables.handles.metadata.image();
+    let is_member = |beat: String| {
+        image.brokers().any(|broker| beat.contains(&format!("/{:032x}-", u128::from_be_bytes(broker.directory_id))))
+    };
+    if !objects.is_empty() && !objects.iter().filter_map(|object| beat_of_mark(&object.key)).any(is_member) {
+        let node = beat_key.rsplit('/').next().unwrap_or_default();
+        store.put_new(&format!("{directory}{HOLDER_PREFIX}{node}"), Bytes::new()).await?;
+    }
+    Ok(())
+}
+
 fn beat_of_mark(key: &str) -> Option<String> {
-    let (node, _host) = key.rsplit_once(OWNER_PREFIX)?.1.rsplit_once('-')?;
+    let of_writer = || Some(key.rsplit_once(OWNER_PREFIX)?.1.rsplit_once('-')?.0);
+    let node = key.rsplit_once(HOLDER_PREFIX).map(|(_, node)| node).or_else(of_writer)?;
     Some(format!("{BEATS_FOLDER}/{node}"))
 }

@@ -52,6 +52,7 @@ async fn supervise(tables: Arc<Tables>) {
     let (mut images, mut stopping) = (tables.handles.metadata.subscribe(), tables.handles.shutdown.stopping());
     let context = Rc::new(Context::new(tables));
     spawn_local(heartbeat::run(Rc::clone(&context)));
+    spawn_local(heartbeat::guard_idle_tables(Rc::clone(&context)));
     spawn_local(scrub::run(Rc::clone(&context)));
     let mut writers: BTreeMap<Arc<str>, JoinHandle<()>> = BTreeMap::new();
     loop {

@@ -213,18 +213,20 @@ impl Writer {
                     context.create_root().await?;
                     let catalog = context.catalog()?;
                     let has_other_rows = has_other_history(context, name, &record).await?;
-                    if !has_other_rows && !context.tables.handles.metadata.image().tables().is_enabled(name) {
+                    let is_rebuild = context.tables.handles.metadata.image().tables().is_enabled(name);
+                    if !has_other_rows && !is_rebuild {
                         let marks =
                             catalog.warehouse().store().list(&format!("{}/metadata", record.head.directory)).await?;
                         strangers::check_deletion(context, &marks).await?;
                     }
                     let rival = owner::rival(context, &record).await?;
                     let image = context.tables.handles.metadata.image();
-                    // Switching the table off has stopped its rebuild meanwhile.
-                    if image.tables().table(name).is_none_or(|now| (now.id, now.phase) != (record.id, record.phase)) {
+                    // The table was switched off or on meanwhile.
+                    if image.tables().table(name).is_none_or(|now| (now.id, now.phase) != (record.id, record.phase))
+                        || image.tables().is_enabled(name) != is_rebuild
+                    {
                         return Ok(Duration::ZERO);
                     }
-                    let is_rebuild = image.tables().is_enabled(name);
                     drop(image);
                     if let Some(mark) = rival.as_ref().filter(|_| !has_other_rows && !is_rebuild) {
                         return Err(Trouble::Wait(format!(

@@ -248,3 +248,26 @@ def a_restored_cluster_deletes_the_table_of_its_original_only_without_that_heart
 @table_case
 def a_rebuilt_table_of_the_original_is_deleted_only_without_that_heartbeat(cx):
     delete_table_of_original(cx, rebuilds=True)
+
+
+@breadth
+@table_case
+def a_recovered_cluster_guards_a_table_that_is_switched_off(cx):
+    saved = Saved(cx)
+    place = Path(urlparse(saved.write("a")["location"]).path)
+    tables.switch_off(saved.node, saved.topic)
+    saved.save()
+    destroy(cx, [saved.node])
+    for beat in place.parent.glob("writers/*"):
+        beat.unlink()
+    saved.node.start()
+    saved.backups("restore", "--include", "tables")
+    (mark,) = eventually(lambda: [path.name for path in place.glob("metadata/holder-*") if "#" not in path.name], "the table has a mark")
+    beat = place.parent / "writers" / mark.removeprefix("holder-")
+    eventually(beat.exists, "the recovered cluster has a heartbeat")
+    destroy(cx, [saved.node])
+    saved.node.start()
+    saved.backups("restore", "--include", "tables")
+    commands.run(cx, "table", "delete", saved.topic, "--yes", "--no-wait", "--http", f"127.0.0.1:{saved.node.http_port}")
+    eventually(lambda: beat.name in str(tables.status(saved.node, saved.topic)), "the deletion waits", 60)
+    assert list(place.rglob("*.parquet"))

@@ -202,8 +202,8 @@ impl Head {
     #[must_use]
     pub fn showing(&self, later: Head) -> Head {
         let Head { metadata_location, version, committed_ms, totals, .. } = later;
-        let Totals { rows, bad_rows, files, bytes, .. } = totals;
-        let totals = Totals { rows, bad_rows, files, bytes, ..self.totals };
+        // A deletion counts its missed offsets in the record only.
+        let totals = Totals { missed_offsets: totals.missed_offsets.max(self.totals.missed_offsets), ..totals };
         Head { metadata_location, version, committed_ms, totals, ..self.clone() }
     }
 }
