@@ -120,6 +120,8 @@ pub(crate) fn summary_of_point(mut base: Summary, entry: &Entry) -> Summary {
     // A topic whose restore has ended since the base comes through the journal.
     base.lacks.retain(|line| !line.ends_with(UNFINISHED) && !entry.lacks.contains(line));
     base.lacks.extend_from_slice(&entry.lacks);
+    base.skipped.retain(|part| !entry.skipped.contains(part));
+    base.skipped.extend(entry.skipped.iter().cloned());
     Summary {
         point_ms: entry.head.time_ms,
         inexact: entry.inexact.clone(),

@@ -20,7 +20,8 @@ use crate::error::Error;
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The reason why a point is not exact after a change of the topics, or while ACLs hide some.
-pub(crate) const UNLISTED_TOPICS: &str = "the nodes have led other topics than the metadata lists";
+pub(crate) const UNLISTED_TOPICS: &str =
+    "the nodes have led other topics than the metadata lists, as when ACLs hide some from this user";
 
 /// The ID of a topic, and the index of a partition.
 pub(crate) type LogKey = (u128, i32);

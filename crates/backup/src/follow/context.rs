@@ -76,7 +76,7 @@ pub struct State {
     pub gaps_total: u64,
     pub(super) rounds_total: u64,
     /// The last point has a base, and a later one would be no more exact.
-    pub(super) is_settled: bool,
+    pub is_settled: bool,
 }
 
 pub(super) struct Context<'a> {

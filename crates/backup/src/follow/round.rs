@@ -471,6 +471,7 @@ impl<'a> Rounds<'a> {
         let (number, time_ms, is_exact) = (entry.head.number, entry.head.time_ms, entry.inexact.is_none());
         let (options, definitions) = (self.context.options, &self.definitions.contents);
         entry.head.mark(is_exact, time_ms);
+        entry.skipped = options.skip.iter().map(|part| part.name().to_owned()).collect();
         entry.lacks.clone_from(&self.definitions.lacks);
         entry.lacks.extend(self.definitions.unfinished.iter().map(|topic| lacks_unfinished(topic)));
         if !options.skip.contains(&Part::Groups) {

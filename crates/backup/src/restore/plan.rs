@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
+use chronik_operations::configs::GROUP;
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::backup::exposure::Protection;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
@@ -240,6 +241,7 @@ async fn reduce(
     if metadata.topics.values().any(|topic| !topic.is_internal && !restored.contains(&topic.name)) {
         crate::configs::leave_out_retention(&mut contents.settings, observer);
         crate::configs::warn_of_topic_defaults(&contents.settings, observer);
+        warn_of_other_clients(options, &contents, observer);
     }
     contents.users.retain(|_| options.restores(Part::Users));
     contents.acls.retain(|_| options.restores(Part::Acls));
@@ -287,6 +289,18 @@ fn select(wanted: &[String], mut manifest: Manifest) -> Option<Manifest> {
     let names = BTreeSet::from_iter(chosen.names);
     manifest.contents.topics.retain(|topic| names.contains(&topic.name) || schemas::is_registry(topic));
     chosen.without_match.is_empty().then_some(manifest)
+}
+
+fn warn_of_other_clients(options: &RestoreOptions, contents: &Contents, observer: &dyn Observer) {
+    let parts = [
+        (Part::Acls, contents.acls.len(), "ACLs", "lock out"),
+        (Part::Quotas, contents.quotas.len(), "quotas", "slow"),
+    ];
+    for (_, _, name, effect) in parts.into_iter().filter(|(part, count, ..)| *count > 0 && options.restores(*part)) {
+        observer.remark(&format!(
+            "warning: the restore adds the saved {name} that the cluster lacks, which can {effect} clients of its other topics"
+        ));
+    }
 }
 
 fn warn_of_emptied(topics: Vec<&Topic>, observer: &dyn Observer) {
@@ -361,8 +375,12 @@ fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error
     if let Some((old, _)) = options.rename.iter().find(|(old, _)| !by_old_name.contains_key(old)) {
         return Err(Error::NotRestored(old.clone()));
     }
+    let group_prefix = options.group_prefix.as_deref().unwrap_or(prefix);
+    for saved in contents.settings.iter_mut().filter(|saved| saved.resource_type == GROUP) {
+        saved.name.insert_str(0, group_prefix);
+    }
     for group in &mut contents.groups {
-        group.name.insert_str(0, options.group_prefix.as_deref().unwrap_or(prefix));
+        group.name.insert_str(0, group_prefix);
         group.offsets.retain_mut(|saved| {
             let Some(topic) = by_old_name.get(&saved.topic) else { return false };
             let Some(partition) = topic.partitions.get(saved.partition as usize) else { return false };

@@ -24,7 +24,9 @@ pub(super) async fn check(
     observer: &dyn Observer,
 ) -> Result<Protection, Error> {
     let (mut acls, mut avoidable, mut other_id) = (saved_in(contents), Vec::new(), None);
-    let (is_automatic, id) = (options.automatic_number.is_some(), summary.id.clone());
+    let is_automatic = options.automatic_number.is_some();
+    let is_journal = summary.journal_number.is_some() && options.backup.is_none();
+    let source = if is_journal { "the journal".to_owned() } else { format!("backup {}", summary.id) };
     let warn = |text: String| observer.remark(&harmless(&format!("warning: {text}")));
     for part in Part::ALL {
         let (name, is_wanted) = (part.name(), options.restores(part));
@@ -40,9 +42,7 @@ pub(super) async fn check(
         }
         match &other {
             Some(other) if is_compared => acls = saved_in(&other.contents),
-            None if is_compared => {
-                warn(format!("backup {id} has no ACLs to compare, so its topics may get more readers"))
-            }
+            None if is_compared => warn(format!("{source} has no ACLs to compare, so its topics may get more readers")),
             _ => {}
         }
         let other = other.filter(|other| has_part(&other.contents, part)).map(|other| other.summary);
@@ -60,7 +60,7 @@ pub(super) async fn check(
             Some(other) if options.backup.is_none() => {
                 summary.lacks.push(format!("the {name}, which the backup has skipped, and backup {other} has"));
             }
-            _ => warn(format!("backup {id} has skipped the {name}, so the restore brings none back")),
+            _ => warn(format!("{source} has skipped the {name}, so the restore brings none back")),
         }
     }
     if avoidable.is_empty() {
@@ -69,10 +69,7 @@ pub(super) async fn check(
     // A backup of fewer topics is no choice.
     let choice = other_id.map(|other| format!("choose another one, such as --backup {}\nor ", harmless(&other)));
     Err(Error::NeedsChoice {
-        what: harmless(&format!(
-            "backup {id} has skipped the {}, which other backups have",
-            avoidable.join(" and the ")
-        )),
+        what: harmless(&format!("{source} has skipped the {}, which other backups have", avoidable.join(" and the "))),
         fix: format!("{}restore without these parts: add --skip {}", choice.unwrap_or_default(), avoidable.join(",")),
     })
 }

@@ -1,5 +1,8 @@
 //! `backup follow` and `take-over`, and the journal in `verify` and `list`.
 
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
 use chronik_backup::chain::{Chain, key_of};
 use chronik_backup::follow::{self, Monitor, State};
 use chronik_backup::verify::journal::Verdict;
@@ -22,6 +25,9 @@ use crate::text::escaped;
 
 const MEMORY_BYTES: usize = 200 << 20;
 const CHECK_INTERVAL_MS: i64 = 86_400_000;
+/// Beyond one interval. A shorter time without an exact point, as in an election, is not reported.
+const SHORTFALL_PATIENCE: Duration = Duration::from_secs(10);
+const SHORTFALL_POLL: Duration = Duration::from_millis(250);
 /// `verify` names so many damaged objects.
 const SHOWN_MAX: usize = 100;
 const REMOVE_CAUSE: &str = "remove that cause, then repeat the command. If the cluster has refused the user, grant the right, or leave \
@@ -68,6 +74,7 @@ pub(super) async fn follow(
     };
     tokio::select! {
         Err(error) = Box::pin(follow::run(&options, cluster, repository, &monitor, &Terminal)) => Err(error.into()),
+        never = report_shortfalls(&monitor, Duration::from_millis(arguments.interval.unsigned_abs())) => match never {},
         reason = monitor.stopped() => failed(reason, "choose another --store, or run: chronik-server backup take-over"),
         flushed = last_point => match flushed {
             Ok(()) => {
@@ -82,6 +89,26 @@ pub(super) async fn follow(
     }
 }
 
+/// Says when the points stay incomplete, and when that ends. No status of a cluster shows the journal of this command.
+async fn report_shortfalls(monitor: &Monitor, interval: Duration) -> Infallible {
+    let (mut settled, mut has_warned) = (Instant::now(), false);
+    loop {
+        tokio::time::sleep(SHORTFALL_POLL).await;
+        let State { is_settled, shortfall, .. } = monitor.state();
+        if is_settled {
+            settled = Instant::now();
+            if std::mem::take(&mut has_warned) {
+                print::remark("the journal has caught up");
+            }
+        } else if let Some(reason) =
+            shortfall.filter(|_| !has_warned && settled.elapsed() > SHORTFALL_PATIENCE + interval)
+        {
+            has_warned = true;
+            print::remark(&format!("warning: the journal is behind: {}", escaped(&reason)));
+        }
+    }
+}
+
 /// Returns the reason why the last point has not come in time, and the remedy.
 fn explain_delay(state: State) -> (String, &'static str) {
     // A failed base keeps no point from being stored while an earlier base serves.
@@ -89,7 +116,7 @@ fn explain_delay(state: State) -> (String, &'static str) {
         Some(failure) => (failure, REMOVE_CAUSE),
         None => (
             state.shortfall.unwrap_or_else(|| "the store or a node has not answered in time".to_owned()),
-            "repeat the command",
+            "repeat the command. If the cluster has refused the user, first grant the right",
         ),
     }
 }

@@ -48,6 +48,9 @@ pub struct Entry {
     pub incomplete: Option<BTreeSet<String>>,
     /// The topics and groups that ACLs may hide from the writer, in words.
     pub lacks: Vec<String>,
+    /// The parts that the writer leaves out. The writer of the base may have had them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub skipped: BTreeSet<String>,
     /// The records that were truncated, or deleted before they were copied, in words.
     pub gaps: Vec<String>,
     /// The last earlier entry that has gaps or new damage. Versions before 0.15 leave it out.
