@@ -212,6 +212,12 @@ impl Storage {
         self.shared.wal.end()
     }
 
+    /// The same for a storage that has failed, if it has acknowledged batches of `interval` that are not synced.
+    pub fn unsynced_wal_end(&self) -> Option<WalEnd> {
+        let unsynced_lsn = self.shared.wal.interval_lsn().min(self.written_lsn());
+        (unsynced_lsn > self.durable_lsn()).then(|| WalEnd { unsynced_lsn, ..self.wal_end() })
+    }
+
     /// Stops the storage for good, and waits for a checkpoint that is being written. No later write counts.
     pub fn halt(&self, reason: Fatal) {
         self.shared.wal.stop(reason);

@@ -129,6 +129,8 @@ struct Placing {
     awaited_lsn: Lsn,
     /// An entry that waits for no sync has come since the last commit.
     has_interval_entries: bool,
+    /// The end of the last such entry.
+    interval_lsn: Lsn,
 }
 
 /// A block that still takes entries.
@@ -399,7 +401,7 @@ impl Placing {
         match entry.class {
             SyncClass::Commit if entry.kind == EntryKind::Reference => self.wanted_lsn = self.next_lsn,
             SyncClass::Commit => (self.wanted_lsn, self.awaited_lsn) = (self.next_lsn, self.next_lsn),
-            SyncClass::Interval => self.has_interval_entries = true,
+            SyncClass::Interval => (self.has_interval_entries, self.interval_lsn) = (true, self.next_lsn),
         }
         Reserved { range, lsn, salt: self.file.salt, gap_bytes }
     }

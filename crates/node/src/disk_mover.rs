@@ -108,7 +108,7 @@ impl DiskMover {
                 warn!(
                     replicas = waiting,
                     "moves between disks wait, because their partitions have no leader or too few other replicas in sync. \
-                     Fix: see chronik-server cluster status, and start the missing nodes"
+                     Fix: see chronik-server cluster status, and start the missing nodes or free space for the replicas that are behind"
                 );
             }
             if moves.is_empty() && paused.is_empty() {

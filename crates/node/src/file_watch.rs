@@ -86,6 +86,7 @@ impl Watcher {
             }
         }
         self.save();
+        self.note_unsynced();
         self.store.is_saving_files.store(false, Ordering::Relaxed);
         // After a clean stop the checkpoint and the ledger know the end. Version 0.18 would let the note go stale.
         if !self.has_failed() && self.store.storage.replay_bytes() == 0 {
@@ -123,6 +124,17 @@ impl Watcher {
             return noted;
         }
         Some(end)
+    }
+
+    /// Lets the next start notice if a further disk has lost acknowledged records with its failure.
+    fn note_unsynced(&self) {
+        if self.store.shutdown.has_failed()
+            && !self.stores.first().shutdown.has_failed()
+            && let Some(end) = self.store.storage.unsynced_wal_end()
+            && let Err(error) = self.stores.directories.note_wal_end(self.store.index, end)
+        {
+            warn!("a start will not notice if {} has lost its unsynced records: {error}", self.store.path.display());
+        }
     }
 
     fn save(&self) {

@@ -1,12 +1,15 @@
-"""Another program fills one of a node's disks, or the disk is mounted read-only."""
+"""Another program fills one of a node's disks, or the disk takes no writes for another reason."""
 
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
+from harness import commands
 from harness.broker import Chronik
 from harness.context import equal, eventually
-from harness.disks import give, joined_values, layout, move, write_to_each
+from harness.disks import give, joined_values, layout, move, start_with_records, wait_for_offline, write_to_each
+from harness.hangs import stopped_threads
 from harness.registry import breadth, case
 from harness.status import wait_for_status
 
@@ -72,3 +75,36 @@ def the_check_of_a_configuration_names_a_read_only_disk(cx):
         command = with_tmpfs(disk, mode, os.environ["E2E_SERVER"], "config", "check", "--data-dir", disk / "data")
         words = subprocess.run(command, capture_output=True, text=True, check=True).stderr.split()
         equal("read-only" in words, mode == "ro")
+
+
+def fail_with_unsynced_record(cx, loses_it):
+    """The second disk leaves the running node after it has acknowledged `c`, and returns. Returns the values of that partition."""
+    node = cx.new_broker("node", storage={"sync": "interval", "sync_interval": "1m"})
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    partition = placed["second"][0]
+    write_to_each(cx, topic, [partition], b"b")
+    with stopped_threads(node, "sync-timer"), stopped_threads(node, "upkeep"):
+        synced = shutil.copytree(second / "wal", cx.directory / "synced")
+        write_to_each(cx, topic, [partition], b"c")
+        away = second.rename(cx.directory / "away")
+        wait_for_offline(node, topic, placed["second"])
+    node.stop()
+    if loses_it:
+        shutil.copytree(synced, away / "wal", dirs_exist_ok=True)
+    away.rename(second)
+    wait_for_offline(node.start(), topic, [])
+    return joined_values(cx, topic, 4)[partition]
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def the_unsynced_records_that_a_failed_disk_has_lost_are_reported(cx):
+    equal(fail_with_unsynced_record(cx, loses_it=True), b"ab")
+    assert "RECORDS_LOST" in commands.run(cx, "cluster", "status", "-o", "json", code=None).out
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_failed_disk_that_has_kept_its_unsynced_records_is_healthy(cx):
+    equal(fail_with_unsynced_record(cx, loses_it=False), b"abc")
+    commands.run(cx, "cluster", "status")

@@ -20,6 +20,8 @@ use crate::storage::{Recovered, Storage};
 use crate::wal::recover::{AcceptedLoss, WalEnd};
 
 const BYTES: usize = 3 * 8 + 4;
+/// With `unsynced_lsn`, whose checksum covers all bytes before it. So any other note ends it.
+const LONG_BYTES: usize = BYTES + 8 + 4;
 
 /// Opens the storage of `data_dir`. It checks the log against its note, and marks a loss before the opening hides it.
 ///
@@ -59,26 +61,34 @@ impl Witness<'_> {
         let noted = noted.map(|end| if may_be_older { WalEnd { sequence: 0, file_lsn: 0, ..end } } else { end });
         let cause =
             if options.accepted_loss == AcceptedLoss::AllAfterDamage { Cause::Accepted } else { Cause::LostEnd };
+        let mark = || {
+            crate::torn::mark(self.disk, self.data_dir)?;
+            set_back::mark(self.disk, self.data_dir, self.store, cause)
+        };
         let before_cut = |is_loss: bool| {
             if is_loss {
-                crate::torn::mark(self.disk, self.data_dir)?;
-                set_back::mark(self.disk, self.data_dir, self.store, cause)?;
+                mark()?;
             }
             if noted.is_some() { self.forget() } else { Ok(()) }
         };
-        Storage::open_witnessed(
-            disk,
-            options,
-            noted,
-            self.store != FIRST_STORE_ID && !may_be_older,
-            &before_cut,
-            now_ms,
-        )
+        let refuses_older = self.store != FIRST_STORE_ID && !may_be_older;
+        let had_unsynced =
+            noted.is_some_and(|end| end.unsynced_lsn > 0) && options.accepted_loss >= AcceptedLoss::LastCommit;
+        let (storage, recovered) = Storage::open_witnessed(disk, options, noted, refuses_older, &before_cut, now_ms)?;
+        // The references have reached the disk, and their batches have not.
+        if had_unsynced && recovered.torn_logs > 0 {
+            mark().map_err(StorageError::io("marking a loss in", self.data_dir))?;
+        }
+        Ok((storage, recovered))
     }
 
     pub(super) fn note(&self, end: WalEnd) -> io::Result<()> {
         let mut bytes = [end.sequence, end.file_lsn, end.durable_lsn].map(u64::to_be_bytes).concat();
         bytes.extend(crc32c::crc32c(&bytes).to_be_bytes());
+        if end.unsynced_lsn > 0 {
+            bytes.extend(end.unsynced_lsn.to_be_bytes());
+            bytes.extend(crc32c::crc32c(&bytes).to_be_bytes());
+        }
         let file = self.disk.open(&self.path(), OpenMode::Write)?;
         unscheduled(|| {
             file.write_at(&[IoSlice::new(&bytes)], 0)?;
@@ -88,11 +98,13 @@ impl Witness<'_> {
     }
 
     fn read(&self) -> Option<WalEnd> {
-        let mut bytes = [0; BYTES];
+        let mut bytes = [0; LONG_BYTES];
         self.disk.open(&self.path(), OpenMode::Read).ok()?.read_at(&mut bytes, 0).ok()?;
         let mut rest = &bytes[..];
-        let end = WalEnd { sequence: rest.get_u64(), file_lsn: rest.get_u64(), durable_lsn: rest.get_u64() };
-        (rest.get_u32() == crc32c::crc32c(&bytes[..BYTES - 4])).then_some(end)
+        let (sequence, file_lsn, durable_lsn) = (rest.get_u64(), rest.get_u64(), rest.get_u64());
+        let is_whole = rest.get_u32() == crc32c::crc32c(&bytes[..BYTES - 4]);
+        let (last_lsn, is_long) = (rest.get_u64(), rest.get_u32() == crc32c::crc32c(&bytes[..LONG_BYTES - 4]));
+        is_whole.then_some(WalEnd { sequence, file_lsn, durable_lsn, unsynced_lsn: if is_long { last_lsn } else { 0 } })
     }
 
     pub(super) fn forget(&self) -> io::Result<()> {

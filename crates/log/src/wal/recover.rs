@@ -266,6 +266,7 @@ impl Opening<'_> {
                 wanted_lsn: end_lsn,
                 awaited_lsn: end_lsn,
                 has_interval_entries: false,
+                interval_lsn: 0,
             }),
             writer: Mutex::new(Writer::new(file, end_lsn)),
             files: Mutex::new(Files { live, next_spare: next_number }),

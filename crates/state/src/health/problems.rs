@@ -459,7 +459,8 @@ fn bring_back(examination: &Examination, condition: Condition) -> String {
     if let Some(obstacle) = examination.wal_obstacle(&behind) {
         return obstacle;
     }
-    let is_full = |id: &BrokerId| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some());
+    let has_full_directory = |id: &BrokerId| examination.directories.iter().any(|(node, found)| node == id && found.code == "DISK_FULL");
+    let is_full = |id: &BrokerId| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some()) || has_full_directory(id);
     let (full, slow): (BTreeSet<_>, BTreeSet<_>) = behind.into_iter().partition(is_full);
     match (full.is_empty(), slow.is_empty()) {
         (true, _) => format!("{} catching up; if the problem persists, check disk and network there", are(&slow)),

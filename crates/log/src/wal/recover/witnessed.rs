@@ -13,12 +13,19 @@ pub struct WalEnd {
     pub(crate) sequence: u64,
     pub(crate) file_lsn: Lsn,
     pub(crate) durable_lsn: Lsn,
+    /// After a failure of the disk: the end of the batches that `interval` has acknowledged without a sync. Otherwise 0.
+    pub(crate) unsynced_lsn: Lsn,
 }
 
 impl Wal {
     pub(crate) fn end(&self) -> WalEnd {
         let (sequence, file_lsn) = self.files.lock().live.back().map_or((0, 0), |file| (file.sequence, file.start_lsn));
-        WalEnd { sequence, file_lsn, durable_lsn: self.durable_lsn() }
+        WalEnd { sequence, file_lsn, durable_lsn: self.durable_lsn(), unsynced_lsn: 0 }
+    }
+
+    /// Returns the end of the last entry that waits for no sync.
+    pub(crate) fn interval_lsn(&self) -> Lsn {
+        self.placing.lock().interval_lsn
     }
 }
 
@@ -42,18 +49,23 @@ impl Opening<'_> {
         self.give_up(AcceptedLoss::AllAfterDamage, (&path, FILE_HEADER_BYTES as u64), what.to_owned(), replayed)
     }
 
-    /// Takes entries that were durable behind `end_lsn` for lost.
+    /// Takes entries that were durable or acknowledged behind `end_lsn` for lost.
     pub(super) fn check_end(
         &self,
         last: &FoundFile,
         end_lsn: Lsn,
         replayed: &mut Replayed,
     ) -> Result<(), StorageError> {
-        let Some(noted) = self.noted.filter(|noted| end_lsn < noted.durable_lsn && replayed.loss.is_none()) else {
+        let is_short = |noted: &WalEnd| end_lsn < noted.durable_lsn.max(noted.unsynced_lsn);
+        let Some(noted) = self.noted.filter(|noted| is_short(noted) && replayed.loss.is_none()) else {
             return Ok(());
         };
-        let what = format!("the log ends at position {end_lsn}, but was durable up to {}", noted.durable_lsn);
         let place = (last.path.as_path(), last.used_bytes);
+        if end_lsn >= noted.durable_lsn {
+            let what = "the disk has failed before it had synced the last records of sync = \"interval\"".to_owned();
+            return self.give_up(AcceptedLoss::LastCommit, place, what, replayed);
+        }
+        let what = format!("the log ends at position {end_lsn}, but was durable up to {}", noted.durable_lsn);
         if self.refuses_older && !replayed.torn_tail {
             let what = format!("{what}, so the disk is an older copy, which needs the file accept-disk");
             return self.give_up(AcceptedLoss::AllAfterDamage, place, what, replayed);
