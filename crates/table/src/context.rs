@@ -29,6 +29,10 @@ pub(crate) struct Context {
     pub(crate) heartbeat: RefCell<Option<Heartbeat>>,
     /// The store has missed many beats in a row.
     pub(crate) is_silent: Cell<bool>,
+    /// Held during a beat, so that the disk and the store get the beats in their order.
+    pub(crate) beating: tokio::sync::Mutex<()>,
+    /// This process has tried a beat as the owner.
+    pub(crate) has_tried_beat: Cell<bool>,
     /// The ids of the tables that this process has created as a copy. The original does not know them.
     pub(crate) own_tables: RefCell<BTreeSet<u64>>,
     /// The ids of the tables that this process has found after a move of its data directory, until their next commit.
@@ -75,6 +79,8 @@ impl Context {
             started,
             heartbeat,
             is_silent,
+            beating: tokio::sync::Mutex::new(()),
+            has_tried_beat: Cell::new(false),
             own_tables,
             moved_tables: RefCell::default(),
             set_backs,

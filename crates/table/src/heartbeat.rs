@@ -10,6 +10,7 @@ use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::config::tables::TablesPlace;
 use chronik_state::table::{Beat, Heartbeat, Kind, Phase, Reason, Standing};
 use chronik_tier::{ErrorKind, directory_birth, read_local, replace_local};
+use tokio::sync::MutexGuard;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -45,7 +46,7 @@ pub(crate) async fn run(context: Rc<Context>) {
             // The first beat does not wait for a period: only a beat guards a table.
             let _ = images.wait_for(|()| context.tables.has_shared_tables()).await;
         }
-        let result = beat(&context).await;
+        let result = beat(&context, context.beating.lock().await).await;
         failures = if result.is_ok() { 0 } else { failures + 1 };
         context.is_silent.set(failures >= FAILURES_BEFORE_WARNING);
         if failures == FAILURES_BEFORE_WARNING
@@ -110,12 +111,20 @@ pub(crate) fn explain(context: &Context, table_id: u64, trouble: Trouble) -> Tro
     }
 }
 
-/// Returns once the node knows whether it is a copy.
+/// Returns once the node knows whether it is a copy. An owner beats before it changes a table, so that its original notices it.
 pub(crate) async fn until_known(context: &Context) -> Result<(), Trouble> {
     while is_shared(context) && context.standing() == Standing::Watching {
         look(context).await?;
         if context.standing() == Standing::Watching {
             sleep(WATCH_PAUSE).await;
+        }
+    }
+    if !context.has_tried_beat.get() && context.standing() == Standing::Owner && context.tables.has_shared_tables() {
+        let beating = context.beating.lock().await;
+        if !context.has_tried_beat.get() {
+            // Failing beats hold up no rows, and `run` reports them.
+            let _ = beat(context, beating).await;
+            context.has_tried_beat.set(true);
         }
     }
     Ok(())
@@ -184,7 +193,7 @@ pub(crate) fn key_of(directory_id: u128, birth: u64) -> String {
     format!("{BEATS_FOLDER}/{directory_id:032x}-{birth:016x}")
 }
 
-async fn beat(context: &Context) -> Result<(), Trouble> {
+async fn beat(context: &Context, _beating: MutexGuard<'_, ()>) -> Result<(), Trouble> {
     // A node that writes no table notes its machine too. A writer reports the failure.
     let _ = inherited::refresh(context).await;
     let (key, found) = look(context).await?;

@@ -119,15 +119,13 @@ pub(crate) async fn rival(context: &Context, record: &Table) -> Result<Option<St
     heartbeat::living(context, strangers).await
 }
 
-/// Stops a table that is new to this cluster, or resumes, while a node of another cluster has marked it and still runs.
+/// Stops a table that is new to this node, or resumes, while a node of another cluster has marked it and still runs.
 pub(crate) async fn yield_to_original(context: &Context, record: &Table) -> Result<(), Trouble> {
-    let Some(Marks { all, .. }) = owners(context, record).await? else { return Ok(()) };
-    let strangers = beats_of_strangers(context, &all);
-    let has_mark_of_member = strangers.len() < all.len();
-    if record.phase != Phase::Resuming && has_mark_of_member {
+    let Some(Marks { own, all, .. }) = owners(context, record).await? else { return Ok(()) };
+    if record.phase != Phase::Resuming && all.contains(&own) {
         return Ok(());
     }
-    let Some(beat) = heartbeat::living(context, strangers).await? else { return Ok(()) };
+    let Some(beat) = heartbeat::living(context, beats_of_strangers(context, &all)).await? else { return Ok(()) };
     Err(Trouble::stop(&format!(
         "a node of another cluster has written the table and is running, as {beat} shows. If this cluster was restored beside \
          its original, `table rebuild` gives it a table of its own. To take the table over, stop the other cluster and run \

@@ -151,7 +151,8 @@ async fn delete_replaced(context: &Context, name: &str, own: &str, unmarked: &[u
             continue;
         }
         let objects = store.list(&directory).await?;
-        if is_written_since(marked_ms, objects.iter().map(|object| object.modified_ms)) {
+        let written = objects.iter().filter(|object| !strangers::is_holder_mark(object));
+        if is_written_since(marked_ms, written.map(|object| object.modified_ms)) {
             warn!(
                 topic = %name,
                 "the replaced table in {} stays, because it was written after the rebuild. Delete it if nobody needs it",

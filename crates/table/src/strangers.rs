@@ -38,7 +38,7 @@ pub(crate) async fn check_deletion(context: &Context, objects: &[Object]) -> Res
     }
     Err(Trouble::Wait(format!(
         "another cluster has the table too, or one that it has replaced, and may only be down. So those files stay. If that \
-         cluster is still in use, give the copy another `tables.url`. If it is gone for good, delete {}",
+         cluster is still in use, give the copy another `tables.url`. Once that cluster is gone for good or has left this store, delete {}",
         urls.join(" and ")
     )))
 }
@@ -47,15 +47,33 @@ pub(crate) async fn check_deletion(context: &Context, objects: &[Object]) -> Res
 pub(crate) async fn hold(context: &Context, directory: &str, beat_key: &str) -> Result<(), Trouble> {
     let store = context.catalog()?.warehouse().store();
     let objects = store.list(&format!("{directory}/metadata")).await?;
-    let image = context.tables.handles.metadata.image();
-    let is_member = |beat: String| {
-        image.brokers().any(|broker| beat.contains(&format!("/{:032x}-", u128::from_be_bytes(broker.directory_id))))
-    };
-    if !objects.is_empty() && !objects.iter().filter_map(|object| beat_of_mark(&object.key)).any(is_member) {
+    if !objects.is_empty() && !objects.iter().any(|object| is_mark_of_member(context, object)) {
         let node = beat_key.rsplit('/').next().unwrap_or_default();
         store.put_new(&format!("{directory}{HOLDER_PREFIX}{node}"), Bytes::new()).await?;
     }
     Ok(())
+}
+
+/// Removes this cluster's marks of [`hold`] among the `objects` of a table that it gives up.
+pub(crate) async fn release(context: &Context, objects: &[Object]) -> Result<(), Trouble> {
+    for mark in objects.iter().filter(|object| is_holder_mark(object) && is_mark_of_member(context, object)) {
+        // A store that denies it lets no cluster delete the table.
+        match context.catalog()?.warehouse().store().delete(&mark.key).await {
+            Err(error) if error.kind == ErrorKind::Forbidden => {}
+            deleted => deleted?,
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn is_holder_mark(object: &Object) -> bool {
+    object.key.contains(HOLDER_PREFIX)
+}
+
+fn is_mark_of_member(context: &Context, object: &Object) -> bool {
+    let Some(beat) = beat_of_mark(&object.key) else { return false };
+    let image = context.tables.handles.metadata.image();
+    image.brokers().any(|broker| beat.contains(&format!("/{:032x}-", u128::from_be_bytes(broker.directory_id))))
 }
 
 fn beat_of_mark(key: &str) -> Option<String> {

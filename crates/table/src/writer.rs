@@ -214,9 +214,10 @@ impl Writer {
                     let catalog = context.catalog()?;
                     let has_other_rows = has_other_history(context, name, &record).await?;
                     let is_rebuild = context.tables.handles.metadata.image().tables().is_enabled(name);
+                    let marks =
+                        catalog.warehouse().store().list(&format!("{}/metadata", record.head.directory)).await?;
+                    strangers::release(context, &marks).await?;
                     if !has_other_rows && !is_rebuild {
-                        let marks =
-                            catalog.warehouse().store().list(&format!("{}/metadata", record.head.directory)).await?;
                         strangers::check_deletion(context, &marks).await?;
                     }
                     let rival = owner::rival(context, &record).await?;

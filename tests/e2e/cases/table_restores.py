@@ -268,6 +268,8 @@ def a_recovered_cluster_guards_a_table_that_is_switched_off(cx):
     destroy(cx, [saved.node])
     saved.node.start()
     saved.backups("restore", "--include", "tables")
+    eventually(lambda: len([path for path in place.glob("metadata/holder-*") if "#" not in path.name]) == 2, "both have marked the table")
     commands.run(cx, "table", "delete", saved.topic, "--yes", "--no-wait", "--http", f"127.0.0.1:{saved.node.http_port}")
     eventually(lambda: beat.name in str(tables.status(saved.node, saved.topic)), "the deletion waits", 60)
     assert list(place.rglob("*.parquet"))
+    equal([path.name for path in place.glob("metadata/holder-*")], [mark], "the marks after the last cluster has given the table up")
