@@ -137,8 +137,10 @@ impl Candidate<'_> {
             _ => shortfall == Shortfall::Long,
         };
         // The journal of this cluster has not reached that time during the wait.
-        let is_behind =
-            matches!(wanted, Wanted::Time(_)) && self.writer_ms.is_some_and(|ms| ms.max(known_ms) < wanted_ms);
+        let is_behind = matches!(wanted, Wanted::Time(_))
+            && self.interval_ms <= PATIENCE_MS
+            && next.is_none()
+            && self.writer_ms.is_some_and(|ms| ms.max(known_ms) < wanted_ms);
         if !stops && !is_behind && shortfall == Shortfall::Usual {
             return Ok(None);
         }

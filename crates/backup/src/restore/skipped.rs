@@ -67,7 +67,8 @@ pub(super) async fn check(
         return Ok(acls);
     }
     // A backup of fewer topics is no choice.
-    let choice = other_id.map(|other| format!("choose another one, such as --backup {}\nor ", harmless(&other)));
+    let price = if is_journal { ", or an earlier point with --until. Both lack the later records" } else { "" };
+    let choice = other_id.map(|other| format!("choose another one, such as --backup {}{price}\nor ", harmless(&other)));
     Err(Error::NeedsChoice {
         what: harmless(&format!("{source} has skipped the {}, which other backups have", avoidable.join(" and the "))),
         fix: format!("{}restore without these parts: add --skip {}", choice.unwrap_or_default(), avoidable.join(",")),
