@@ -53,6 +53,8 @@ pub struct Recovered {
     pub torn_tail: bool,
     /// Logs that end before a large batch which had not reached its segment whole. It was never called durable.
     pub torn_logs: usize,
+    /// The start of the first reference to such a batch.
+    pub first_torn_lsn: Option<Lsn>,
     /// End of the last entry that a running node had appended; starts may have added others.
     pub end_lsn: Lsn,
     /// The last stop was clean: nothing had to be replayed.

@@ -85,8 +85,9 @@ impl Watcher {
                 break;
             }
         }
+        // A stop may have ended the task that notes it at the failure.
+        self.stores.note_unsynced_end(&self.store);
         self.save();
-        self.note_unsynced();
         self.store.is_saving_files.store(false, Ordering::Relaxed);
         // After a clean stop the checkpoint and the ledger know the end. Version 0.18 would let the note go stale.
         if !self.has_failed() && self.store.storage.replay_bytes() == 0 {
@@ -116,7 +117,7 @@ impl Watcher {
 
     /// Returns the end that is noted afterwards.
     fn note_end(&self, noted: Option<WalEnd>) -> Option<WalEnd> {
-        let end = self.store.storage.wal_end();
+        let end = self.stores.unsynced_end(&self.store).unwrap_or_else(|| self.store.storage.wal_end());
         if noted != Some(end)
             && let Err(error) = self.stores.directories.note_wal_end(self.store.index, end)
         {
@@ -124,17 +125,6 @@ impl Watcher {
             return noted;
         }
         Some(end)
-    }
-
-    /// Lets the next start notice if a further disk has lost acknowledged records with its failure.
-    fn note_unsynced(&self) {
-        if self.store.shutdown.has_failed()
-            && !self.stores.first().shutdown.has_failed()
-            && let Some(end) = self.store.storage.unsynced_wal_end()
-            && let Err(error) = self.stores.directories.note_wal_end(self.store.index, end)
-        {
-            warn!("a start will not notice if {} has lost its unsynced records: {error}", self.store.path.display());
-        }
     }
 
     fn save(&self) {

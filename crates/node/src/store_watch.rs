@@ -164,7 +164,8 @@ impl Guard {
         self.store.commit.stop_writers();
         self.unless_stopping(async {
             self.stores.directories.set_awaited(self.store.index, false);
-            self.close_replicas().await;
+            let (stores, store) = (Arc::clone(&self.stores), Arc::clone(&self.store));
+            tokio::join!(on_another_thread(move || stores.note_unsynced_end(&store)), self.close_replicas());
         })
         .await;
     }

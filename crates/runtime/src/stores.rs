@@ -112,6 +112,19 @@ impl Stores {
         self.iter().any(|store| store.is_saving_files.load(Ordering::Relaxed))
     }
 
+    /// Returns the end of a further store that has failed with acknowledged records that are not synced.
+    pub fn unsynced_end(&self, store: &Store) -> Option<chronik_log::WalEnd> {
+        let has_failed_alone = store.shutdown.has_failed() && !self.first().shutdown.has_failed();
+        has_failed_alone.then(|| store.storage.unsynced_wal_end()).flatten()
+    }
+
+    /// Notes that end in `data_dir`, so that the next start notices if these records are lost. It blocks.
+    pub fn note_unsynced_end(&self, store: &Store) {
+        if let Some(Err(error)) = self.unsynced_end(store).map(|end| self.directories.note_wal_end(store.index, end)) {
+            tracing::warn!("a start may not notice if {} has lost its unsynced records: {error}", store.path.display());
+        }
+    }
+
     /// Describes all directories, the offline ones too. It calls no disk but that of `data_dir`.
     pub fn states(&self) -> Vec<DirectoryState<'_>> {
         let opened = self.iter().zip(&self.directories.open).map(|(store, directory)| {

@@ -72,11 +72,9 @@ impl Witness<'_> {
             if noted.is_some() { self.forget() } else { Ok(()) }
         };
         let refuses_older = self.store != FIRST_STORE_ID && !may_be_older;
-        let had_unsynced =
-            noted.is_some_and(|end| end.unsynced_lsn > 0) && options.accepted_loss >= AcceptedLoss::LastCommit;
         let (storage, recovered) = Storage::open_witnessed(disk, options, noted, refuses_older, &before_cut, now_ms)?;
         // The references have reached the disk, and their batches have not.
-        if had_unsynced && recovered.torn_logs > 0 {
+        if recovered.first_torn_lsn.zip(noted).is_some_and(|(lsn, end)| lsn < end.unsynced_lsn) {
             mark().map_err(StorageError::io("marking a loss in", self.data_dir))?;
         }
         Ok((storage, recovered))

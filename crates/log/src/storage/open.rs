@@ -137,7 +137,7 @@ impl Storage {
         });
         let mut logs = restore(&shared, &loaded).map_err(|what| damaged_row(&root, what))?;
         let end_lsn = entries.appended_lsn.unwrap_or(loaded.replay_lsn);
-        let (torn_logs, omitted) = replay(&shared, &mut logs, &mut entries, replayed.segments_lsn, &on_torn)?;
+        let (torn_lsns, omitted) = replay(&shared, &mut logs, &mut entries, replayed.segments_lsn, &on_torn)?;
         check_directories(&shared, &logs)?;
         omitted.restore(&shared, &logs, &entries, now_ms)?;
         drop(entries);
@@ -146,7 +146,8 @@ impl Storage {
             entries: replayed.entries,
             bytes: replayed.bytes,
             torn_tail: replayed.torn_tail,
-            torn_logs,
+            torn_logs: torn_lsns.len(),
+            first_torn_lsn: torn_lsns.into_iter().min(),
             end_lsn,
             moved_wal,
             clean: (loaded.clean || is_new) && replayed.entries == 0 && replayed.loss.is_none(),

@@ -23,7 +23,7 @@ pub(super) use entries::Entries;
 
 pub(super) type Logs = FxHashMap<LogId, Arc<PartitionLog>>;
 
-/// Replays `entries`, verifying the references from `segments_lsn` on. Returns how many logs end at a torn reference,
+/// Replays `entries`, verifying the references from `segments_lsn` on. Returns the torn references at which logs end,
 /// and the tails that have to be restored before a log is used.
 pub(super) fn replay(
     shared: &Arc<Shared>,
@@ -31,7 +31,7 @@ pub(super) fn replay(
     entries: &mut Entries,
     segments_lsn: Lsn,
     on_damaged_batch: &dyn Fn() -> Result<(), StorageError>,
-) -> Result<(usize, Omitted), StorageError> {
+) -> Result<(Vec<Lsn>, Omitted), StorageError> {
     let survey = entries.take_survey(&shared.wal, segments_lsn)?;
     let deletions = survey.logs.iter().filter_map(|(id, last)| Some((*id, last.deletion?)));
     let deleted: FxHashMap<_, _> =
@@ -90,7 +90,7 @@ pub(super) fn replay(
     finish(later)?;
     // Not before: a block must not vouch for a torn reference while the entry that discards it may still be lost.
     shared.wal.segment_marks.start_at(survey.references_end, segments_lsn);
-    Ok((torn.len(), omitted))
+    Ok((torn.into_values().collect(), omitted))
 }
 
 /// Makes durable that these logs end at their torn references.
