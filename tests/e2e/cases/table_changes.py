@@ -977,7 +977,7 @@ def naming_a_subject_needs_the_right_to_read_its_topic(cx):
 @contextmanager
 def beating(path):
     """Continues the heartbeat of a node, as if it still ran."""
-    (run, count, pulse), ended = path.read_text().split(), threading.Event()
+    (run, count, pulse, _cluster), ended = path.read_text().split(), threading.Event()
 
     def beat():
         for later in itertools.count(int(count, 16) + 1):
