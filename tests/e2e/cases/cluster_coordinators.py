@@ -3,6 +3,7 @@
 from harness import transactions
 from harness.context import equal
 from harness.moves import wait_for_replicas
+from harness.offsets import committed_offsets
 from harness.records import consume
 from harness.registry import case
 from harness.share import ACCEPT, RELEASE, STATE_TOPIC, Member, queue
@@ -34,7 +35,7 @@ def groups_and_transactions_move_to_a_new_replica(cx):
         equal(worker.heartbeat(), worker.topic_id, "the assignment of the share member")
 
     writer.commit_transaction(60)
-    equal([partition.offset for partition in cx.consumer(group_id).committed(assigned, 60)], [2])
+    equal([partition.offset for partition in committed_offsets(cx.consumer(group_id), assigned)], [2])
     described = cx.admin().describe_consumer_groups([group_id])[group_id].result(60)
     equal([found.member_id for found in described.members], [reader.memberid()])
     worker.connect()

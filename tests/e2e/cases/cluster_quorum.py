@@ -8,6 +8,7 @@ from harness.configs import alter_topic, describe_configs
 from harness.context import equal, eventually
 from harness.flow import read_all
 from harness.groups import OFFSETS_TOPIC
+from harness.offsets import committed_offsets
 from harness.registry import breadth, case
 from harness.stage import MANY, PARTITIONS, kill_and_restart, led_by, with_flow
 from harness.topics import topic_on_nodes
@@ -23,7 +24,7 @@ def a_stopped_follower_delays_no_commit_and_does_not_become_leader(cx):
     """No config asks for quorum commit: it is the default of a new cluster."""
     cluster = cx.new_cluster(replication=PATIENT).start()
     consumer = cx.consumer(group="readers")
-    consumer.committed([TopicPartition(cx.topic(), 0)], timeout=60)
+    committed_offsets(consumer, [TopicPartition(cx.topic(), 0)])
     coordinator, metadata_leader = cluster.leader(OFFSETS_TOPIC), cluster.metadata_leader()
     stopped = next(node for node in cluster.nodes if node not in (coordinator, metadata_leader))
     leader, holder = cluster.others(stopped)

@@ -7,6 +7,7 @@ from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.flow import read_all
 from harness.members import ElasticCluster, addresses
+from harness.offsets import committed_offsets
 from harness.registry import breadth, case
 
 PARTITIONS = 4
@@ -134,7 +135,7 @@ def a_single_node_becomes_a_cluster_with_its_records_and_offsets(cx):
 
     eventually(tolerant(lambda: leaders() <= {2, 3}), "both other nodes know that they lead")
     equal(sorted(read_all(cx, "kept", PARTITIONS)), records, "records without the first node")
-    equal(cx.consumer("readers").committed([TopicPartition("kept", 0)], timeout=60)[0].offset, 17, "the offset")
+    equal(committed_offsets(cx.consumer("readers"), [TopicPartition("kept", 0)])[0].offset, 17, "the offset")
 
 
 @breadth

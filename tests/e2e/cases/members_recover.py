@@ -11,6 +11,7 @@ from harness.cluster import tolerant
 from harness.commands import FAILED, NOT_FOUND, REFUSED
 from harness.context import equal, eventually
 from harness.members import ElasticCluster, wipe
+from harness.offsets import committed_offsets
 from harness.recovery import ACCEPT_DATA_LOSS, read_numbers, recover, write_numbers
 from harness.registry import breadth, case
 from harness.topics import create_on
@@ -43,7 +44,7 @@ def one_of_three_survives_and_the_old_majority_is_refused(cx):
     create_on(cx, "orders", [2, 3, 1])
     write_numbers(cx, "orders", range(100))
     consumer = cx.consumer("billing")
-    consumer.committed([TopicPartition("orders", 0)], timeout=30)
+    committed_offsets(consumer, [TopicPartition("orders", 0)], timeout_s=30)
     cluster.wait_in_sync("__consumer_offsets")
     consumer.commit(offsets=[TopicPartition("orders", 0, 60)], asynchronous=False)
     consumer.close()
@@ -89,7 +90,7 @@ def one_of_three_survives_and_the_old_majority_is_refused(cx):
     write_numbers(cx, "orders", range(100, 120))
     survivor.stop()
     equal(read_numbers(cx, "orders"), list(range(120)), "the records on the replacements")
-    equal(cx.consumer("billing").committed([TopicPartition("orders", 0)], timeout=30)[0].offset, 60)
+    equal(committed_offsets(cx.consumer("billing"), [TopicPartition("orders", 0)], timeout_s=30)[0].offset, 60)
 
 
 @breadth

@@ -15,6 +15,7 @@ from harness.flow import order, read_all, verdict
 from harness.groups import OFFSETS_TOPIC
 from harness.members import ElasticCluster, addresses
 from harness.node_security import Operator
+from harness.offsets import committed_offsets
 from harness.registry import breadth, case
 from harness.sites import LEADER_SITE, TABLE, in_sites, sites_table
 from harness.stage import PARTITIONS, Stage
@@ -29,7 +30,7 @@ MEGABYTE = 1_000_000
 def leaders_and_consumers_stay_in_their_sites(cx):
     cluster = in_sites(cx, "aabbcc").start()
     topic = cx.topic(4, {LEADER_SITE: "b"})
-    cx.consumer().committed([TopicPartition(topic, 0)], timeout=60)
+    committed_offsets(cx.consumer(), [TopicPartition(topic, 0)])
     for name in (topic, OFFSETS_TOPIC):
         equal(spreads(cluster, name), {"abc"}, f"the sites of the replicas of {name}")
         wait_for_voters(cluster, name, 3)

@@ -12,6 +12,7 @@ from harness.context import equal, eventually
 from harness.groups import OFFSETS_TOPIC
 from harness.links import OWN, linked, wait_until_equal
 from harness.moves import move_first_partitions
+from harness.offsets import committed_offsets
 from harness.registry import breadth, case
 from harness.security import start_secured
 from harness.status import unready_reasons
@@ -176,6 +177,6 @@ def spread_topic(cx):
 
 def commit(cx, topic, offsets):
     consumer = cx.consumer(group="readers")
-    consumer.committed([TopicPartition(topic, 0)], timeout=60)
+    committed_offsets(consumer, [TopicPartition(topic, 0)])
     consumer.commit(offsets=[TopicPartition(topic, index, offset) for index, offset in enumerate(offsets)], asynchronous=False)
     consumer.close()

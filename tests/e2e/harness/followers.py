@@ -7,6 +7,7 @@ from harness.broker import Chronik, free_port
 from harness.cluster import tolerant
 from harness.context import eventually
 from harness.flow import end_offset, read_all
+from harness.offsets import committed_offsets
 
 PARTITIONS = 3
 LAG_MAX_MS = 2000
@@ -67,7 +68,7 @@ class Node(Chronik):
     def committed(self, group, topic):
         """How many records the group has behind it, in all partitions: a client need not send any to one of them."""
         consumer = self.cx.use(self) and self.cx.consumer(group)
-        found = consumer.committed([TopicPartition(topic, partition) for partition in range(PARTITIONS)], timeout=30)
+        found = committed_offsets(consumer, [TopicPartition(topic, partition) for partition in range(PARTITIONS)], timeout_s=30)
         consumer.close()
         return sum(max(partition.offset, 0) for partition in found)
 

@@ -7,6 +7,7 @@ from confluent_kafka import TopicPartition
 from harness import checker
 from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, Flow, order, read_all, verdict
+from harness.offsets import committed_offsets
 from harness.outside import Java
 
 
@@ -64,7 +65,7 @@ class Load:
         return sum(len(member.seen) for member in self.group)
 
     def committed(self, places):
-        found = self.inspector.committed([TopicPartition(*place) for place in places], timeout=60)
+        found = committed_offsets(self.inspector, [TopicPartition(*place) for place in places])
         return {(place.topic, place.partition): place.offset for place in found}
 
     def check_errors(self):

@@ -10,6 +10,7 @@ from harness import commands, http, released
 from harness.context import equal, eventually
 from harness.flow import end_offset
 from harness.messages import call
+from harness.offsets import committed_offsets
 from harness.records import drain
 from harness.released import MESSAGE_INDEXES_LEVEL, SCHEMAS_LEVEL, TEAMS_LEVEL, TRANSACTIONS_LEVEL
 from harness.schema_registry import Registry
@@ -69,7 +70,7 @@ def digest(cx):
                 content = topic, message.partition(), message.offset(), message.key(), message.value(), message.headers(), message.timestamp()[1]
                 digest.update(repr(content).encode())
     digest.update(repr(sorted((key, value) for key, value in latest.items() if value is not None)).encode())
-    committed = consumer.committed([TopicPartition("orders", number) for number in range(3)], 30)
+    committed = committed_offsets(consumer, [TopicPartition("orders", number) for number in range(3)], timeout_s=30)
     digest.update(repr([(place.offset, place.metadata) for place in committed]).encode())
     consumer.close()
     return digest.hexdigest()[:16]
@@ -92,7 +93,7 @@ def level_5_digest(cx):
     consumer.close()
     for group, place in (("copier", TopicPartition("orders", 0)), ("modern", TopicPartition("ledger", 1))):
         consumer = cx.consumer(group)
-        content.append(consumer.committed([place], 60)[0].offset)
+        content.append(committed_offsets(consumer, [place])[0].offset)
         consumer.close()
     users = cx.admin().describe_user_scram_credentials().result(30).items()
     content.append([(name, [(int(one.mechanism.value), one.iterations) for one in user.scram_credential_infos]) for name, user in users])

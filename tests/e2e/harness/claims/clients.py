@@ -9,6 +9,7 @@ from confluent_kafka.admin import AdminClient
 
 from harness.broker import PATIENCE
 from harness.claims.model import Fetched
+from harness.offsets import committed_offsets
 
 ATTEMPT_S = 10 * PATIENCE
 GUEST, GUEST_PASSWORD = "guest", "secret-of-guest"
@@ -125,7 +126,7 @@ def commit(cluster, group, name, offsets):
 def committed(cluster, group, name, partition):
     client = consumer(cluster, group)
     try:
-        return client.committed([TopicPartition(name, partition)], 6 * ATTEMPT_S)[0].offset
+        return committed_offsets(client, [TopicPartition(name, partition)], timeout_s=6 * ATTEMPT_S)[0].offset
     finally:
         close(client)
 
