@@ -34,6 +34,8 @@ const WRITE_BATCHES: usize = 1024;
 /// Writes that went to the page cache are given to the disk when a segment has so much of them, and not all at once by the
 /// next checkpoint. Less would cost an operation for a few bytes.
 const WRITEBACK_BYTES: u64 = 128 << 10;
+/// The same for the single pages between direct writes. Each takes an operation, and a commit may wait behind all of them.
+const SCATTERED_WRITEBACK_BYTES: u64 = 16 << 10;
 /// Positions in the index have 32 bits.
 const POSITION_MAX: u64 = u32::MAX as u64;
 
@@ -67,8 +69,15 @@ impl PartitionLog {
         let segments = self.state.lock().unsynced.clone();
         // Rounds write back a segment that takes references, and their sync would wait for this writeback.
         let without_rounds = segments.iter().filter(|segment| segment.space_end() == 0);
-        without_rounds.for_each(|segment| segment.start_writeback(WRITEBACK_BYTES));
+        let bytes_min = self.writeback_bytes_min(progress.bytes);
+        without_rounds.for_each(|segment| segment.start_writeback(bytes_min));
         Ok(progress)
+    }
+
+    /// Returns the dirty bytes from which a segment is written back after a step. On a busy disk, fewer calls matter more.
+    fn writeback_bytes_min(&self, step_bytes: u64) -> u64 {
+        let is_busy = self.shared.disk.scheduler().is_some_and(|scheduler| scheduler.is_busy());
+        if step_bytes >= self.direct_bytes_min(true) && !is_busy { SCATTERED_WRITEBACK_BYTES } else { WRITEBACK_BYTES }
     }
 
     /// Moves the tail if a roll or retention waits for it.
@@ -418,6 +427,23 @@ mod tests {
         let step = log.plan(&mut log.state.lock(), 5, step_bytes, 0).unwrap().unwrap();
         assert_eq!(step.batches.len(), 3);
         assert!(step.batches.iter().map(|batch| batch.bytes.len()).sum::<usize>() >= direct_bytes);
+    }
+
+    #[test]
+    fn direct_steps_leave_few_pages_for_one_writeback() {
+        let directory = tempfile::tempdir().unwrap();
+        let (storage, _) = Storage::open(Arc::new(RealDisk), StorageOptions::new(directory.path()), 0).unwrap();
+        let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
+        let append = Append { leader_epoch: 1, now_ms: 0, sync: SyncClass::Commit, privileged: false };
+        for step in 1..=12 {
+            let mut builder = BatchBuilder::new();
+            builder.record(1, None, Some(&vec![7; 200_000]), &[]);
+            log.append(builder.build().as_valid(), append).unwrap();
+            storage.commit().unwrap();
+            assert!(log.materialise_some(step, u64::MAX, 0).unwrap().bytes > 200_000);
+            let bytes = log.state.lock().active_segment().unwrap().open_data().unwrap().dirty_bytes();
+            assert!(bytes < 4 * 4096, "{bytes} bytes after step {step}");
+        }
     }
 
     #[test]
