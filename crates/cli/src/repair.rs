@@ -88,7 +88,8 @@ fn unrepaired(failure: &str) -> Problem {
         .why("this part of the data directory is neither known to be intact nor repaired")
         .fix(
             "if the disk is full (df, df -i), free space and run the command again. Otherwise check the disk (dmesg), and \
-             restore the files as they were when the node last ran. A node of a \
+             restore the files as they were when the node last ran. If a write-ahead log is damaged, start the node, \
+             which says whether it can go on; --accept-data-loss gives up the entries from the damage on. A node of a \
              cluster can be replaced instead: chronik-server cluster replace-node",
         )
 }

@@ -95,6 +95,7 @@ pub fn spawn(handles: RepairHandles) -> io::Result<JoinHandle<()>> {
 async fn run(handles: &RepairHandles) {
     let mut stopping = handles.shutdown.stopping();
     tokio::select! {
+        biased;
         _ = stopping.wait_for(|stopping| *stopping) => {}
         () = work(handles) => {}
     }
@@ -261,6 +262,8 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                 }
                 match mend_at(handles, &log, at, shared_end_offset.unwrap_or(Offset::MAX), &mut attempt.warnings).await {
                     Ok(source) => _ = attempt.sources.insert(source),
+                    // A failed disk also refuses to read its intact records.
+                    Err(_) if handles.shutdown.has_failed() => return Outcome::Later,
                     Err(Outcome::Lost | Outcome::Unreplicated | Outcome::Later) if leave_to_store(handles, &log, at) => {
                         info!(partition, offset = at.offset, "the object store has the damaged records: deleting their local copy");
                     }
@@ -274,8 +277,8 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                                 partition,
                                 offset = log.needed_offset(at),
                                 "records are damaged on the disk of this node, and no other replica has them: they \
-                                 cannot be read. All other records can. {cause}. Fix: stop the node and put the file back \
-                                 from a backup, or give these records up: chronik-server repair -d {} --accept-data-loss",
+                                 cannot be read. All other records can. {cause}. Fix: stop the node, and check the disk \
+                                 (dmesg). Then put the file back from a backup, or give these records up: chronik-server repair -d {} --accept-data-loss",
                                 handles.config.data_dir.display()
                             );
                         }
