@@ -17,7 +17,7 @@ use chronik_runtime::config::{Config, HostPort};
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::stores::Stores;
 use chronik_schema_store::SchemaStore;
-use chronik_state::health::{DirectoryFault, Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts, RaftRole, Stage};
+use chronik_state::health::{DirectoryFault, Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts, RaftRole, Shortage, Stage};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::{BrokerRecord, NO_LEADER};
@@ -221,7 +221,9 @@ fn directory_faults(reporter: &ClusterReporter) -> Vec<(String, DirectoryFault)>
         Err(reason) => Some((state.name, DirectoryFault::Offline { reason })),
         Ok(store) if store.storage.is_full() => {
             let leaders = store.storage.log_ids().into_iter().filter(leads).count();
-            Some((state.name, DirectoryFault::Full { free_bytes: state.space.map_or(0, |space| space.usable_bytes), leaders }))
+            let [free_bytes, wal_free_bytes] = [state.space, store.storage.wal_disk_space()].map(|space| Some(space?.usable_bytes));
+            let shortage = Shortage::of_fuller_disk(free_bytes.unwrap_or(0), wal_free_bytes, reporter.config.disk_reserve_bytes);
+            Some(DirectoryFault::full(state.name, shortage, leaders, store.index == reporter.stores.first().index))
         }
         Ok(store) => reporter.stores.old_copies(store).map(|(count, example)| (state.name, DirectoryFault::OldCopies { count, example })),
     });

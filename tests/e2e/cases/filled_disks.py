@@ -8,15 +8,10 @@ from pathlib import Path
 from harness import commands
 from harness.broker import Chronik
 from harness.context import equal, eventually
-from harness.disks import give, joined_values, layout, move, start_with_records, wait_for_offline, write_to_each
+from harness.disks import give, joined_values, layout, move, start_with_records, wait_for_offline, with_tmpfs, write_to_each
 from harness.hangs import stopped_threads
 from harness.registry import breadth, case
 from harness.status import wait_for_status
-
-
-def with_tmpfs(path, options, *command):
-    mount = f'mkdir -p "$0" && mount -t tmpfs -o {options},mode=700 tmpfs "$0" && exec "$@"'
-    return ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, path, *command]
 
 
 class SmallFirstDisk(Chronik):

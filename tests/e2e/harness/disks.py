@@ -13,12 +13,16 @@ from harness.records import produce_all
 ALTER_REPLICA_LOG_DIRS = 34
 
 
+def with_tmpfs(path, options, *command):
+    mount = f'mkdir -p "$0" && mount -t tmpfs -o {options},mode=700 tmpfs "$0" && exec "$@"'
+    return ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, path, *command]
+
+
 class WithMount(Chronik):
     """A node whose directory `mount` is another file system, in a mount namespace of the process."""
 
     def _command(self):
-        mount = 'mkdir -p "$0" && mount -t tmpfs -o size=2g tmpfs "$0" && exec "$@"'
-        return ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, self.directory / "mount", *super()._command()]
+        return with_tmpfs(self.directory / "mount", "size=2g", *super()._command())
 
 
 def give(node, *names):

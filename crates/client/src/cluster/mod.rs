@@ -174,7 +174,9 @@ impl Cluster {
         self.shared.idle.put(node);
         match code(&response) {
             code if is_transient(code) => {
-                Err(ClusterError::Refused { api: api_of::<R>(), address, code, message: None })
+                let is_full = matches!(to, To::Controller) && code == ErrorCode::KafkaStorageError.code();
+                let message = is_full.then(|| "the metadata leader lacks disk space (see `disk_reserve`)".to_owned());
+                Err(ClusterError::Refused { api: api_of::<R>(), address, code, message })
             }
             _ => Ok(response),
         }

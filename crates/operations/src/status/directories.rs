@@ -4,46 +4,50 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::lost_records::lost_records;
 use chronik_client::messages::DescribeLogDirsResponse;
-use chronik_client::messages::describe_log_dirs_response::{DescribeLogDirsResult, DescribeLogDirsTopic};
+use chronik_client::messages::describe_log_dirs_response::DescribeLogDirsTopic;
 use chronik_client::no_space::has_no_space;
 use chronik_client::offline_reason::offline_reason;
 use chronik_client::old_copies::old_copies;
-use chronik_state::health::{DirectoryFault, LostRecords};
+use chronik_state::health::{DirectoryFault, LostRecords, Shortage};
+
+use super::gather::Own;
 
 /// `led` has the partitions that the node leads. The shortage of a node with one directory is that of the node.
-pub(super) fn faults(
-    response: &DescribeLogDirsResponse,
-    reserve_bytes: Option<u64>,
-    led: &BTreeMap<String, Vec<i32>>,
-) -> Vec<(String, DirectoryFault)> {
+pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led: &BTreeMap<String, Vec<i32>>) {
     let leaders = |topic: &DescribeLogDirsTopic| {
         let led = BTreeSet::from_iter(led.get(topic.name.as_str()).into_iter().flatten());
-        topic.partitions.iter().filter(|partition| led.contains(&partition.partition_index)).count()
+        replicas(topic).filter(|index| led.contains(index)).count()
     };
-    let fault = |result: &DescribeLogDirsResult| {
+    let (has_several, reserve_bytes) = (response.results.len() > 1, own.disk_reserve_bytes.unwrap_or(0));
+    for (index, result) in response.results.iter().enumerate() {
+        let (fields, path, is_data_dir) = (&result.unknown_tagged_fields, result.log_dir.to_string(), index == 0);
+        // Each further directory has its own write-ahead log.
+        let wal_free_bytes = own.wal_disk_free_bytes.take_if(|_| has_several && is_data_dir);
+        let shortage = u64::try_from(result.usable_bytes)
+            .ok()
+            .map(|free_bytes| Shortage::of_fuller_disk(free_bytes, wal_free_bytes, reserve_bytes))
+            .filter(|found| (has_several && found.free_bytes < reserve_bytes) || has_no_space(fields));
         if result.error_code != 0 {
-            let reason =
-                offline_reason(&result.unknown_tagged_fields).unwrap_or_else(|| "see the log of the node".to_owned());
-            return Some(DirectoryFault::Offline { reason });
+            let reason = offline_reason(fields).unwrap_or_else(|| "see the log of the node".to_owned());
+            own.directory_faults.push((path, DirectoryFault::Offline { reason }));
+        } else if let Some(shortage) = shortage {
+            for topic in result.topics.iter().filter(|_| shortage.is_scarce()) {
+                own.replicas_without_space.extend(replicas(topic).map(|index| (topic.name.to_string(), index)));
+            }
+            let leaders = result.topics.iter().map(leaders).sum();
+            own.directory_faults.push(DirectoryFault::full(path, shortage, leaders, is_data_dir));
+        } else if let Some((count, example)) = old_copies(fields) {
+            own.directory_faults.push((path, DirectoryFault::OldCopies { count, example }));
         }
-        let free_bytes = u64::try_from(result.usable_bytes).ok()?;
-        let is_short = response.results.len() > 1 && Some(free_bytes) < reserve_bytes;
-        let is_full = is_short || has_no_space(&result.unknown_tagged_fields);
-        is_full.then(|| DirectoryFault::Full { free_bytes, leaders: result.topics.iter().map(leaders).sum() })
-    };
-    let kept = |result: &DescribeLogDirsResult| {
-        old_copies(&result.unknown_tagged_fields).map(|(count, example)| DirectoryFault::OldCopies { count, example })
-    };
-    let first = |result: &DescribeLogDirsResult| fault(result).or_else(|| kept(result));
-    let lost = lost_records(&response.unknown_tagged_fields).and_then(|path| {
+    }
+    own.directory_faults.extend(lost_records(&response.unknown_tagged_fields).and_then(|path| {
         let (data_dir, file) = path.rsplit_once('/')?;
         let lost = LostRecords::ALL.into_iter().find(|lost| lost.file() == file)?;
         Some((data_dir.to_owned(), DirectoryFault::LostRecords(lost)))
-    });
-    response
-        .results
-        .iter()
-        .filter_map(|result| Some((result.log_dir.to_string(), first(result)?)))
-        .chain(lost)
-        .collect()
+    }));
+}
+
+/// Returns the partitions in a directory, without those that are still moving there.
+fn replicas(topic: &DescribeLogDirsTopic) -> impl Iterator<Item = i32> {
+    topic.partitions.iter().filter(|found| !found.is_future_key).map(|found| found.partition_index)
 }

@@ -24,6 +24,10 @@ pub fn examine(found: &Found) -> Health {
             examination.site(member.id, Site { local, remotes: member.remote_sites.into_iter().collect() });
         }
     }
+    for (id, own) in &found.own {
+        let replicas = own.iter().flat_map(|own| &own.replicas_without_space);
+        replicas.for_each(|(topic, partition)| examination.replica_lacks_space(topic, *partition, *id));
+    }
     for topic in &found.metadata.topics {
         let Some(name) = topic.name.as_ref().map(|name| name.as_str()).filter(|_| topic.error_code == 0) else {
             continue;
@@ -174,6 +178,11 @@ pub fn raft_role(member: &MemberNode) -> RaftRole {
         members::RaftRole::Learner => RaftRole::Learner,
         members::RaftRole::Observer => RaftRole::Observer,
     }
+}
+
+/// Returns whether followers on this node may take no records.
+pub(super) fn lacks_space(own: &Own) -> bool {
+    !own.replicas_without_space.is_empty() || shortage(own).is_some_and(Shortage::is_scarce)
 }
 
 /// As the node itself judges: it takes no records below its reserve.

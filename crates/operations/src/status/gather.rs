@@ -118,6 +118,7 @@ pub struct Own {
     pub disk_free_bytes: Option<u64>,
     /// Free space that its configuration reserves on that disk, if it reports it.
     pub disk_reserve_bytes: Option<u64>,
+    /// None with several directories, where it counts for `data_dir` only.
     pub wal_disk_free_bytes: Option<u64>,
     /// None for a node before 0.13.
     pub memory_budget_bytes: Option<u64>,
@@ -130,6 +131,7 @@ pub struct Own {
     pub deleted_jobs: String,
     /// Its offline and full directories, if it has several.
     pub directory_faults: Vec<(String, chronik_state::health::DirectoryFault)>,
+    pub replicas_without_space: Vec<(String, i32)>,
     /// All its directories are cordoned.
     pub is_cordoned: bool,
     /// All partitions together.
@@ -204,8 +206,12 @@ pub async fn gather(targets: &[Target], settings: &Settings) -> Result<Found, Ve
         let members = MemberReport::from_fields(&cluster.unknown_tagged_fields).unwrap_or_default().nodes;
         // The effect of a site's loss depends on the minimum of every topic.
         let may_skip = quorum.is_some() && members.iter().all(|node| node.site.is_none());
-        let minima = minima(&mut speaker, &metadata, may_skip, cluster.brokers.len()).await;
+        let mut minima = minima(&mut speaker, &metadata, may_skip, cluster.brokers.len()).await;
         let own = ask_each(&cluster, &metadata, &ways, unheard).await;
+        // So does that of a full follower, which stays in sync while its partition is idle.
+        if may_skip && own.values().flatten().any(super::examine::lacks_space) {
+            minima.extend(self::minima(&mut speaker, &metadata, false, cluster.brokers.len()).await);
+        }
         let is_current =
             |id| ways.listed.contains_key(&id) && cluster.brokers.iter().any(|broker| broker.broker_id == id);
         silent.retain(|(target, _)| target.id.is_none_or(is_current));
@@ -578,7 +584,7 @@ async fn ask_own(
         None => own.unexamined.extend(["disk space", "object store", "schema registry"]),
     }
     if let Some(response) = &directories {
-        own.directory_faults = super::directories::faults(response, own.disk_reserve_bytes, &led);
+        super::directories::add_faults(&mut own, response, &led);
     }
     own.take_ends(&mut speaker, led).await;
     // A request of its own: an older node wants a further right for names that it does not know.

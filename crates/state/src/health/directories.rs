@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::problems::{bytes_text, some_partitions};
-use super::{Examination, LostRecords, Problem, Severity};
+use super::{Examination, LostRecords, Problem, Severity, Shortage};
 use crate::ids::BrokerId;
 
 /// The trouble of one directory of `data_dirs`.
@@ -18,6 +18,8 @@ pub enum DirectoryFault {
     Full {
         free_bytes: u64,
         leaders: usize,
+        /// It has the metadata of the node, and its space [is scarce](Shortage::is_scarce).
+        stops_metadata: bool,
     },
     /// It keeps so many old copies of moved or rebuilt replicas, one of them at the path `example`.
     OldCopies {
@@ -26,6 +28,15 @@ pub enum DirectoryFault {
     },
     /// Only of `data_dir`.
     LostRecords(LostRecords),
+}
+
+impl DirectoryFault {
+    /// Returns the fault of the full directory at `path`, after the name of the directory that needs space.
+    pub fn full(path: String, shortage: Shortage, leaders: usize, is_data_dir: bool) -> (String, Self) {
+        let Shortage { free_bytes, reserve_bytes, is_wal_disk } = shortage;
+        let name = if is_wal_disk && free_bytes < reserve_bytes.max(1) { "`wal_dir`".into() } else { path };
+        (name, DirectoryFault::Full { free_bytes, leaders, stops_metadata: is_data_dir && shortage.is_scarce() })
+    }
 }
 
 impl Examination {
@@ -42,18 +53,21 @@ impl Examination {
                      node's other disks meanwhile; a last copy waits for this one"
                 ),
             ),
-            DirectoryFault::Full { free_bytes, leaders } => (
-                if *leaders > 0 { Severity::Unavailable } else { Severity::Degraded },
-                "DISK_FULL",
-                match (bytes_text(*free_bytes), some_partitions(*leaders)) {
-                    (free, Some(led)) => {
-                        format!("has only {free} free, or too few inodes: produce requests for {led} are rejected")
-                    }
-                    (free, None) => format!("has only {free} free, or too few inodes, and accepts no records"),
-                },
-                "free space or inodes on that disk, delete topics or shorten their retention; it recovers by itself"
-                    .into(),
-            ),
+            DirectoryFault::Full { free_bytes, leaders, stops_metadata } => {
+                let refuses_topics = *stops_metadata && self.metadata_leader == Some(node);
+                let topics = if refuses_topics { "; no topic can be created" } else { "" };
+                let records = match some_partitions(*leaders) {
+                    Some(led) => format!(": produce requests for {led} are rejected"),
+                    None => ", and accepts no records".into(),
+                };
+                (
+                    if *leaders > 0 || refuses_topics { Severity::Unavailable } else { Severity::Degraded },
+                    "DISK_FULL",
+                    format!("has only {} free, or too few inodes{records}{topics}", bytes_text(*free_bytes)),
+                    "free space or inodes on that disk, delete topics or shorten their retention; it recovers by itself"
+                        .into(),
+                )
+            }
             DirectoryFault::OldCopies { count, example } => (
                 Severity::Note,
                 "OLD_COPIES_KEPT",
@@ -88,6 +102,10 @@ impl Examination {
             examples: Vec::from([format!("node {node}")]),
         };
         self.directories.push((node, problem));
+    }
+
+    pub(super) fn has_full_directory(&self, node: BrokerId) -> bool {
+        self.directories.iter().any(|(id, problem)| *id == node && problem.code == "DISK_FULL")
     }
 
     pub(super) fn has_directory_fault(&self, node: BrokerId) -> bool {

@@ -7,6 +7,7 @@ mod copies;
 mod dead_letters;
 mod deleted_jobs;
 mod directories;
+mod full_followers;
 mod hidden;
 mod limits;
 mod lost_records;
@@ -267,6 +268,7 @@ pub struct Examination {
     open_transactions: BTreeSet<(u64, String)>,
     network: network::Network,
     few_copies: copies::FewCopies,
+    full_followers: full_followers::FullFollowers,
     hidden: HiddenTopics,
     directories: Vec<(BrokerId, Problem)>,
     unexamined: Vec<String>,
@@ -421,6 +423,7 @@ impl Examination {
             open_transactions: BTreeSet::new(),
             network: network::Network::default(),
             few_copies: copies::FewCopies::default(),
+            full_followers: full_followers::FullFollowers::default(),
             hidden: HiddenTopics::default(),
             directories: Vec::new(),
             unexamined: Vec::new(),
@@ -475,7 +478,9 @@ impl Examination {
                 self.moving.examples.push(format!("{}-{}", partition.topic, partition.partition));
             }
         }
-        let Some(condition) = self.condition(partition) else {
+        let condition = self.condition(partition);
+        let lacks_space = condition <= Some(Condition::UnderReplicated) && self.count_full_followers(partition);
+        let Some(condition) = condition else {
             self.counts.not_preferred += usize::from(self.is_led_by_another(partition));
             return;
         };
@@ -492,7 +497,7 @@ impl Examination {
                 self.behind.copies.insert((copies - missing.len(), copies));
                 self.behind.minima.extend(partition.required_in_sync());
                 self.behind.lacks_minimum |= partition.min_in_sync.is_none();
-                self.behind.stalled += usize::from(self.is_stalled(partition));
+                self.behind.stalled += usize::from(lacks_space || self.is_stalled(partition));
             }
         }
         self.behind.of.entry(condition).or_default().extend(missing);

@@ -113,7 +113,10 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(network::problems(examination));
     problems.extend(offline(examination));
     problems.extend(under_min_in_sync(examination));
-    problems.extend(examination.nodes.values().filter_map(disk_full));
+    // Each of several disks has a problem of its own.
+    let whole = examination.nodes.values().filter(|node| !examination.has_full_directory(node.id));
+    problems.extend(whole.filter_map(|node| disk_full(node, examination.metadata_leader == Some(node.id))));
+    problems.extend(examination.full_followers.problem());
     problems.extend(examination.directories.iter().map(|(_, problem)| problem.clone()));
     // Of other nodes a follower knows only whether it hears its leader, which is a problem of its own.
     let told = |node: &&NodeHealth| !(examination.has_configured_leader && node.state == NodeState::Unreachable);
@@ -320,11 +323,14 @@ pub(super) fn copy_obstacle(examination: &Examination, ids: &BTreeSet<BrokerId>)
     }
     let full = ids.iter().find(|id| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some()));
     let full = full.map(|id| format!("free space on the disk of node {id}: no records are copied there until then"));
-    full.or_else(|| examination.wal_obstacle(ids))
+    full.or_else(|| examination.wal_obstacle(ids)).or_else(|| {
+        let id = ids.iter().find(|id| examination.has_full_directory(**id))?;
+        Some(format!("free space on the full disk of node {id}: the replicas on that disk wait until then"))
+    })
 }
 
 /// Producers are refused by each leader on the node, followers there fall behind.
-fn disk_full(node: &NodeHealth) -> Option<Problem> {
+fn disk_full(node: &NodeHealth, leads_metadata: bool) -> Option<Problem> {
     let Shortage { free_bytes, reserve_bytes, is_wal_disk } = node.shortage?;
     let directory = if is_wal_disk { "`wal_dir`" } else { "data directory" };
     let id = node.id;
@@ -339,10 +345,12 @@ fn disk_full(node: &NodeHealth) -> Option<Problem> {
     };
     let shrink = if is_wal_disk { " or enlarge it" } else { ", delete topics or shorten their retention" };
     let lower = if is_reserved { ", or restart the node with a lower `disk_reserve` in [storage]" } else { "" };
+    let refuses_topics = leads_metadata && node.shortage.is_some_and(Shortage::is_scarce);
     Some(Problem {
-        severity: if node.leaders > 0 { Severity::Unavailable } else { Severity::Degraded },
+        severity: if node.leaders > 0 || refuses_topics { Severity::Unavailable } else { Severity::Degraded },
         code: "DISK_FULL",
         title: match node.leaders {
+            0 if refuses_topics => format!("node {id} accepts no records, and no topic can be created: {space}"),
             0 => format!("node {id} accepts no records: {space}"),
             leaders => format!("node {id} rejects produce requests for {}: {space}", some_partitions(leaders).unwrap_or_default()),
         },
@@ -459,8 +467,7 @@ fn bring_back(examination: &Examination, condition: Condition) -> String {
     if let Some(obstacle) = examination.wal_obstacle(&behind) {
         return obstacle;
     }
-    let has_full_directory = |id: &BrokerId| examination.directories.iter().any(|(node, found)| node == id && found.code == "DISK_FULL");
-    let is_full = |id: &BrokerId| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some()) || has_full_directory(id);
+    let is_full = |id: &BrokerId| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some()) || examination.has_full_directory(*id);
     let (full, slow): (BTreeSet<_>, BTreeSet<_>) = behind.into_iter().partition(is_full);
     match (full.is_empty(), slow.is_empty()) {
         (true, _) => format!("{} catching up; if the problem persists, check disk and network there", are(&slow)),

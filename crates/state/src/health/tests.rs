@@ -223,6 +223,45 @@ fn producers_that_are_refused_for_lack_of_space_are_not_well_served() {
 }
 
 #[test]
+fn a_metadata_leader_without_space_creates_no_topic() {
+    let verdicts = [1, 3].map(|leader| Examination::new(Some(leader), with_a_full_disk()).finish().verdict);
+    assert_eq!(verdicts, [Verdict::Degraded, Verdict::Unavailable]);
+}
+
+#[test]
+fn a_partition_needs_enough_followers_with_space() {
+    // Followers use half of the reserve of 100 bytes.
+    for (free_bytes, in_sync, verdict) in [
+        ([49, 49], ALL, Verdict::Unavailable),
+        ([49, 50], ALL, Verdict::Degraded),
+        ([49, 50], &[1, 2], Verdict::Unavailable),
+        ([49, 50], &[1, 3], Verdict::Degraded),
+    ] {
+        let mut facts = nodes(&[Up, Up, Up]);
+        for (node, free_bytes) in facts[1..].iter_mut().zip(free_bytes) {
+            node.shortage = Some(Shortage::of_fuller_disk(free_bytes, None, 100));
+        }
+        let mut examination = Examination::new(Some(1), facts);
+        examination.partition(&partition(0, Some(1), in_sync));
+        let health = examination.finish();
+        assert_eq!(health.verdict, verdict, "{free_bytes:?} {in_sync:?}");
+        let continues = health.problems.iter().any(|problem| problem.title.contains("writes continue"));
+        assert_eq!(continues, in_sync == [1, 3]);
+    }
+}
+
+#[test]
+fn a_move_to_a_node_with_a_full_directory_names_it() {
+    let mut examination = Examination::new(Some(1), nodes(&[Up, Up, Up]));
+    examination.partition(&PartitionFacts { adding: &[3], ..partition(0, Some(1), &[1, 2]) });
+    examination.directory(3, "/b", &DirectoryFault::Full { free_bytes: 0, leaders: 0, stops_metadata: true });
+    let health = examination.finish();
+    assert_eq!(health.verdict, Verdict::Degraded);
+    let moving = health.problems.iter().find(|problem| problem.code == "MOVING_PARTITIONS").unwrap();
+    assert!(moving.fix.starts_with("free space on the full disk of node 3"), "{moving:?}");
+}
+
+#[test]
 fn the_fuller_of_two_disks_is_named() {
     for (wal_free_bytes, words) in [(1 << 30, "its `wal_dir` has 1.0 GiB free"), (40 << 30, "its data directory has 40 GiB free")] {
         let mut facts = nodes(&[Up, Up, Up]);

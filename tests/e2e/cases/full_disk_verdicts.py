@@ -1,0 +1,78 @@
+"""The status of a node with several disks, one of them full, names the requests that fail."""
+
+import json
+import shutil
+from pathlib import Path
+
+from harness import commands
+from harness.broker import Chronik
+from harness.cluster import ChronikNode, Cluster
+from harness.context import equal, eventually
+from harness.disks import give, with_tmpfs, write_to_each
+from harness.registry import breadth, case
+from harness.status import wait_for_status
+from harness.topics import placed_topic
+
+STORAGE = {"disk_reserve": "32MiB"}
+
+
+class SmallDisk(Chronik):
+    """A node whose directory `small` is a small disk in a mount namespace of the process."""
+
+    def _command(self):
+        return with_tmpfs(self.directory / "small", "size=96m", *super()._command())
+
+    def leave_free(self, mib):
+        filler = Path(f"/proc/{self.pid}/root{self.directory}/small/filler")
+        with filler.open("ab") as file:
+            file.write(bytes(shutil.disk_usage(filler).free - (mib << 20)))
+
+
+class SmallDiskNode(SmallDisk, ChronikNode):
+    pass
+
+
+class SmallDiskCluster(Cluster):
+    node_types = Cluster.node_types | {"chronik": SmallDiskNode}
+
+
+def verdict(cx):
+    return json.loads(commands.run(cx, "cluster", "status", "-o", "json", code=None).out)["verdict"]
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def idle_followers_without_space_do_not_count_for_the_minimum(cx):
+    cluster = cx.use_cluster(SmallDiskCluster("chronik", cx.directory, {}, 3, storage=STORAGE))
+    for node in cluster.nodes:
+        give(node, "small")
+    cluster.start()
+    write_to_each(cx, topic := placed_topic(cx, [[3, 1, 2]]), [0], b"a")
+    cluster[1].leave_free(4)
+    wait_for_status(cx, "DEGRADED", "of node 1 has only")
+    cluster[2].leave_free(4)
+    wait_for_status(cx, "UNAVAILABLE", f"({topic}-0): too few in-sync replicas have disk space", "full disks of nodes 1, 2")
+    assert "data directory" not in commands.run(cx, "cluster", "status", "-o", "json", code=None).out
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_full_wal_dir_stops_new_topics_and_no_partition_of_another_disk(cx):
+    directory = cx.directory / "node"
+    node = cx.end_with_case(SmallDisk(directory, storage=STORAGE | {"wal_dir": str(directory / "small/wal")}))
+    give(node, "second")
+    cx.use(node.start())
+    topic = cx.topic()
+    node.leave_free(30)
+    wait_for_status(cx, "`wal_dir` of node 1 has only")
+    equal(verdict(cx), "DEGRADED")
+    cx.topic()
+    node.leave_free(2)
+    wait_for_status(cx, "UNAVAILABLE", "accepts no records; no topic can be created")
+
+    def refusal():
+        return commands.run(cx, "topic", "create", cx.name(), "--timeout", "2s", code=None).error
+
+    # An idle node finds the shortage at its next upkeep.
+    eventually(lambda: "disk_reserve" in refusal(), "a new topic is refused", 90)
+    write_to_each(cx, topic, [0], b"a")
