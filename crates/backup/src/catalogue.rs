@@ -15,6 +15,7 @@ use crate::error::Error;
 
 /// Ends the line of [`Summary::lacks`] for a topic that is being restored.
 const UNFINISHED: &str = "`, whose restore is not complete";
+const HIDDEN: &str = "` that the user may not describe";
 
 /// The backups of a store, oldest first.
 #[derive(Default)]
@@ -74,6 +75,16 @@ pub(crate) fn lacks_unfinished(topic: &str) -> String {
 /// Returns the topic of such a line.
 pub(crate) fn unfinished_topic(line: &str) -> Option<&str> {
     line.strip_prefix("topic `")?.strip_suffix(UNFINISHED)
+}
+
+/// Returns the line of [`Summary::lacks`] for a name or a pattern of topics that ACLs hide.
+pub(crate) fn lacks_hidden(pattern: &str) -> String {
+    format!("any topic `{pattern}{HIDDEN}")
+}
+
+/// Returns the name or the pattern of such a line.
+pub(crate) fn hidden_topics(line: &str) -> Option<&str> {
+    line.strip_prefix("any topic `")?.strip_suffix(HIDDEN)
 }
 
 /// Reads the backup `id`, or the newest.

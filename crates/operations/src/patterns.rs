@@ -42,10 +42,12 @@ impl<'a> Patterns<'a> {
         if others.is_empty() { self.covers("*") } else { others.iter().all(|other| self.covers(other)) }
     }
 
-    /// Returns whether these and `others` may choose the same name. Two patterns always may.
+    /// Returns whether these and `others` may choose the same name. Two patterns may unless they differ before a wildcard.
     pub fn may_overlap(&self, others: &[String]) -> bool {
         let overlap = |own: &str, other: &str| {
-            (is_pattern(own) && is_pattern(other)) || matches(own, other) || matches(other, own)
+            let [left, right] = [own, other].map(|pattern| pattern.split(['*', '?']).next().unwrap_or_default());
+            let begin_alike = left.starts_with(right) || right.starts_with(left);
+            (is_pattern(own) && is_pattern(other) && begin_alike) || matches(own, other) || matches(other, own)
         };
         self.0.is_empty()
             || others.is_empty()
@@ -91,7 +93,7 @@ mod tests {
         assert_eq!(["orders.eu", "orders.e*", "orders.?"].map(covers), [false; 3]);
         assert!(Patterns::new(&["orders.?".to_owned()]).covers("orders.a"));
         let overlaps = |given: &str| Patterns::new(&[given.to_owned()]).may_overlap(&["orders.*".to_owned()]);
-        assert_eq!(["orders.eu", "*.eu", "logs"].map(overlaps), [true, true, false]);
+        assert_eq!(["orders.eu", "*.eu", "logs", "logs.*"].map(overlaps), [true, true, false, false]);
     }
 
     #[test]

@@ -388,3 +388,17 @@ def staging_without_acls_refuses_a_journal_with_some(cx):
     staging.start()
     equal(commands.run(cx, "consume", "orders", "--exit", bootstrap=staging.bootstrap).out, "record\n")
     assert "User:eve" in commands.run(cx, "acl", "list", bootstrap=staging.bootstrap).out
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_restore_lacks_only_the_hidden_topics_that_it_wants(cx):
+    Security(cx).attach(cx.use(cx.new_broker("node")), acl={"enabled": True, "allow_everyone_if_no_acl_found": True})
+    cx.broker.start()
+    produce_lines(cx, cx.topic(name="orders"), "record")
+    commands.run(cx, "acl", "add", "--user", "ANONYMOUS", "--deny", "--operation", "All", "--topic", "payments")
+    backups = Backups(cx, Directory(cx))
+    backups("create", "--skip", "users", code=INCOMPLETE)
+    equal(backups("restore", "orders", "--prefix", "named.")["lacks"], [])
+    [line] = backups("restore", "*s", "--prefix", "matched.", code=INCOMPLETE)["lacks"]
+    assert "`payments`" in line, line

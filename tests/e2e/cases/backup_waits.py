@@ -3,6 +3,7 @@
 import signal
 
 from harness.backups import Backups
+from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
 from harness.registry import breadth, case
@@ -30,5 +31,6 @@ def a_restore_says_that_the_journal_has_not_reached_the_present(cx):
     journal.wait()
     store.fail("forbidden", methods=("PUT",))
     produce_lines(cx, topic, "late")
-    # A warning, or after a longer time a refusal.
-    assert "the restore may lack" in journal.backups.run("restore", topic, "--prefix", "copy.", code=None).error
+    done = journal.backups.run("restore", topic, "--prefix", "copy.", code=None)
+    # After a longer time the restore is refused.
+    assert done.code in (INCOMPLETE, REFUSED) and "is behind" in " ".join((done.out + done.error).split()), done

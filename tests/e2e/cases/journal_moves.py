@@ -49,6 +49,7 @@ def a_former_url_restores_no_cluster_and_names_the_new_one(cx):
     for command in ["verify"], ["restore", "orders", "--prefix", "last."], ["restore", "orders", "deleted", "--prefix", "both."]:
         assert url in str(journal.backups(*command, code=commands.INCOMPLETE))
     journal.backups("restore", "orders", "--prefix", "earlier.", "--until", before)
+    assert url in str(journal.backups("restore", "del*", "--prefix", "pattern.", code=commands.INCOMPLETE))
     journal.backups("restore", "deleted")
     destroy(cx, [node])
     node.tables["backup"]["url"] = journal.store.url

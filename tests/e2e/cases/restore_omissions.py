@@ -224,6 +224,8 @@ def a_restore_names_the_schemas_that_the_registry_has_lost(cx):
         registry("DELETE", f"/subjects/orders-value{query}")
     [line] = journal.backups(*restore, "bare.", code=INCOMPLETE)["lacks"]
     assert "schemas of subject `orders-value`," in line, line
+    unasked = (*restore[:4], "--prefix", "unasked.", "--dry-run")
+    eventually(lambda: "`orders-value`" in journal.backups.run(*unasked).error, "a restore without the schemas warns", 90)
 
 
 @breadth

@@ -7,6 +7,7 @@ use chronik_operations::acls::read_enforced_acls;
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_tier::backup::Acl;
 
+use crate::catalogue::lacks_hidden;
 use crate::error::Error;
 use crate::options::{Part, TransferOptions};
 
@@ -36,8 +37,7 @@ pub(crate) async fn find(options: &TransferOptions, cluster: &Cluster) -> Result
     let names: Vec<&str> = probes.iter().map(String::as_str).collect();
     let refused = cluster.metadata(Topics::Named(&names)).await?.refused;
     let denied = refused.iter().filter(|(_, code)| **code == ErrorCode::TopicAuthorizationFailed.code());
-    let line = |name: &str| format!("any topic `{}` that the user may not describe", name.replace(ANY_SUFFIX, "*"));
-    Ok(denied.map(|(name, _)| line(name)).collect())
+    Ok(denied.map(|(name, _)| lacks_hidden(&name.replace(ANY_SUFFIX, "*"))).collect())
 }
 
 /// Returns one name for each set of selected topics that the ACLs treat alike.

@@ -21,11 +21,11 @@ pub(super) async fn left_out(
         return Ok(None);
     }
     let wanted = &options.transfer.topics;
-    if let Some(number) = last.choose(true).filter(|_| !wanted.is_empty())
+    if let Some(number) = last.choose(true).filter(|_| Patterns::new(wanted).are_names())
         && let Some((end, _)) = tail::unless_broken(tail::load(&chain, repository, number).await)?
     {
         let names = end.contents.topics.into_iter().map(|topic| topic.name);
-        // All wanted topics were deleted before the move.
+        // All wanted topics were deleted before the move. A pattern could also match later ones.
         if Patterns::new(wanted).choose(names, |_| false).names.is_empty() {
             return Ok(None);
         }

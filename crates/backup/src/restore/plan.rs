@@ -23,7 +23,6 @@ use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
-use crate::point::parse_id;
 use crate::progress::Observer;
 use crate::schemas;
 
@@ -138,6 +137,14 @@ async fn reduce(
     let is_wanted =
         |name: &str| Patterns::new(wanted).covers(name) || (name == SCHEMAS_TOPIC && options.restores(Part::Schemas));
     summary.lacks.retain(|line| catalogue::unfinished_topic(line).is_none_or(is_wanted));
+    // A backup has the named topics, so it has seen them. A journal may have lost sight of one.
+    let has_seen_all = Patterns::new(wanted).are_names() && tail.adoption_number.is_none();
+    let may_be_wanted = |pattern: &str| {
+        let hidden = [pattern.to_owned()];
+        (!has_seen_all && Patterns::new(&hidden).may_overlap(wanted))
+            || (Patterns::new(&hidden).covers(SCHEMAS_TOPIC) && is_wanted(SCHEMAS_TOPIC))
+    };
+    summary.lacks.retain(|line| catalogue::hidden_topics(line).is_none_or(may_be_wanted));
     let wider = wanted.iter().filter(|name| is_pattern(name) && !saved.covers(name));
     summary.lacks.extend(wider.map(|pattern| format!("any topic `{pattern}` outside of the backup's scope")));
     let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
@@ -216,13 +223,8 @@ async fn reduce(
             None => summary.lacks.extend(Box::pin(schema_ids::lacks(cluster, repository, saved, tail)).await?),
         }
     } else if metadata.cluster_id.as_deref() == Some(&*summary.cluster_id) {
-        let is_replaced =
-            |saved: &Topic| live.is_some_and(|live| live.id.to_bytes() != parse_id(&saved.id).to_be_bytes());
-        if registry.as_ref().is_some_and(is_replaced) {
-            observer.remark(
-                "warning: the schema registry was replaced since the backup, so it may lack the schemas of the restored \
-                 records. With --include schemas, the restore compares the two",
-            );
+        if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
+            Box::pin(schema_ids::warn(cluster, live.is_some(), repository, (saved, tail), observer)).await;
         }
     } else if live.is_some() {
         observer.remark(

@@ -146,11 +146,11 @@ impl Candidate<'_> {
         }
         let (known, wanted, why) = (rfc3339(known_ms), rfc3339(wanted_ms), self.reason(next.as_ref(), chain).await);
         let missing = harmless(&format!("the changes from {known} to {wanted}: {why}"));
-        if !stops {
+        if !stops && !is_behind {
             observer.remark(&format!("warning: the restore may lack {missing}"));
             return Ok(None);
         }
-        if options.newest && options.until_ms.is_none() {
+        if !stops || (options.newest && options.until_ms.is_none()) {
             return Ok(Some(missing));
         }
         let mut fix = format!("restore the last point before them with --until {}", rfc3339(self.point_ms));

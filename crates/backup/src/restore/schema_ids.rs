@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
 
 use bytes::Bytes;
 use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -13,15 +14,19 @@ use chronik_operations::old_kafka::FETCH_BY_ID;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::journal::slices;
 use chronik_tier::backup::{BackupError, Repository, Topic};
-use chronik_units::text::listed;
+use chronik_units::text::{harmless, listed};
 use serde_json::Value;
+use tokio::time::timeout;
 
 use super::tail::Tail;
 use crate::chain::Chain;
 use crate::error::Error;
 use crate::point::parse_id;
+use crate::progress::Observer;
 use crate::requests::{check, not_yet, patiently};
 
+const UNKNOWN: &str = "any schemas that were deleted since";
+const UNASKED_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_BYTES: i32 = 1 << 20;
 /// Twice the largest batch that the registry writes.
 const UNPACKED_BYTES_MAX: usize = 16 << 20;
@@ -45,7 +50,7 @@ pub(super) async fn lacks(
 ) -> Result<Option<String>, Error> {
     let live = match read_live(cluster).await {
         Err(Error::Cluster(error)) if error.is_denied() => {
-            return Ok(Some(format!("any schemas that were deleted since: the check needs Read on {SCHEMAS_TOPIC}")));
+            return Ok(Some(format!("{UNKNOWN}: the check needs Read on {SCHEMAS_TOPIC}")));
         }
         live => live?,
     };
@@ -59,6 +64,30 @@ pub(super) async fn lacks(
             listed("subject", &subjects)
         )
     }))
+}
+
+/// Warns of the lost schemas in a restore that is not asked for them, so a failed comparison does not stop it.
+pub(super) async fn warn(
+    cluster: &Cluster,
+    has_registry: bool,
+    repository: &Repository,
+    (saved, tail): (&Topic, &Tail),
+    observer: &dyn Observer,
+) {
+    let lost = match has_registry {
+        true => match timeout(UNASKED_TIMEOUT, lacks(cluster, repository, saved, tail)).await {
+            Ok(Ok(lost)) => lost,
+            Ok(Err(error)) => Some(format!("{UNKNOWN}: the check has failed: {error}")),
+            Err(_) => {
+                Some(format!("{UNKNOWN}: the check takes too long; with --include schemas the restore waits for it"))
+            }
+        },
+        false => Some("the schema registry, which the cluster no longer has: add --include schemas".to_owned()),
+    };
+    cluster.restart_deadline();
+    if let Some(lost) = lost {
+        observer.remark(&harmless(&format!("warning: the restore does not bring back {lost}")));
+    }
 }
 
 async fn read_saved(repository: &Repository, saved: &Topic, tail: &Tail) -> Result<Versions, Error> {
