@@ -280,6 +280,7 @@ impl PartitionLog {
             || self.is_suspended()
             || shared.is_detoured(append.sync, batch.catches_up)
             || shared.bypasses_rounds()
+            || (batch.catches_up && shared.is_catch_up_detoured(&shared.references.queue.lock()))
             || self.id == LogId::METADATA
         {
             return false;

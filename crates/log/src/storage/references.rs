@@ -57,7 +57,8 @@ impl Storage {
 
     /// One round: writes the oldest large batches to their segments, syncs them if one of them or `sync` asks for it, and
     /// commits the write-ahead log. A round without a sync does not wait for the disk: it returns [`Commit::Busy`] if the
-    /// write-ahead log still needs a commit.
+    /// write-ahead log still needs a commit. A round for producers syncs nothing if another thread has synced their batches, so
+    /// only the positions prove durability.
     ///
     /// # Errors
     /// `NoDescriptor` passes: call again in a while.

@@ -17,7 +17,10 @@ use super::{Aftermath, Partition};
 impl Partition {
     /// Returns whether [`Partition::on_frame`] would sync a file: it resets the log, or saves the source of a compacted log.
     pub(crate) fn syncs_before_append(&self, frame: &Frame, batches: &[ValidBatch<'_>]) -> bool {
-        let is_save_due = || matches!(&*self.role.lock(), Role::Follower(following) if following.copying.is_save_due());
+        let is_save_due = || match &mut *self.role.lock() {
+            Role::Follower(following) => following.copying.check_save_due(),
+            _ => false,
+        };
         batches.first().is_some_and(|batch| batch.base_offset() < frame.expected_end_offset)
             || self.needs_copy_source(frame, batches) && is_save_due()
     }
@@ -42,18 +45,20 @@ impl Partition {
             return Ok(Followed::default());
         }
         // A probe or a new connection may come meanwhile. If the session has ended, the frame is dropped below.
-        let mut was_at_disk = self.save_copy_source(&mut role, frame, batches);
-        if self.needs_reset(role.still_following(), frame, batches) {
-            was_at_disk = true;
-            match self.reset_with_source(&mut role, frame, batches) {
-                Ok(()) => {}
-                Err(AppendError::Fatal(fatal)) => return Err(fatal.into()),
-                Err(error) => {
-                    tracing::warn!(partition = %self.id, "records from the leader could not be appended: {error}");
-                    return Ok(self.ask_again(role));
-                }
+        let prepared = self.save_copy_source(&mut role, frame, batches).and_then(|has_saved| {
+            match self.needs_reset(role.still_following(), frame, batches) {
+                true => self.reset_with_source(&mut role, frame, batches).map(|()| true),
+                false => Ok(has_saved),
             }
-        }
+        });
+        let was_at_disk = match prepared {
+            Ok(was_at_disk) => was_at_disk,
+            Err(AppendError::Fatal(fatal)) => return Err(fatal.into()),
+            Err(error) => {
+                tracing::warn!(partition = %self.id, "records from the leader could not be appended: {error}");
+                return Ok(self.ask_again(role));
+            }
+        };
         let following = role.still_following();
         following.follower.on_log_start(self.log.log_start_offset());
         // Each replica of a tiered partition applies local retention itself.

@@ -25,6 +25,7 @@ const SAVE_EVERY_MS: i64 = 5_000;
 pub(super) struct Copying {
     /// The leader has not said yet whether it has the log of this source.
     unchecked: Option<CopySource>,
+    /// None while a save is due.
     saved_ms: Option<TimestampMs>,
 }
 
@@ -34,8 +35,14 @@ impl Copying {
         self.unchecked.map_or(asked, |source| source.check(asked))
     }
 
-    pub(super) fn is_save_due(&self) -> bool {
-        self.saved_ms.is_none_or(|saved_ms| steady_ms() - saved_ms >= SAVE_EVERY_MS)
+    /// Only this reads the clock, so that no save becomes due between the check of a frame and its append.
+    pub(super) fn check_save_due(&mut self) -> bool {
+        self.saved_ms.take_if(|saved_ms| steady_ms() - *saved_ms >= SAVE_EVERY_MS);
+        self.is_save_due()
+    }
+
+    fn is_save_due(&self) -> bool {
+        self.saved_ms.is_none()
     }
 }
 
@@ -75,16 +82,17 @@ impl Partition {
         role: &mut MutexGuard<'_, Role>,
         frame: &Frame,
         batches: &[ValidBatch<'_>],
-    ) -> bool {
+    ) -> Result<bool, AppendError> {
         let following = role.still_following();
         let is_due = self.needs_copy_source(frame, batches)
             && following.follower.session() == Some(frame.session)
             && following.copying.is_save_due();
-        // After a failure, `note_copy_source` tries again and refuses the batches.
-        if is_due && self.without_role(role, || self.log.note_copy_source(source_of(frame), true, now_ms())).is_ok() {
+        if is_due {
+            self.without_role(role, || self.log.note_copy_source(source_of(frame), true, now_ms()))
+                .map_err(append_error)?;
             role.still_following().copying.saved_ms = Some(steady_ms());
         }
-        is_due
+        Ok(is_due)
     }
 
     /// Resets the log for the first of `batches`, and saves their source if they are compacted. It releases the role's lock.
@@ -175,4 +183,15 @@ pub(super) fn append_error(error: CompactError) -> AppendError {
 
 fn source_of(frame: &Frame) -> CopySource {
     CopySource { end_offset: frame.high_watermark, leader_epoch: frame.session.leader_epoch }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_save_becomes_due_only_at_the_check_of_a_frame() {
+        let mut copying = Copying { unchecked: None, saved_ms: Some(steady_ms() - SAVE_EVERY_MS) };
+        assert_eq!([copying.is_save_due(), copying.check_save_due(), copying.is_save_due()], [false, true, true]);
+    }
 }

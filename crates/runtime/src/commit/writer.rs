@@ -192,10 +192,11 @@ fn spawn_thread(
 }
 
 fn write_segments(commit: &GroupCommit) -> Result<(), Fatal> {
-    while let Some(sync) = commit.segment_writer.asked() {
-        // The reactor may wait only for the write-ahead log, or an earlier round may have synced its references.
-        commit_segments(commit, sync && commit.storage.needs_synced_round())?;
-        if commit.storage.has_unwritten_batches() && !commit.shutdown.has_failed() {
+    while commit.segment_writer.asked().is_some() {
+        // Synced references ask for their sync themselves. A round that synced for others could wait for a background sync.
+        commit_segments(commit, false)?;
+        let has_more = commit.storage.has_unwritten_batches() || commit.storage.needs_synced_round();
+        if has_more && !commit.shutdown.has_failed() {
             commit.segment_writer.ask(false);
         }
     }

@@ -2,6 +2,7 @@
 //! finish, and the log has to be whole afterwards, also after a power cut.
 
 mod disk;
+mod rounds;
 mod standby;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -257,14 +258,7 @@ const WORK_ON_STREAMS: [Work; 9] = [
         name: "the round of a replica that catches up",
         prepare: |node| {
             stream_both(node);
-            let (offset, mut builder) = (node.log.log_end_offset(), BatchBuilder::new());
-            builder.record(1, None, Some(&[offset as u8; LARGE]), &[]);
-            let mut bytes = builder.build().bytes().to_vec();
-            bytes[..8].copy_from_slice(&offset.to_be_bytes());
-            bytes[12..16].copy_from_slice(&1_i32.to_be_bytes());
-            let batch = BatchView::parse(&bytes).unwrap().verify().unwrap();
-            let replicate = Replicate { now_ms: 1, sync: SyncClass::Commit, privileged: false, catches_up: true };
-            assert!(node.log.append_replica(batch, replicate).unwrap().needs_segments);
+            catch_up(node, SyncClass::Commit);
         },
         run: |node| {
             node.storage.write_round(true, 1).unwrap();
@@ -273,6 +267,21 @@ const WORK_ON_STREAMS: [Work; 9] = [
     },
     TRUNCATION,
 ];
+
+fn catch_up(node: &Node, sync: SyncClass) {
+    assert!(append_behind_leader(node, sync).needs_segments);
+}
+
+fn append_behind_leader(node: &Node, sync: SyncClass) -> Appended {
+    let (offset, mut builder) = (node.log.log_end_offset(), BatchBuilder::new());
+    builder.record(1, None, Some(&[offset as u8; LARGE]), &[]);
+    let mut bytes = builder.build().bytes().to_vec();
+    bytes[..8].copy_from_slice(&offset.to_be_bytes());
+    bytes[12..16].copy_from_slice(&1_i32.to_be_bytes());
+    let batch = BatchView::parse(&bytes).unwrap().verify().unwrap();
+    let replicate = Replicate { now_ms: 1, sync, privileged: false, catches_up: true };
+    node.log.append_replica(batch, replicate).unwrap()
+}
 
 fn stream_both(node: &Node) {
     node.other().stream();

@@ -209,3 +209,18 @@ fn no_log_has_more_room_once_upkeep_hangs() {
         assert!(!node.storage.has_room_in(OTHER, 1));
     });
 }
+
+#[test]
+fn a_stalled_catch_up_takes_no_further_log_and_no_room_of_others_with_it() {
+    let node = limited().restart(Stop::PowerCut);
+    stream_both(&node);
+    catch_up(&node, SyncClass::Commit);
+    node.storage.standby_pass(1).unwrap();
+    for _ in 0..BATCHES {
+        node.storage.allocate_wal_file().unwrap();
+        assert!(node.storage.has_stalled(LOG) && node.storage.has_room_in(OTHER, LARGE));
+        assert!(!append_behind_leader(&node.other(), SyncClass::Commit).needs_segments);
+        node.storage.standby_pass(1).unwrap();
+    }
+    is_whole_and_has_room(&node);
+}

@@ -4,11 +4,12 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use rustc_hash::FxHashSet;
 
 use super::Shared;
+use super::references::Queue;
 use crate::disk::{IoClass, as_class};
 use crate::errors::UpkeepError;
 use crate::mutation::Mutation;
@@ -22,6 +23,8 @@ pub(crate) struct Detours {
     synced: AtomicUsize,
     /// For those of `interval` too.
     all: AtomicUsize,
+    /// The end of the last reference of a replica that catches up. It changes only under the lock of the queue.
+    pub(super) catch_up_lsn: AtomicU64,
 }
 
 /// A detour, which ends when this is dropped.
@@ -40,12 +43,32 @@ impl Drop for Detour<'_> {
     }
 }
 
+impl Queue {
+    /// The unwritten batches are either all of producers, or all of replicas that catch up.
+    pub(super) fn has_unwritten_of_producers(&self) -> bool {
+        self.unwritten.front().is_some_and(|first| !first.batch.catches_up)
+    }
+}
+
 impl Shared {
     /// Returns whether a batch of `class` gets no reference now. No producer waits for a replica that catches up.
     pub(crate) fn is_detoured(&self, class: SyncClass, catches_up: bool) -> bool {
-        let Detours { synced, all } = &self.references.detours;
+        let Detours { synced, all, .. } = &self.references.detours;
         let is_on = |count: &AtomicUsize| count.load(Ordering::SeqCst) > 0;
-        !catches_up && (is_on(all) || class == SyncClass::Commit && is_on(synced))
+        !catches_up && (is_on(all) || class == SyncClass::Commit && is_on(synced) || self.has_unwritten_catch_up())
+    }
+
+    /// Returns whether a replica that catches up gets no reference now. The next batch of a producer that waits for a round would
+    /// wait for that reference too. And behind a stalled write, the replica's tail would take the room of the other logs.
+    pub(crate) fn is_catch_up_detoured(&self, queue: &Queue) -> bool {
+        queue.has_unwritten_of_producers()
+            || queue.awaited_lsn > self.wal.segment_marks.synced_lsn()
+            || self.set_aside_bytes() > 0
+    }
+
+    /// While this holds, producers get no references.
+    pub(super) fn has_unwritten_catch_up(&self) -> bool {
+        self.references.detours.catch_up_lsn.load(Ordering::SeqCst) > self.wal.segment_marks.written_lsn()
     }
 
     /// Syncs a segment outside of a round. A file has one sync at a time, so no round that producers wait for may need this one.

@@ -213,7 +213,7 @@ impl Shared {
         batch: Referred,
     ) -> Result<Option<Reserved>, ReserveError> {
         let mut queue = self.references.queue.lock();
-        if self.is_detoured(entry.class, batch.catches_up) {
+        if self.is_detoured(entry.class, batch.catches_up) || (batch.catches_up && self.is_catch_up_detoured(&queue)) {
             return Ok(None);
         }
         let reserved = self.wal.reserve(entry)?;
@@ -224,6 +224,9 @@ impl Shared {
             if !batch.catches_up {
                 queue.awaited_lsn = reserved.end_lsn();
             }
+        }
+        if batch.catches_up {
+            self.references.detours.catch_up_lsn.store(reserved.end_lsn(), Ordering::SeqCst);
         }
         let trailing_bytes = self.references.trailing_bytes.load(Ordering::SeqCst);
         queue.unwritten.push_back(Pending { batch, lsn, class, appended_ms, trailing_bytes });

@@ -104,13 +104,19 @@ impl Shared {
         let is_awaited = self.is_awaited();
         let catches_up = !is_awaited && self.needs_synced_round();
         let (class, share) = if catches_up { (IoClass::Replication, CATCH_UP_SHARE) } else { (IoClass::Commit, 1) };
-        let _detour = if catches_up { self.detour_for_catch_up() } else { None };
+        let detour = if catches_up { self.detour_for_catch_up() } else { None };
+        // Without a detour, requests wait for this thread. It leaves the sync of replicas that catch up to its next round.
+        let always_syncs = detour.is_some() || (sync && !is_awaited && !catches_up);
+        let is_sync_needed = || always_syncs || self.is_awaited();
         // The backlog of replicas that catch up would soon make producers wait for room.
         if catches_up && self.references.unwritten_bytes() >= self.options.tail_bytes_max * 3 / 8 {
             self.hurry();
         }
         as_class(class, || {
             let mut round = self.write_referred(self.options.round_bytes / share)?;
+            if detour.is_some() {
+                self.write_for_producers(&mut round)?;
+            }
             if !sync && !self.is_sync_due() {
                 return Ok(match self.wal.begin_commit(false)? {
                     Begun::Idle => Commit::Idle,
@@ -126,9 +132,9 @@ impl Shared {
             let ended_us = self.references.round_ended_us.load(Ordering::Relaxed);
             let follows_round = ended_us > 0 && began.is_some_and(|began| began < ended_us + STREAM_GAP_US);
             if round.bytes > 0 && (is_busy || follows_round || self.references.unwritten_bytes() > 0) {
-                self.sync_beside_commit(sync)?;
+                self.sync_beside_commit(sync, &is_sync_needed)?;
             } else {
-                self.sync_segments()?;
+                self.sync_segments(&is_sync_needed)?;
                 self.wal.commit_in_turn(sync)?;
             }
             round.parts.iter().for_each(|part| part.log.note_round(part.bytes));
@@ -141,11 +147,25 @@ impl Shared {
         })
     }
 
+    /// Writes the batches of `interval` that got their references before the detour, and their entries. Their producers would
+    /// otherwise wait for the sync of replicas that catch up.
+    fn write_for_producers(&self, round: &mut Round) -> Result<(), UpkeepError> {
+        while self.references.queue.lock().has_unwritten_of_producers() {
+            round.add(self.write_referred(self.options.round_bytes / CATCH_UP_SHARE)?);
+        }
+        let written_lsn = self.wal.written_lsn();
+        let lacks_entry = |pending: &Pending| !pending.batch.catches_up && pending.lsn >= written_lsn;
+        if self.references.queue.lock().unsynced.iter().any(lacks_entry) {
+            self.wal.commit_in_turn(false)?;
+        }
+        Ok(())
+    }
+
     /// Syncs the segments and commits their references at the same time. Either may be durable first: a batch counts only
     /// when both are, and recovery verifies a reference for which no block vouches.
-    fn sync_beside_commit(&self, sync: bool) -> Result<(), Fatal> {
+    fn sync_beside_commit(&self, sync: bool, is_needed: &(dyn Fn() -> bool + Sync)) -> Result<(), Fatal> {
         let step = |index: usize| {
-            let done = if index == 0 { self.sync_segments() } else { self.wal.commit_in_turn(sync).map(drop) };
+            let done = if index == 0 { self.sync_segments(is_needed) } else { self.wal.commit_in_turn(sync).map(drop) };
             done.map_err(io::Error::other)
         };
         // The first reason stands, and a step that fails has given its own.
@@ -163,7 +183,7 @@ impl Shared {
         let Some(_writing) = references.writing.try_lock() else { return Ok(false) };
         self.wal.check()?;
         let queue = references.queue.lock();
-        if references.synced_class_lsn() > self.wal.segment_marks.written_lsn() {
+        if references.synced_class_lsn() > self.wal.segment_marks.written_lsn() || self.has_unwritten_catch_up() {
             return Ok(false);
         }
         let round = Round::of(&queue, SHORT_ROUND_BYTES);

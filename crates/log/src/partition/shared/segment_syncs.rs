@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
@@ -18,6 +19,8 @@ const WRITEBACK_STEP_BYTES: u64 = 1 << 20;
 /// otherwise write its part first, and then commit the journal by itself.
 const REPEATED_FROM_BYTES: u64 = 4 << 20;
 const WRITEBACKS_MAX: usize = 4;
+/// A thread that waits for the sync of another looks so often whether it still needs its own.
+const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 impl Queue {
     fn unsynced_segments(&self) -> Vec<Arc<Segment>> {
@@ -30,7 +33,7 @@ impl Queue {
 impl Shared {
     /// Syncs the batches of references that are written.
     pub(crate) fn sync_referred(&self) -> Result<(), Fatal> {
-        self.in_class_of_producers(|| self.sync_segments())
+        self.in_class_of_producers(|| self.sync_segments(&|| true))
     }
 
     /// Whether a written batch waits for its sync.
@@ -39,15 +42,18 @@ impl Shared {
         queue.unsynced.front().is_some_and(|first| first.lsn < self.references.synced_class_lsn())
     }
 
-    pub(super) fn sync_segments(&self) -> Result<(), Fatal> {
+    /// Makes no call, and waits for none, once the sync of another thread has ended the need for this one.
+    pub(super) fn sync_segments(&self, is_needed: &dyn Fn() -> bool) -> Result<(), Fatal> {
         let references = &self.references;
-        let _syncing = references.syncing.try_lock().unwrap_or_else(|| {
-            if self.is_awaited() {
-                self.hurry();
-            }
-            references.syncing.lock()
-        });
+        let mut syncing = references.syncing.try_lock();
+        if syncing.is_none() && self.is_awaited() {
+            self.hurry();
+        }
+        while syncing.is_none() && is_needed() {
+            syncing = references.syncing.try_lock_for(LOOK_EVERY);
+        }
         self.wal.check()?;
+        let Some(_syncing) = syncing.filter(|_| is_needed()) else { return Ok(()) };
         references.sync_calls.during(|| self.write_back());
         let queue = references.queue.lock();
         let (mut segments, count) = (queue.unsynced_segments(), queue.unsynced.len());

@@ -38,7 +38,8 @@ impl Shared {
         if self.stalls.upkeep_hangs.load(Ordering::Relaxed) {
             return bytes_max;
         }
-        bytes_max + self.set_aside_bytes().min(bytes_max / TAIL_PASSES)
+        // Those tails include the unwritten batches of references, which have a limit of their own.
+        bytes_max + self.set_aside_bytes().min(bytes_max / TAIL_PASSES + self.references.unwritten_bytes())
     }
 
     pub(crate) fn set_aside_bytes(&self) -> u64 {
