@@ -159,6 +159,12 @@ impl Registry {
         Some(((entry.version.id, self.cache.parse(&self.state, entry).ok()?.schema), relation))
     }
 
+    /// Returns the ids of the live versions of the subject that has the [closest](Registry::closest_schema) schema.
+    pub fn closest_versions(&self, id: SchemaId, subjects: &TopicSubjects) -> Option<Vec<i32>> {
+        let (entry, _) = subjects.closest(&self.state, id)?;
+        Some(self.state.live_versions(entry.subject).map(|entry| entry.version.id).collect())
+    }
+
     /// Returns the id and the schema of the latest version of a topic's first subject.
     pub fn latest_schema(&self, subjects: &TopicSubjects) -> Option<(i32, Arc<Schema>)> {
         let entry = subjects.latest(&self.state)?;

@@ -43,6 +43,12 @@ impl ValueSchemas {
         }
     }
 
+    /// Returns the ids of the versions of a known schema's subject. It may leave out later ones.
+    pub fn versions(&self, id: i32) -> Result<Vec<i32>, String> {
+        self.find(&|registry, subjects| registry.closest_versions(SchemaId::Id(id), subjects))
+            .map(Option::unwrap_or_default)
+    }
+
     /// Returns the latest version of the subject `TOPIC-value`.
     pub fn latest(&mut self) -> Result<Option<Numbered>, String> {
         self.find_current(&Registry::latest_schema)

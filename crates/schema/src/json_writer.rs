@@ -13,6 +13,8 @@ pub(crate) struct JsonWriter<'a> {
     pub(crate) out: &'a mut String,
     /// The member for undeclared fields. Without it they are left out.
     pub(crate) undeclared_key: Option<&'static str>,
+    /// The JSON lacks a part of the record.
+    pub(crate) is_lossy: bool,
     start: usize,
     bytes_max: usize,
     /// Otherwise U+FFFD replaces the bytes of a string that are not UTF-8.
@@ -21,7 +23,7 @@ pub(crate) struct JsonWriter<'a> {
 
 impl<'a> JsonWriter<'a> {
     pub(crate) fn new(out: &'a mut String, bytes_max: usize) -> Self {
-        Self { start: out.len(), out, undeclared_key: None, bytes_max, refuses_invalid_text: false }
+        Self { start: out.len(), out, undeclared_key: None, is_lossy: false, bytes_max, refuses_invalid_text: false }
     }
 
     /// Writes a part of a record for another visitor, which could not tell a replaced string from a true one.
@@ -78,7 +80,13 @@ impl Visitor for JsonWriter<'_> {
         if let Some(key) = self.undeclared_key {
             write_key(key, self.out);
             self.write(Scalar::Bytes(bytes));
+        } else {
+            self.is_lossy = true;
         }
+    }
+
+    fn lacks_part(&mut self, (): ()) {
+        self.is_lossy = true;
     }
 
     fn item(&mut self, (): (), _: usize, key: Option<Scalar<'_>>) -> Result<(), RecordError> {

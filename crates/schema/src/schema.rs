@@ -210,6 +210,14 @@ impl Schema {
         }
     }
 
+    /// Returns the [`Payload::message`] of the Protobuf message with this full name. Other formats have only one.
+    pub fn message_named(&self, name: &str) -> Option<usize> {
+        match &self.parsed {
+            Parsed::Protobuf(protobuf) => protobuf.message_named(name),
+            _ => Some(0),
+        }
+    }
+
     /// Returns the type of all payloads with this [`Payload::message`]. It fails for a tree that is too large.
     pub fn tree(&self, message: usize) -> Result<Type, RecordError> {
         match &self.parsed {

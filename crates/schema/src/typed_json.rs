@@ -33,7 +33,7 @@ impl<V: Visitor> Decoder<'_, V> {
                 let digits = self.reader.skip(0)?;
                 let value = number(*primitive, digits).ok_or_else(|| mismatch(kind, digits))?;
                 if is_rounded(value, digits) {
-                    self.visitor.rounded(place);
+                    self.visitor.lacks_part(place);
                 }
                 self.visitor.scalar(place, value)
             }

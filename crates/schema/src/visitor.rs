@@ -48,8 +48,8 @@ pub trait Visitor {
     /// Reports encoded fields that the type of the struct lacks.
     fn undeclared(&mut self, _place: Self::Place, _bytes: &[u8]) {}
 
-    /// Reports that the next scalar is a float that lacks digits of its JSON number.
-    fn rounded(&mut self, _place: Self::Place) {}
+    /// Reports that a value lacks a part of its encoding: digits of a JSON number, or undeclared fields outside of a struct.
+    fn lacks_part(&mut self, _place: Self::Place) {}
 
     /// Returns the place of the next item of a list, or with `key` of a map.
     fn item(&mut self, place: Self::Place, index: usize, key: Option<Scalar<'_>>) -> Result<Self::Place, RecordError>;

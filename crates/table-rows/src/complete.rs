@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use chronik_iceberg::Field;
+use chronik_iceberg::{Field, Type};
 
 use crate::chunk::{Cell, Chunk};
 use crate::error::FileError;
@@ -15,7 +15,7 @@ use crate::file::{FileWriter, ParquetFile};
 use crate::input::{InputFile, Level, guarded, paths};
 use crate::layout::{Layout, Leaf, parquet_schema};
 use crate::limits::{CHUNKS_MAX, DEPTH_MAX};
-use crate::mapping::{ERROR_FIELD_ID, Mapping};
+use crate::mapping::{ERROR_FIELD_ID, Mapping, RAW_FIELD_ID};
 use crate::merge::Route;
 use crate::placeholder::{Unchanged, has_placeholder, properties, property};
 
@@ -62,6 +62,8 @@ struct FirstLeaf {
     index: usize,
     /// The definition level at which the column is not null.
     definition: u8,
+    /// The cells of the column may lack digits that only `_raw` has.
+    may_round: bool,
 }
 
 /// The changes of one stub.
@@ -121,18 +123,27 @@ impl Completer {
         let (targets, leaves) =
             (paths(&*parquet_schema(&self.mapping.fields)?, &[])?, Layout::of(&self.mapping.fields).leaves);
         let level_of = |leaf: usize, column: i32| targets[leaf].iter().find(|level| level.id == Some(column)).copied();
+        let rounding = leaves.iter().zip(&targets).filter(|(leaf, _)| may_round(&leaf.kind));
+        let rounding = BTreeSet::from_iter(rounding.flat_map(|(_, path)| path).filter_map(|level| level.id));
         let gather = |leaf: usize| {
-            let needs_source = |column: i32| leaves[leaf].id == ERROR_FIELD_ID || level_of(leaf, column).is_some();
+            let needs_source = |column: i32| match leaves[leaf].id {
+                ERROR_FIELD_ID => true,
+                RAW_FIELD_ID => rounding.contains(&column),
+                _ => level_of(leaf, column).is_some(),
+            };
             let values = stubs.iter().flat_map(|stub| &stub.values).filter(|(value, _)| needs_source(value.column));
             let rows = values.filter_map(|(_, source)| *source).chain(stubs.iter().map(|stub| stub.row));
             self.gather(&leaves[leaf], &targets[leaf], &rows.collect())
         };
         let columns = stubs.iter().flat_map(|stub| &stub.values).map(|(value, _)| value.column);
         let (mut first_leaves, mut by_leaf) = (BTreeMap::new(), BTreeMap::new());
-        for column in BTreeSet::from_iter(columns.chain([ERROR_FIELD_ID])) {
+        for column in BTreeSet::from_iter(columns.chain([ERROR_FIELD_ID, RAW_FIELD_ID])) {
             let first = (0..leaves.len()).find_map(|index| level_of(index, column).map(|level| (index, level)));
             let (index, level) = first.ok_or_else(|| FileError::other_type(column))?;
-            first_leaves.insert(column, FirstLeaf { index, definition: level.definition as u8 });
+            first_leaves.insert(
+                column,
+                FirstLeaf { index, definition: level.definition as u8, may_round: rounding.contains(&column) },
+            );
             by_leaf.insert(index, gather(index)?);
         }
         let completions = Vec::from_iter(stubs.iter().map(|stub| self.complete(stub, &first_leaves, &by_leaf)));
@@ -167,6 +178,7 @@ impl Completer {
     ) -> Completion {
         let (mut completion, mut unknown) = (Completion::default(), Vec::<String>::new());
         let errors = &by_leaf[&first_leaves[&ERROR_FIELD_ID].index];
+        let has_raw = |row: &RowPlace| by_leaf[&first_leaves[&RAW_FIELD_ID].index].definition(*row) > 0;
         for (Unchanged { column, path }, source) in &stub.values {
             let first = &first_leaves[column];
             let gathered = &by_leaf[&first.index];
@@ -181,6 +193,9 @@ impl Completer {
                     gathered.definition(*row) >= first.definition && !has_placeholder(gathered.text(*row))
                 });
                 completion.sources.insert(*column, source);
+                if first.may_round && source.as_ref().is_some_and(has_raw) && !has_raw(&stub.row) {
+                    completion.sources.insert(RAW_FIELD_ID, source);
+                }
                 source.is_some()
             } else {
                 let earlier = source.and_then(|row| property(gathered.text(row), path));
@@ -289,6 +304,10 @@ impl Gathered {
         };
         entries.map(copy).sum()
     }
+}
+
+fn may_round(kind: &Type) -> bool {
+    matches!(kind, Type::Float | Type::Double | Type::Date | Type::Timestamp | Type::Timestamptz)
 }
 
 /// Returns the names on the path to the field with this ID.

@@ -17,6 +17,7 @@ pub(crate) struct Parts {
     /// By the position of the field.
     pub(crate) integers: [i64; 4],
     pub(crate) bytes: Vec<u8>,
+    pub(crate) is_present: [bool; 4],
 }
 
 /// The state that the conversions of one record share.
@@ -100,6 +101,9 @@ pub(crate) fn compound_cell<'a>(
             *text = time_of_day(((hours * 60 + minutes) * 60 + seconds) * NANOS_PER_SECOND + nanos, is_lossy);
             Ok(Cell::Bytes(text.as_bytes()))
         }
+        (Meaning::Decimal { scale_position: 0, .. }, _) if parts.is_present[..2] != [true; 2] => {
+            Err(RecordError::new("the decimal lacks its scale or its value"))
+        }
         (Meaning::Decimal { scale_position, declared }, _) => {
             *text = decimal_text(&parts.bytes, parts.integers[scale_position])?;
             let (precision, scale) = declared.unwrap_or_default();
@@ -136,6 +140,7 @@ fn logical_cell<'a>(
         (Primitive::Decimal { precision, scale }, Scalar::Json(digits)) => {
             return decimal_of_digits(digits, precision, scale);
         }
+        (Primitive::Decimal { .. }, Scalar::Bytes([])) => return Err(RecordError::new("the decimal has no bytes")),
         (Primitive::Decimal { precision, scale }, Scalar::Bytes(bytes)) if is_iceberg_decimal(precision, scale) => {
             return from_big_endian(bytes).map(Cell::Integer).ok_or_else(out_of_range);
         }

@@ -24,6 +24,8 @@ pub(crate) struct Source<'a> {
     pub(crate) unwraps_debezium: bool,
     /// New columns get a [`FirstUse`].
     pub(crate) arranges_columns: bool,
+    /// The columns after this one are of skipped versions, and in no file. They stay only if this schema needs them.
+    pub(crate) last_used_column_id: Option<i32>,
 }
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
@@ -35,12 +37,17 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
     })?;
     let (added, kept): (Vec<_>, Vec<_>) = fields.into_iter().partition(|field| field.id > last_column_id);
     let (own, fixed) = kept.split_at(kept.iter().position(|field| field.id == PARTITION_FIELD_ID).unwrap_or(0));
-    let evolved = Mapping {
+    let mut evolved = Mapping {
         schemas,
         fields: [own, &added, fixed].concat(),
         last_column_id: evolver.last_column_id,
         origins: evolver.origins,
     };
+    if let Some(last_used) = source.last_used_column_id {
+        let ids = HashSet::<i32>::from_iter(evolved.fields.iter().flat_map(ids_of));
+        evolved.origins.retain(|id, _| ids.contains(id));
+        evolved.last_column_id = ids.into_iter().fold(last_used, i32::max);
+    }
     let layout = Layout::of(&evolved.fields);
     if evolved.last_column_id > last_column_id && layout.leaves.len() > COLUMNS_MAX {
         return Err(too_many_columns());
@@ -122,6 +129,7 @@ impl Evolver<'_> {
         let siblings: HashSet<&str> = members.fields.iter().map(|field| field.name.as_str()).collect();
         let found = self.find(columns, members, scope);
         let (mut steps, mut unnamed) = (skips(members.fields.len()), Vec::new());
+        let (last_used, mut filled) = (self.source.last_used_column_id.unwrap_or(i32::MAX), HashSet::new());
         for (position, field) in members.with_columns() {
             let (index, evidence) = match found[position] {
                 Some((index, evidence)) => (index, Some(evidence)),
@@ -133,14 +141,26 @@ impl Evolver<'_> {
             let needs_name = scope.adopt(field, &siblings, evidence, &mut origin, &rivals);
             let column = &mut columns[index];
             self.origins.insert(column.id, origin);
-            if needs_name {
+            filled.insert(column.id);
+            if needs_name || column.id > last_used {
                 column.name.clear();
-                unnamed.push(index);
+                unnamed.push(column.id);
             }
             steps[position] = self.fill(column, &field.kind, depth)?;
         }
+        // A former name keeps the older records out of the column that has the name now.
+        let has_former = |id: &i32| self.origins[id].former.keys().any(|name| siblings.contains(name.as_str()));
+        columns.retain(|column| column.id <= last_used || filled.contains(&column.id) || has_former(&column.id));
+        for column in columns.iter().filter(|column| !filled.contains(&column.id)) {
+            if self.origins.get(&column.id).is_some_and(|origin| scope.has_numbered(origin)) {
+                for id in ids_of(column) {
+                    self.origins.entry(id).and_modify(|origin| scope.note_absence(origin));
+                }
+            }
+        }
         let mut names = Names::of(columns, depth == 1);
-        for index in unnamed {
+        for id in unnamed {
+            let index = columns.iter().position(|column| column.id == id).expect("a filled column stays");
             columns[index].name = names.take(&wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
         }
         Ok(steps)
@@ -325,6 +345,10 @@ fn widens(from: &ColumnType, to: &ColumnType) -> bool {
         }
         _ => false,
     }
+}
+
+fn ids_of(column: &Column) -> Vec<i32> {
+    column.kind.children().into_iter().flat_map(ids_of).chain([column.id]).collect()
 }
 
 fn skips(count: usize) -> Vec<Step> {

@@ -17,8 +17,8 @@ use chronik_schema::Field;
 
 use crate::mapping::{Origin, Origins};
 
-/// The names of Iceberg's metadata columns. Spark and Trino refuse to read a column that has one.
-const RESERVED: [&str; 10] = [
+/// The names of Iceberg's metadata columns. Spark and Trino refuse to read a column that has one, and PyIceberg one with a name of Arrow's.
+const RESERVED: [&str; 14] = [
     "_file",
     "_pos",
     "_deleted",
@@ -29,6 +29,10 @@ const RESERVED: [&str; 10] = [
     "_change_type",
     "_change_ordinal",
     "_commit_snapshot_id",
+    "__filename",
+    "__fragment_index",
+    "__batch_index",
+    "__last_in_fragment",
 ];
 
 /// The aliases of one field that count.
@@ -121,9 +125,8 @@ impl Scope<'_> {
         }
         // A rename speaks only for its own record or message: other types of event in the topic may have a field of that name.
         let is_stranger = || {
-            let own = self.record_names(field);
-            !origin.numbers.is_empty()
-                || (origin.records.last() > Some(&OTHER_RECORDS) && own.is_disjoint(&origin.records))
+            (!origin.numbers.is_empty() || origin.records.last() > Some(&OTHER_RECORDS))
+                && self.record_names(field).is_disjoint(&origin.records)
         };
         let is_shared = || {
             self.message.is_some()
@@ -134,13 +137,14 @@ impl Scope<'_> {
             Some(_) if is_stranger() => None,
             Some(until) if self.schema_id < until => Some(Evidence::NameAtTheTime(until)),
             Some(until) if rivals.follow(&field.name, until) => None,
-            _ if aliases(field).any(|alias| *alias == origin.name) && !is_shared() => Some(Evidence::Alias),
-            _ => former.map(|_| Evidence::FormerName),
+            // A schema after the rename that has the former name means another field by it.
+            _ if self.schema_id < origin.schema || is_shared() => None,
+            _ => aliases(field).any(|alias| *alias == origin.name).then_some(Evidence::Alias),
         }
     }
 
     /// Returns whether the columns show that the numbers of the message have shifted: a name that two schemas have is no rename.
-    /// A name that was given up in a rename and used again later shows nothing.
+    /// A name that was given up in a rename and used again later shows nothing. Nor is it a rename if a schema in between lacks the number.
     pub(crate) fn shows_renumbering(self, fields: &[Field], origins: &[&Origin]) -> bool {
         let was_renamed_before = |field: &Field, successor: &Origin| {
             let own = origins.iter().filter(|origin| self.has_number(field, origin) == Some(true));
@@ -153,8 +157,27 @@ impl Scope<'_> {
                     && self.has_number(field, origin) == Some(false)
                     && !was_renamed_before(field, origin)
             };
-            origin.is_renumbered || (!origin.numbers.is_empty() && fields.iter().any(has_moved))
+            let between = self.schema_id.min(origin.schema)..self.schema_id.max(origin.schema);
+            let is_reused = |field: &Field| {
+                origin.absent.is_some_and(|id| between.contains(&id))
+                    && self.has_number(field, origin) == Some(true)
+                    && field.name != origin.name
+                    && !origin.former.contains_key(&field.name)
+            };
+            origin.is_renumbered
+                || (!origin.numbers.is_empty() && fields.iter().any(|field| has_moved(field) || is_reused(field)))
         })
+    }
+
+    /// Returns whether a version of this Protobuf message has filled the column.
+    pub(crate) fn has_numbered(self, origin: &Origin) -> bool {
+        self.message.is_some_and(|message| origin.numbers.contains_key(message))
+    }
+
+    /// Notes that the schema has dropped the number of a column or of a struct around it, or has given it another type.
+    pub(crate) fn note_absence(self, origin: &mut Origin) {
+        let ids = origin.absent.into_iter().chain([self.schema_id]);
+        origin.absent = ids.min_by_key(|id| (*id < origin.schema, id.abs_diff(origin.schema)));
     }
 
     /// Returns the entries of [`Origin::records`] for the record that has a field without a number.
@@ -201,14 +224,16 @@ impl Scope<'_> {
         // An alias that names another column renames nothing, and takes no records from it.
         let is_free =
             |alias: &str| !siblings.contains(alias) && !rivals.have_now(alias) && rivals.had_until(alias).is_none();
-        for alias in aliases(field).filter(|alias| **alias != origin.name && is_free(alias.as_str())) {
+        let records = self.record_names(field);
+        // The former names of a column count for its first record.
+        let is_guest = !records.is_empty() && !origin.records.is_empty() && records.is_disjoint(&origin.records);
+        for alias in aliases(field).filter(|alias| !is_guest && **alias != origin.name && is_free(alias.as_str())) {
             origin.former.entry(alias.clone()).or_insert(self.schema_id);
         }
         if let (Some(message), Some(number)) = (self.message, field.number) {
             origin.numbers.insert(message.to_owned(), number);
             origin.is_renumbered |= self.is_renumbered;
         }
-        let records = self.record_names(field);
         if evidence.is_none() && records.is_empty() && field.number.is_none() && self.message.is_some() {
             origin.records.insert(OTHER_RECORDS);
         } else if evidence.is_none() || !records.is_disjoint(&origin.records) {

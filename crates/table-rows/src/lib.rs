@@ -13,6 +13,7 @@
 //! - `chunk`, `identity`, `step`
 //! - `arrange`, `convert`, `input`, `placeholder`, `row_group`, `statistics`
 //! - `evolve`, `file`, `keys`, `shred`
+//! - `versions`
 //! - `deletes`, `merge`, `plans`
 //! - `complete`, `writer`
 
@@ -39,6 +40,7 @@ mod row_group;
 mod shred;
 mod statistics;
 mod step;
+mod versions;
 mod writer;
 
 pub use complete::{Completer, RowPlace, Stub};

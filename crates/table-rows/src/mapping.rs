@@ -59,6 +59,9 @@ pub(crate) struct Origin {
     /// The number of the field in each Protobuf message.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) numbers: BTreeMap<String, u32>,
+    /// The nearest ID above `schema`, or else below it, of a schema whose Protobuf message lacks that number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) absent: Option<i32>,
     /// The hashed names and aliases of the first record with the field, and 0 if others have it too.
     /// Empty for a column of an earlier version, or of Protobuf alone.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]

@@ -10,11 +10,12 @@ use chronik_schema::{
 use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
-use crate::evolve::{Source, evolve};
+use crate::evolve::Source;
 use crate::mapping::Mapping;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::shred::{Counter, Place, Shredder};
 use crate::step::Step;
+use crate::versions::{self, evolve_after};
 
 /// Binary values can look like millions of IDs.
 const IDS_MAX: usize = 1024;
@@ -217,13 +218,17 @@ impl Plans {
         &mut self,
         Registered { id, schema }: Registered,
         message: usize,
-        lookup: &Lookup<'_>,
+        lookup: &mut Lookup<'_>,
     ) -> Result<Arc<Plan>, Obstacle> {
         let key = Some(plan_key(id, &schema, message));
         if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
-        let planned = self.plan(schema.tree(message), Encoding::Registered(schema), lookup)?;
+        let skipped = match self.unwraps_debezium {
+            true => Vec::new(),
+            false => versions::skipped(&self.mapping, id, schema.format(), lookup.schemas)?,
+        };
+        let planned = self.plan(schema.tree(message), Encoding::Registered(schema), &skipped, lookup)?;
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
@@ -236,7 +241,7 @@ impl Plans {
         }
         let Some(ConnectSchema { prefix, tree }) = ConnectSchema::read(value) else { return Ok(None) };
         let Some(payload) = ConnectSchema::payload(&prefix, value) else { return Ok(None) };
-        let planned = self.plan(Ok(tree), Encoding::Connect, lookup)?;
+        let planned = self.plan(Ok(tree), Encoding::Connect, &[], lookup)?;
         self.bytes += prefix.len();
         self.by_prefix.push((prefix, planned.clone()));
         Ok(Some((planned?, payload)))
@@ -249,9 +254,9 @@ impl Plans {
         let text = Type::Primitive(Primitive::String);
         let planned = if self.unwraps_debezium {
             let envelope = Type::of_fields("", vec![Field::new("after", Type::Json), Field::new("op", text)], None);
-            self.plan(Ok(envelope), Encoding::Change, lookup)?
+            self.plan(Ok(envelope), Encoding::Change, &[], lookup)?
         } else {
-            self.plan(Ok(text), Encoding::Text, lookup)?
+            self.plan(Ok(text), Encoding::Text, &[], lookup)?
         };
         self.by_schema.insert(None, planned.clone());
         Ok(planned?)
@@ -262,6 +267,7 @@ impl Plans {
         &mut self,
         tree: Result<Type, RecordError>,
         encoding: Encoding,
+        skipped: &[Registered],
         lookup: &Lookup<'_>,
     ) -> Result<Planned, Obstacle> {
         if self.bytes > PLANS_BYTES_MAX || self.by_prefix.len() == PREFIXES_MAX || self.by_schema.len() == IDS_MAX {
@@ -271,8 +277,15 @@ impl Plans {
         let (schema_id, unwraps_debezium) = (lookup.schema_id.unwrap_or(0), self.unwraps_debezium);
         let arranges_columns = self.arranges_columns;
         let evolved = tree.and_then(|tree| {
-            let source = Source { tree: &tree, schema_id, only_column, unwraps_debezium, arranges_columns };
-            Ok((evolve(&self.mapping, &source)?, tree))
+            let source = Source {
+                tree: &tree,
+                schema_id,
+                only_column,
+                unwraps_debezium,
+                arranges_columns,
+                last_used_column_id: None,
+            };
+            Ok((evolve_after(&self.mapping, skipped, &source)?, tree))
         });
         let ((mapping, step), tree) = match evolved {
             Ok(evolved) => evolved,

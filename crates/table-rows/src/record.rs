@@ -54,6 +54,9 @@ pub trait Schemas {
     /// Returns `None` only if the registry certainly lacks the ID: that makes the record a bad row for good.
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable>;
 
+    /// Returns the IDs of the versions of a schema's subject, in any order.
+    fn versions(&mut self, id: i32) -> Result<Vec<i32>, Unavailable>;
+
     /// Tells whose subjects have a schema. An unknown one has no topic.
     fn owner(&mut self, id: SchemaId) -> Result<SchemaOwner, Unavailable>;
 

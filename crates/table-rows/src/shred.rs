@@ -87,6 +87,11 @@ impl<'a> Shredder<'a> {
         }
     }
 
+    /// Returns whether the record is a change event of Debezium that creates its row.
+    pub(crate) fn is_creation(&self) -> bool {
+        self.operation == Some(b'c')
+    }
+
     /// Returns whether a change event of Debezium deletes its row. An event that changes no single row is an error.
     pub(crate) fn is_deletion(&self) -> Result<bool, RecordError> {
         match self.operation {
@@ -136,8 +141,13 @@ impl<'a> Visitor for Shredder<'a> {
                 write(self.group, place, convert::cell(primitive, value, &mut self.conversion)?)?
             }
             (Action::Json, Scalar::Json(json)) => write(self.group, place, Cell::Bytes(json.as_bytes()))?,
-            (Action::Part(position), Scalar::Integer(number)) => self.parts.integers[position] = number,
-            (Action::Part(_), Scalar::Bytes(bytes)) => bytes.clone_into(&mut self.parts.bytes),
+            (Action::Part(position), Scalar::Integer(number)) => {
+                (self.parts.integers[position], self.parts.is_present[position]) = (number, true);
+            }
+            (Action::Part(position), Scalar::Bytes(bytes)) => {
+                bytes.clone_into(&mut self.parts.bytes);
+                self.parts.is_present[position] = true;
+            }
             (Action::Operation, Scalar::Text(letter)) if letter.len() == 1 => self.operation = letter.bytes().next(),
             (Action::Skip | Action::Operation, _) => {}
             _ => return Err(out_of_range()),
@@ -166,7 +176,7 @@ impl<'a> Visitor for Shredder<'a> {
         }
     }
 
-    fn rounded(&mut self, place: Place<'a>) {
+    fn lacks_part(&mut self, place: Place<'a>) {
         self.conversion.is_lossy |= place.step.action != Action::Skip;
     }
 

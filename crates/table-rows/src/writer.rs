@@ -45,6 +45,7 @@ pub struct RowWriter {
     file: Option<FileWriter>,
     rows: u64,
     unchanged: Vec<Unchanged>,
+    is_creation: bool,
     /// See [`Shredder::flaw`].
     flaw: Option<&'static str>,
 }
@@ -61,7 +62,7 @@ impl RowWriter {
     pub fn new(mapping: Mapping, options: Options) -> Self {
         let group = RowGroup::new(&mapping.fields);
         let plans = Plans::new(mapping, options.unwraps_debezium, options.arranges_columns);
-        Self { options, plans, group, file: None, rows: 0, unchanged: Vec::new(), flaw: None }
+        Self { options, plans, group, file: None, rows: 0, unchanged: Vec::new(), is_creation: false, flaw: None }
     }
 
     pub fn push(&mut self, record: &Record<'_>, schemas: &mut dyn Schemas) -> Result<Pushed, FileError> {
@@ -108,6 +109,12 @@ impl RowWriter {
         std::mem::take(&mut self.unchanged)
     }
 
+    /// Returns whether the record with those placeholders creates its row, as after a change of the primary key. An earlier row
+    /// of the key is then another row of the database, which has none of the values.
+    pub fn is_creation(&self) -> bool {
+        self.is_creation
+    }
+
     /// Returns the number of rows in the open file.
     pub fn rows(&self) -> u64 {
         self.rows
@@ -143,6 +150,7 @@ impl RowWriter {
         }
         let keeps_raw = shredder.is_lossy();
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
+        self.is_creation = shredder.is_creation();
         self.unchanged = shredder.into_unchanged()?;
         Ok(Value::Written { keeps_raw })
     }

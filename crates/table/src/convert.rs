@@ -349,8 +349,10 @@ impl Converter {
         let Some((position, is_bad)) = row.filter(|_| !unchanged.is_empty()) else { return };
         let doubt = self.progress.doubt(stamp, record.offset);
         let run = (stamp.partition, self.progress.run_start(stamp.partition, record.offset));
+        let is_creation = self.rows.is_creation();
         let with_source = |value: Unchanged| {
             let (source, mut search) = match earlier.iter().find(|other| other.value == value) {
+                _ if is_creation => (None, Borrowed { from: Some(stamp), ..Borrowed::default() }),
                 Some(inherited) => (inherited.source, inherited.search),
                 None => {
                     let committed = borrowed.iter().find(|(other, _)| *other == value);
@@ -384,11 +386,12 @@ impl Converter {
         let mut values = uncommitted.unwrap_or_else(|| borrowed.into_iter().map(of_committed).collect());
         for Lacked { value, source, search } in &mut values {
             let before = *search;
-            if unchanged.contains(value) {
+            let is_lacked = unchanged.contains(value);
+            if is_lacked && !self.rows.is_creation() {
                 let is_possible = search.pass(doubt);
                 *source = source.filter(|_| is_possible);
             } else if let Some(has_value) = search.offer(stamp) {
-                (*source, has_changed) = (own.map(Row::place).filter(|_| has_value), true);
+                (*source, has_changed) = (own.map(Row::place).filter(|_| has_value && !is_lacked), true);
             }
             has_changed |= before != *search;
         }

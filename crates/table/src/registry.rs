@@ -105,6 +105,10 @@ impl Schemas for Registry {
         if self.lacks_schema { Err(Unavailable) } else { Ok(found.map(|(id, schema)| Registered { id, schema })) }
     }
 
+    fn versions(&mut self, id: i32) -> Result<Vec<i32>, Unavailable> {
+        self.schemas.versions(id).map_err(|cause| self.fail(&cause))
+    }
+
     fn owner(&mut self, id: SchemaId) -> Result<SchemaOwner, Unavailable> {
         Ok(match self.schemas.relation(id).map_err(|cause| self.fail(&cause))? {
             Some(Relation::Named(_, Naming::Chosen)) => SchemaOwner::Chosen,

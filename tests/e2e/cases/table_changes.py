@@ -570,13 +570,17 @@ def a_copy_of_the_data_deletes_no_table_that_the_original_has_continued(cx):
         assert "another `tables.url`" in tables.until(node, topic, state="stopped")["reason"]
     rebuild(cx, rebuilt)
     configure(node, deleted, {"chronik.table": "none"})
-    commands.run(cx, "table", "delete", deleted, "--yes", "--http", f"127.0.0.1:{node.http_port}")
+    Api(node).send("DELETE", f"/tables/{deleted}")
+    place = originals[1].parent.parent
+    eventually(lambda: f"delete file://{place}" in str(tables.status(node, deleted)), "the deletion names the files that stay", WAIT_S)
     own = Path(tables.until(node, rebuilt, state="running", rows=1)["location"].removeprefix("file://"))
     rebuild(cx, rebuilt)
     tables.until(node, rebuilt, state="running", rows=1)
     tables.delete(node, rebuilt)
     equal([path.exists() for path in originals], [True, True])
     equal(list(own.glob("data/*")), [])
+    shutil.rmtree(place)
+    eventually(lambda: not tables.status(node, deleted), "the table is deleted", WAIT_S)
 
 
 @case(**OWN)
@@ -1090,3 +1094,13 @@ def table_problems(cx):
 
 def grow(cx, topic, count):
     cx.admin().create_partitions([NewPartitions(topic, count)])[topic].result(WAIT_S)
+
+
+@case(**OWN)
+def a_created_row_takes_no_value_from_a_row_that_a_truncation_has_left(cx):
+    topic = cx.topic(configs={**UPSERT, "chronik.table.unwrap": "debezium"})
+    for key, operations in ("1", "c"), ("2", "cu"), ("3", "u"):
+        events = [("c", "large"), *((operation, PLACEHOLDER) for operation in operations)]
+        send(cx, topic, [(key, json.dumps({"after": {"body": body}, "op": operation})) for operation, body in events])
+    tables.until_complete(cx.broker, topic)
+    tables.until(cx.broker, topic, rows=3, bad_rows=2)

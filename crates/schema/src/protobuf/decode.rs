@@ -100,12 +100,20 @@ impl<V: Visitor> Decoder<'_, V> {
             return Err(RecordError::too_deep());
         }
         if self.visitor.wants_json(place) {
-            return self.visitor.scalar(place, Scalar::Json(&json_of(self.layout, id, bytes, room)?));
+            let (json, is_lossy) = json_of(self.layout, id, bytes, room)?;
+            if is_lossy {
+                self.visitor.lacks_part(place);
+            }
+            return self.visitor.scalar(place, Scalar::Json(&json));
         }
         let message = &self.layout.messages[id];
         let mut unknown = Vec::new();
         let entries = scan(message, bytes, Some(&mut unknown), room)?;
         let room = room.without(entries.capacity() * size_of::<Entry>());
+        let may_be_scalar = matches!(message.form, Form::Timestamp | Form::Duration | Form::OnlyField | Form::AnyValue);
+        if may_be_scalar && !unknown.is_empty() {
+            self.visitor.lacks_part(place);
+        }
         if let (Form::Timestamp | Form::Duration, Some(text)) = (message.form, &mut self.time_text) {
             text.clear();
             if write_time(message.form, &entries, text) {
@@ -188,7 +196,11 @@ impl<V: Visitor> Decoder<'_, V> {
     fn map(&mut self, pair: &Message, entries: &[Entry], place: V::Place, room: Room) -> Result<(), RecordError> {
         self.visitor.begin(place, Container::Map);
         for (index, entry) in entries.iter().enumerate() {
-            let parts = scan(pair, entry.bytes, None, room)?;
+            let mut unknown = Vec::new();
+            let parts = scan(pair, entry.bytes, Some(&mut unknown), room)?;
+            if !unknown.is_empty() {
+                self.visitor.lacks_part(place);
+            }
             let room = room.without(parts.capacity() * size_of::<Entry>());
             let key = of(&parts, 0).last().copied().unwrap_or_default();
             let item = with_scalar(&pair.fields[0].kind, key, |key| self.visitor.item(place, index, Some(key)))?;
@@ -205,11 +217,13 @@ impl<V: Visitor> Decoder<'_, V> {
     }
 }
 
-fn json_of(layout: &Layout, id: MessageId, bytes: &[u8], room: Room) -> Result<String, RecordError> {
+/// Also returns whether the JSON leaves out unknown fields.
+fn json_of(layout: &Layout, id: MessageId, bytes: &[u8], room: Room) -> Result<(String, bool), RecordError> {
     let mut text = String::new();
     let mut json = JsonWriter::for_part(&mut text, decoded_length_max(bytes));
     Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, bytes, (), room)?;
-    Ok(text)
+    let is_lossy = json.is_lossy;
+    Ok((text, is_lossy))
 }
 
 /// Returns the values of the known fields, sorted by field. A value of another wire type counts as unknown.

@@ -169,6 +169,10 @@ impl Protobuf {
         Ok((message, if framed.header_rest.is_some() { framed.body } else { input.0 }))
     }
 
+    pub(crate) fn message_named(&self, name: &str) -> Option<usize> {
+        self.layout().messages.iter().position(|message| message.descriptor.full_name() == name)
+    }
+
     pub(crate) fn tree(&self, message: usize) -> Result<Type, RecordError> {
         tree::of(self.layout(), message)
     }

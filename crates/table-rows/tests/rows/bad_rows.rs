@@ -108,3 +108,19 @@ fn a_registry_that_is_down_makes_no_bad_row() {
     table.send(1, json!({"a": 1}));
     assert_eq!(table.values(), json!([{"a": 1}]));
 }
+
+#[test]
+fn a_decimal_without_bytes_is_not_zero() {
+    let mut table = Table::of(Format::Avro, &[avro("d: {'type':'bytes','logicalType':'decimal','precision':5}")]);
+    table.send_bytes([0, 0, 0, 0, 1, 0]);
+    assert!(table.errors()[0].contains("the decimal has no bytes"));
+}
+
+#[test]
+fn a_decimal_without_its_scale_is_no_integer() {
+    let parts = json!([{"field": "scale", "type": "int32"}, {"field": "value", "type": "bytes"}]);
+    let schema = json!({"type": "struct", "name": "io.debezium.data.VariableScaleDecimal", "fields": parts});
+    let mut table = Table::new(APPEND);
+    table.send_bytes(format!(r#"{{"schema":{schema},"payload":{{"value":"MDk="}}}}"#));
+    assert!(table.errors()[0].contains("lacks its scale"));
+}

@@ -312,3 +312,109 @@ fn another_program_may_rename_add_and_drop_columns() {
     fields[1].required = true;
     assert!(matches!(Mapping::load(&fields, 20, Some(&property)), Err(MappingError::Changed { .. })));
 }
+
+#[test]
+fn a_later_field_with_a_former_name_is_another_field() {
+    for order in [[1, 2, 3], [1, 3, 2], [2, 3, 1], [3, 2, 1]] {
+        let mut table = Table::of(Format::Avro, &["a: 'int'", "b: 'int','aliases':['a']", "a: 'int'"].map(avro));
+        for id in order.into_iter().chain([2, 3]) {
+            table.send(id, if id == 2 { json!({"b": id}) } else { json!({"a": id}) });
+            table.commit();
+        }
+        assert_eq!(table.values().as_array().unwrap()[3..], [json!({"b": 2}), json!({"a": 3})], "{order:?}");
+    }
+}
+
+#[test]
+fn a_protobuf_number_that_was_dropped_renames_no_column() {
+    let schemas = ["string email = 2;", "", "string city = 2;"]
+        .map(|field| format!("syntax = 'proto3'; message M {{ optional int32 id = 1; {field} }}"));
+    let sent = [json!({"email": "a@b"}), json!({}), json!({"city": "Oslo"})];
+    for order in [[0, 1, 2, 0], [2, 1, 0, 2], [1, 0, 2, 0], [1, 2, 0, 2]] {
+        let mut table = Table::of(Format::Protobuf, &schemas);
+        table.registry.is_one_subject = order[0] == 1;
+        for version in order {
+            table.send(version as i32 + 1, sent[version].clone());
+            table.commit();
+        }
+        assert_eq!(table.values(), json!(order.map(|version| &sent[version])), "{order:?}");
+    }
+}
+
+#[test]
+fn an_unknown_protobuf_field_keeps_the_raw_value_at_any_depth() {
+    let schema = "syntax = 'proto3'; import 'google/protobuf/wrappers.proto';
+        message M { M child = 1; E empty = 2; google.protobuf.StringValue text = 3; map<string, string> map = 4; } message E {}";
+    for number in 1..=4 {
+        let mut table = Table::of(Format::Protobuf, &[schema]);
+        for inner in [&[0][..], &[2, 9 << 3, 5]] {
+            table.send_bytes([&[0, 0, 0, 0, 1, 0, number << 3 | 2][..], inner].concat());
+        }
+        assert_eq!([0, 1].map(|row| table.values()[row]["_raw"].is_string()), [false, true], "field {number}");
+        assert_eq!(table.errors(), ["", ""]);
+    }
+}
+
+#[test]
+fn a_version_without_records_still_decides_the_columns() {
+    let message = |field: &str| format!("syntax = 'proto3'; message M {{ optional int32 id = 1; {field} }}");
+    let renamed = |third| ["a: 'int'", "b: 'int','aliases':['a']", third].map(avro);
+    for (format, schemas, last, first_column) in [
+        (Format::Avro, renamed("b: 'int'"), json!({"b": 3}), "b"),
+        (Format::Avro, renamed("b: 'int'; a: 'int'"), json!({"b": 3, "a": 4}), "b"),
+        (Format::Avro, renamed("a: 'int'"), json!({"a": 3}), "b"),
+        (Format::Protobuf, ["int32 a = 2;", "", "int32 b = 2;"].map(message), json!({"b": 3}), "a"),
+        (Format::Protobuf, ["int32 a = 2;", "string x = 2;", "int32 b = 2;"].map(message), json!({"b": 3}), "a"),
+    ] {
+        for order in [[1, 3], [3, 1]] {
+            let mut table = Table::of(format, &schemas);
+            table.registry.is_one_subject = true;
+            let row = |id, column: &str| if id == 1 { json!({column: 1}) } else { last.clone() };
+            for id in order {
+                table.send(id, row(id, "a"));
+                table.commit();
+            }
+            assert_eq!(table.values(), json!(order.map(|id| row(id, first_column))), "{schemas:?} {order:?}");
+        }
+    }
+}
+
+#[test]
+fn a_version_without_records_leaves_no_column_and_takes_no_name() {
+    let schemas = ["a: 'int'; x: 'int'; y: 'int'", "b: 'int','aliases':['a']; x: 'string'"].map(avro);
+    let mut table = Table::of(Format::Avro, &schemas);
+    table.registry.is_one_subject = true;
+    table.send(2, json!({"b": 1, "x": ""}));
+    table.commit();
+    assert_eq!(table.columns(), "b int, x string");
+}
+
+#[test]
+fn a_number_is_also_dropped_with_the_last_field_of_its_message() {
+    let schemas = ["string email = 2;", "", "string phone = 2;"]
+        .map(|field| format!("syntax = 'proto3'; message M {{ N n = 1; }} message N {{ {field} }}"));
+    let (mut table, sent) = (
+        Table::of(Format::Protobuf, &schemas),
+        [json!({"n": {"email": "a"}}), json!({}), json!({"n": {"phone": "5"}})],
+    );
+    (1..).zip(&sent).for_each(|(id, value)| _ = table.send(id, value.clone()));
+    assert_eq!(table.values(), json!(sent));
+}
+
+#[test]
+fn a_former_name_counts_only_and_always_for_the_record_that_has_declared_it() {
+    let other = avro("b: 'int','aliases':['a']").replace("'R'", "'Other'");
+    let mut table = Table::of(Format::Avro, &[avro("b: 'int'"), avro("a: 'int'"), other]);
+    for (id, field) in [(1, "b"), (3, "b"), (2, "a")] {
+        table.send(id, json!({field: id}));
+    }
+    assert_eq!(table.values()[2], json!({"a": 2}));
+
+    let mut table = Table::of(Format::Avro, &["a: 'int'", "b: 'int','aliases':['a']"].map(avro));
+    table.register(Format::Protobuf, "syntax = 'proto3'; message M { int32 b = 1; }");
+    for (id, field) in [(1, "a"), (2, "b"), (3, "b"), (1, "a")] {
+        table.send(id, json!({field: id}));
+        table.commit();
+    }
+    assert_eq!(table.values()[3], json!({"b": 1}));
+}

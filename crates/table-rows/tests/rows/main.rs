@@ -26,11 +26,17 @@ const APPEND: Options =
 struct Registry {
     schemas: Vec<Registered>,
     is_down: bool,
+    /// The schemas are the versions of one subject.
+    is_one_subject: bool,
 }
 
 impl Schemas for Registry {
     fn owner(&mut self, _: SchemaId) -> Result<SchemaOwner, Unavailable> {
         Ok(SchemaOwner::ThisTopicOrNone)
+    }
+
+    fn versions(&mut self, _: i32) -> Result<Vec<i32>, Unavailable> {
+        Ok(self.schemas.iter().filter(|_| self.is_one_subject).map(|schema| schema.id).collect())
     }
 
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {

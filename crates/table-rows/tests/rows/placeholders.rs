@@ -265,3 +265,13 @@ fn similar_values_and_those_of_a_snapshot_are_values() {
         assert_eq!(table.writer.take_unchanged(), [], "{a} {b}");
     }
 }
+
+#[test]
+fn a_rounded_value_brings_its_raw_record_along() {
+    let (mut table, exact) = (Table::new(UPSERT), r#"{"a":[9007199254740993]}"#);
+    table.register(Format::Json, "{'properties':{'a':{'type':'array','items':{'type':'number'}}}}");
+    table.send_bytes(exact);
+    table.commit();
+    table.send_bytes(json!({"a": TEXT.as_bytes()}).to_string());
+    assert_eq!(values(&completed_file(&mut table, Some(0)))[0]["_raw"], exact);
+}

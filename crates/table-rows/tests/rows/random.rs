@@ -191,8 +191,10 @@ fn random_values_survive_writing_and_merging() {
 fn the_records_of_a_version_keep_their_columns() {
     let seeds = if std::env::var_os("TEST_ALL_SEEDS").is_some() { 5000 } else { 100 };
     for seed in 0..seeds {
-        check_columns(&[Format::Avro, Format::Avro, Format::Json], seed);
-        check_columns(&[Format::Protobuf], seed);
+        for is_one_subject in [false, true] {
+            check_columns(&[Format::Avro, Format::Avro, Format::Json], is_one_subject, seed);
+            check_columns(&[Format::Protobuf], is_one_subject, seed);
+        }
     }
 }
 
@@ -221,8 +223,9 @@ fn random_version(random: &mut Rng, format: Format) -> (String, Map<String, Valu
     (schema, record)
 }
 
-fn check_columns(formats: &[Format], seed: u64) {
+fn check_columns(formats: &[Format], is_one_subject: bool, seed: u64) {
     let (random, mut table, mut records) = (&mut Rng::with_seed(seed), Table::new(APPEND), Vec::new());
+    table.registry.is_one_subject = is_one_subject;
     for format in formats.iter().cycle().take(6) {
         let (schema, record) = random_version(random, *format);
         table.register(*format, &schema);
