@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use chronik_operations::patterns::Patterns;
+use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::link::MIRROR_CONFIG;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::journal::{Entry, Journal};
@@ -104,8 +104,12 @@ pub async fn of_other_topics(repository: &Repository, newest: &Summary) -> Resul
         for other in catalogue.newest_of_jobs() {
             let (manifest, scope) = (repository.manifest(&other.id).await?, Patterns::new(&newer));
             let is_further = |topic: &Topic| topic.name != SCHEMAS_TOPIC && !scope.covers(&topic.name);
-            // The restore of all topics prefers a backup of all.
-            if Patterns::new(&other.selection).covers("*") || manifest.contents.topics.iter().any(is_further) {
+            // The restore of all topics prefers a backup of all, and that of a pattern one of the whole pattern.
+            let is_wider = other.selection.iter().any(|name| is_pattern(name) && !scope.covers(name));
+            if is_wider
+                || Patterns::new(&other.selection).covers("*")
+                || manifest.contents.topics.iter().any(is_further)
+            {
                 manifests.push(manifest);
             }
             newer.extend_from_slice(&other.selection);

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use chronik_log::batch::{self, BatchError, BatchView, ValidBatch};
-use chronik_log::records::{OwnedBatch, check_restored, filler, marker_of, restored_from, restored_in_epoch};
+use chronik_log::records::{OwnedBatch, check_restored, dated_filler, marker_of, restored_from, restored_in_epoch};
 use chronik_state::ids::{LeaderEpoch, Offset, ProducerId};
 use chronik_state::link::{AbortedFilter, BatchKind, SourceBatch};
 use chronik_state::partition::compaction::Expiry;
@@ -88,13 +88,17 @@ impl<'a> Batches<'a> {
         restored_from(batch, start_offset, leader_epoch, unpacked_bytes_max.min(BATCH_BYTES_MAX))
             .map_err(|error| format!("the source's batch at offset {start_offset} cannot be copied: {error}"))
     }
-}
 
-/// Returns the batches that cover offsets without records.
-pub(crate) fn fillers(offsets: Range<Offset>, epoch: LeaderEpoch) -> impl Iterator<Item = OwnedBatch> {
-    offsets.clone().step_by(FILLER_OFFSETS_MAX as usize).map(move |base_offset| {
-        filler(BatchBounds { base_offset, last_offset: offsets.end.min(base_offset + FILLER_OFFSETS_MAX) - 1, epoch })
-    })
+    /// Returns the batches that cover offsets without records, with the time of the markers and aborted batches there.
+    pub(crate) fn fillers(&self, offsets: Range<Offset>, epoch: LeaderEpoch) -> impl Iterator<Item = OwnedBatch> {
+        let later = &self.valid[self.valid.partition_point(|batch| batch.last_offset() < offsets.start)..];
+        let covered = later.iter().take_while(|batch| batch.base_offset() < offsets.end);
+        let time_ms = covered.map(|batch| batch.max_timestamp()).max().unwrap_or(-1);
+        offsets.clone().step_by(FILLER_OFFSETS_MAX as usize).map(move |base_offset| {
+            let last_offset = offsets.end.min(base_offset + FILLER_OFFSETS_MAX) - 1;
+            dated_filler(BatchBounds { base_offset, last_offset, epoch }, time_ms)
+        })
+    }
 }
 
 fn describe(
@@ -165,8 +169,19 @@ mod tests {
     }
 
     #[test]
+    fn a_filler_has_the_time_of_the_batches_that_it_covers() {
+        let batch =
+            |offset| dated_filler(BatchBounds { base_offset: offset, last_offset: offset, epoch: 0 }, 70 - offset);
+        let bytes = [0, 1, 2].map(|offset| batch(offset).bytes().to_vec()).concat();
+        let batches = Batches::read(&bytes, 0, Vec::new(), 100);
+        let time_of = |offsets| batches.fillers(offsets, 0).next().unwrap().as_valid().max_timestamp();
+        assert_eq!([1..3, 3..4].map(time_of), [69, -1]);
+    }
+
+    #[test]
     fn fillers_cover_more_offsets_than_one_batch_can() {
-        let ends: Vec<_> = fillers(5..5 + (1 << 31), 0).map(|batch| batch.as_valid().last_offset()).collect();
+        let ends: Vec<_> =
+            Batches::default().fillers(5..5 + (1 << 31), 0).map(|batch| batch.as_valid().last_offset()).collect();
         assert_eq!(ends, [3 + (1 << 31), 4 + (1 << 31)]);
     }
 }

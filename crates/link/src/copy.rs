@@ -21,7 +21,7 @@ use chronik_wire::links::{Cause, Trouble};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::batches::{Batches, fillers};
+use crate::batches::Batches;
 use crate::link::Link;
 use crate::observation::{Observation, trouble};
 
@@ -235,7 +235,7 @@ impl PartitionCopy {
             Ok(())
         };
         let result = writes.iter().try_for_each(|write| match write {
-            Write::Filler(offsets) => fillers(offsets.clone(), epoch).try_for_each(&mut append),
+            Write::Filler(offsets) => batches.fillers(offsets.clone(), epoch).try_for_each(&mut append),
             Write::Batch { index, start_offset } => {
                 let stored = batches.stored(*index, *start_offset, epoch, unpacked_bytes_max);
                 append(stored.map_err(|why| trouble(Cause::Unreadable, why))?)

@@ -244,6 +244,11 @@ impl<'a> BatchView<'a> {
         self.bytes.len() == HEADER_BYTES && self.record_count() == 0 && self.producer_id() < 0
     }
 
+    /// Returns the time of the markers and aborted batches that a filler of a restore or a mirror has replaced.
+    pub fn filler_time(&self) -> Option<i64> {
+        Some(self.max_timestamp()).filter(|time_ms| self.is_filler() && *time_ms > 0)
+    }
+
     /// How many records it says it holds.
     pub fn record_count(&self) -> i32 {
         i32_at(self.bytes, RECORD_COUNT_AT)

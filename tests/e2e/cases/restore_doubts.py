@@ -2,6 +2,7 @@
 
 import time
 
+from confluent_kafka import TopicPartition
 from harness import commands
 from harness.backups import UNFINISHED, Backups, commit, destroy, records
 from harness.commands import INCOMPLETE, REFUSED
@@ -286,3 +287,77 @@ def an_undone_compaction_of_uncopied_records_is_a_gap(cx):
     journal.start().wait()
     [gap] = journal.gaps_besides_pause()
     assert "policy compact" in gap, gap
+
+
+@case(**OWN)
+def until_notices_an_early_end_within_a_batch_and_records_without_timestamps(cx):
+    backups, producer, until_ms = Backups(cx, Directory(cx)), cx.producer(linger_ms=1000), passed_ms()
+    findings = {"that follow one with a later": [until_ms - 60_000, until_ms + 8000, until_ms - 60_000], "no timestamps": [-1]}
+    for finding, times_ms in findings.items():
+        topic = cx.topic()
+        producer.list_topics(topic)
+        for time_ms in times_ms:
+            producer.produce(topic, "value", timestamp=time_ms)
+        equal(producer.flush(60), 0)
+        backups("create", topic)
+        assert finding in str(backups("restore", topic, "--prefix", "old.", "--until", until_ms, code=INCOMPLETE)["lacks"])
+
+
+@case(**OWN)
+def a_later_backup_has_an_empty_topic(cx):
+    backups = Backups(cx, Directory(cx))
+    produce_lines(cx, cx.topic(), "a")
+    backups("create")
+    backups("create", cx.topic(name="state"))
+    assert "`state`" in str(backups("restore", "--prefix", "old.", code=INCOMPLETE)["lacks"])
+
+
+@case(**OWN)
+def limits_were_lowered_below_the_saved_records_and_offsets(cx):
+    backups, topic, consumer = Backups(cx, Directory(cx)), cx.topic(), cx.consumer("billing")
+    produce_all(cx.producer(compression_type="gzip"), topic, [("key", "x" * 5000)])
+    consumer.commit(offsets=[TopicPartition(topic, 0, 1, "x" * 100)], asynchronous=False)
+    commands.run(cx, "topic", "set", topic, "max.decompressed.message.bytes=2000")
+    backups("create")
+    backups("restore", topic, "--prefix", "old.")
+    cx.broker.stop()
+    cx.broker.settings = cx.broker.settings | {"offset.metadata.max.bytes": 10}
+    cx.broker.start()
+    assert "offset.metadata.max.bytes" in backups.run("restore", topic, "--prefix", "new.", "--dry-run", code=REFUSED).error
+
+
+@case(**OWN)
+def a_topic_is_not_compacted_during_its_restore(cx):
+    store, topic = Directory(cx), cx.topic(configs=COMPACT | {"cleanup.policy": "delete"})
+    backups = Backups(cx, store)
+    produce_all(cx.producer(), topic, [("key", "value")] * 3)
+    produce_lines(cx, cx.topic(name="zzz"), "last chunk")
+    backups("create")
+    ((key, data),) = [(key, store.read(key)) for key in store.keys("backups/data/") if b"last chunk" in store.read(key)]
+    store.write(key, data.replace(b"last", b"lost"))
+    restore = ("restore", "--prefix", "old.", "--parallel", 1, "--set")
+    assert "stay closed" in backups.run(*restore, "cleanup.policy=compact", code=None).error
+    compact(cx, cx.broker)
+    store.write(key, data)
+    assert "factor 1, and not 3" in backups.run(*restore, "cleanup.policy=delete", "--replication-factor", 3, code=REFUSED).error
+    backups(*restore, "cleanup.policy=delete")
+    equal(len(records(cx, f"old.{topic}")), 3)
+
+
+@case(**OWN)
+def a_deleted_topic_hides_no_change_in_a_later_backup(cx):
+    backups, restore = Backups(cx, Directory(cx)), ("restore", "--prefix", "old.", "--include", "settings", "--dry-run")
+    for name in "shop.a", "shop.b":
+        produce_lines(cx, cx.topic(name=name), "first")
+    backups("create")
+    produce_lines(cx, "shop.a", "second")
+    backups("create", "shop.*")
+    commands.run(cx, "topic", "delete", "shop.a", "--yes")
+    commands.run(cx, "topic", "set", "shop.b", "retention.ms=-1")
+    commands.run(cx, "setting", "set", "max.connections=5000", "--broker", 1)
+    backups("create", "shop.*")
+    lacks = str(backups(*restore, code=INCOMPLETE)["lacks"])
+    assert all(part in lacks for part in ("records of topic `shop.a`", "retention.ms of topic `shop.b`", "max.connections")), lacks
+    commands.run(cx, "topic", "delete", "shop.b", "--yes")
+    backups("create")
+    assert "all topics" in str(backups(*restore, code=INCOMPLETE)["lacks"])

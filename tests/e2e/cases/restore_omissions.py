@@ -4,8 +4,11 @@ import glob
 import os
 import re
 import subprocess
+import time
 
-from harness import commands
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import OffsetSpec
+from harness import commands, transactions
 from harness.backups import Backups, destroy
 from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
@@ -259,3 +262,47 @@ def a_restore_names_each_deleted_namesake(cx):
     empty, first = re.findall(r"add --until (\S+)", error)
     assert first in journal.backups.run("restore", "orders", "--prefix", "empty.", "--until", empty).error
     equal(restored_values(cx, journal, "orders", "--until", first), ["a"])
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_that_lacks_a_few_seconds_is_incomplete(cx):
+    journal = start_with_orders(cx)
+    with journal.switched_off():
+        until_ms = journal.head()["time_ms"] + 4000
+        restored = journal.backups("restore", "orders", "--rename", "orders=copy", "--until", str(until_ms), code=INCOMPLETE)
+    assert "the journal ends before them" in str(restored["lacks"]), restored
+    equal(topic_values(cx, "copy"), ["a"])
+
+
+@case(fresh=True, only_chronik=True)
+def old_records_have_expired_unless_their_marker_is_young(cx):
+    journal, old_ms = start_with_orders(cx), int(time.time() - 30 * 86400) * 1000
+    topics = [cx.topic(name=name, configs={"retention.ms": "86400000"}) for name in ("plain", "committed")]
+    producers = cx.producer(), transactions.producer(cx)
+    producers[1].begin_transaction()
+    for topic, producer in zip(topics, producers, strict=True):
+        producer.produce(topic, b"old", timestamp=old_ms)
+        equal(producer.flush(60), 0)
+    producers[1].commit_transaction()
+    journal.wait()
+    assert "have expired" in str(journal.backups("restore", "plain", "--prefix", "a.", code=INCOMPLETE)["lacks"])
+    admin = cx.admin()
+    for topic in "committed", "a.committed", "a.a.committed":
+        journal.wait()
+        source = ("--backup", journal.backups("create", topic)["backup"]) if topic == "a.a.committed" else ()
+        journal.backups("restore", topic, "--prefix", "a.", *source)
+        (newest,) = admin.list_offsets({TopicPartition(f"a.{topic}", 0): OffsetSpec.max_timestamp()}).values()
+        assert newest.result().timestamp > old_ms
+
+
+@case(fresh=True, only_chronik=True)
+def a_common_point_names_later_configs_and_nothing_else(cx):
+    journal = start_with_orders(cx)
+    for name in "offers", "prices":
+        produce_lines(cx, cx.topic(name=name), "a")
+    delete(cx, journal, "orders")
+    commands.run(cx, "topic", "set", "prices", "retention.ms=-1")
+    for name in "offers", "prices":
+        delete(cx, journal, name)
+    journal.backups("restore", "orders", "offers", "--dry-run")
+    assert "`prices`" in str(journal.backups("restore", "orders", "prices", code=INCOMPLETE)["lacks"])

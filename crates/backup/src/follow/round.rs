@@ -219,6 +219,8 @@ impl<'a> Rounds<'a> {
         entry.caught_up_ms = if is_caught_up { began_ms } else { entry.caught_up_ms };
         let incomplete = copies.iter().filter(|copy| !copy.is_complete());
         entry.incomplete = Some(incomplete.map(|copy| format!("{:032x}", copy.key.0)).collect());
+        let overtaken = copies.iter().filter(|copy| copy.is_overtaken);
+        entry.overtaken = overtaken.map(|copy| format!("{:032x}", copy.key.0)).collect();
         entry.inexact = point.inexact.clone().or_else(|| copies.iter().find_map(shortfall));
         entry.gaps.extend(copies.iter().filter_map(|copy| copy.gap.clone()));
         if copies.iter().any(|copy| copy.ends_history) {

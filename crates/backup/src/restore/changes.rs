@@ -1,5 +1,5 @@
 //! Without a journal, `--until` cuts only records. Configs and access come from the backup after that time, so the restore names
-//! those that were different in the backup before it.
+//! those that were different in the backup before it. Any other restore names those that are different in a later backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,13 +25,43 @@ impl Changes {
     /// Compares all that no newer backup had.
     pub(super) fn compare(&mut self, earlier: &Manifest, later: &Contents, options: &RestoreOptions) {
         let id = &earlier.summary.id;
+        let (configs, parts) = (self.configs(&earlier.contents, later, options), self.parts(earlier, later, options));
         let mut warn = |what: String, remedy: &str| {
             self.warnings.push(format!(
                 "warning: {what} changed since backup {id}, perhaps after --until, and the restore has the later state; {remedy}, \
                  or add --backup {id}"
             ));
         };
-        let before = BTreeMap::from_iter(earlier.contents.topics.iter().map(|topic| (&topic.id, topic)));
+        for (name, topics) in &configs {
+            warn(format!("the config {name} of {} has", listed("topic", topics)), "choose its value with --set");
+            // Either policy removes records that the other keeps.
+            self.lacks.extend((name == POLICY).then(|| {
+                let topics = listed("topic", topics);
+                format!("any records of {topics} that the later cleanup.policy removes: choose it with --set")
+            }));
+        }
+        // `--skip acls` is no remedy: it could open the topics.
+        parts.into_iter().for_each(|(_, what)| warn(format!("{what} have"), "correct them after the restore"));
+    }
+
+    /// Returns the lines for `Summary::lacks` about a `later` backup. It compares all that no newer one had.
+    pub(super) fn of_later(&mut self, point: &Manifest, later: &Manifest, options: &RestoreOptions) -> Vec<String> {
+        let id = &later.summary.id;
+        let configs = self.configs(&point.contents, &later.contents, options).into_iter().map(|(name, topics)| {
+            format!("the later {name} of {}, which backup {id} has: choose it with --set", listed("topic", &topics))
+        });
+        let parts = self.parts(later, &point.contents, options).into_iter().filter(|(part, _)| has(point, *part));
+        configs.chain(parts.map(|(_, what)| format!("changes to {what}, which backup {id} has: repeat them"))).collect()
+    }
+
+    /// Returns the topics in which each config has changed, unless `--set` chooses it.
+    fn configs<'a>(
+        &mut self,
+        earlier: &Contents,
+        later: &'a Contents,
+        options: &RestoreOptions,
+    ) -> BTreeMap<String, Vec<&'a str>> {
+        let before = BTreeMap::from_iter(earlier.topics.iter().map(|topic| (&topic.id, topic)));
         let mut changed = BTreeMap::<String, Vec<&str>>::new();
         for topic in &later.topics {
             if let Some(before) = before.get(&topic.id).filter(|_| self.topic_ids.insert(topic.id.clone())) {
@@ -40,23 +70,16 @@ impl Changes {
                 }
             }
         }
-        for (name, topics) in changed.iter().filter(|(name, _)| options.set.iter().all(|(given, _)| given != *name)) {
-            warn(format!("the config {name} of {} has", listed("topic", topics)), "choose its value with --set");
-            // Either policy removes records that the other keeps.
-            self.lacks.extend((name == POLICY).then(|| {
-                let topics = listed("topic", topics);
-                format!("any records of {topics} that the later cleanup.policy removes: choose it with --set")
-            }));
-        }
-        for part in PARTS.into_iter().filter(|part| options.restores(*part)) {
-            if !self.parts.contains(&part) && !earlier.summary.skipped.iter().any(|skipped| skipped == part.name()) {
-                self.parts.push(part);
-                if let Some(what) = changed_part(part, &earlier.contents, later) {
-                    // `--skip acls` is no remedy: it could open the topics.
-                    warn(format!("{what} have"), "correct them after the restore");
-                }
-            }
-        }
+        changed.retain(|name, _| options.set.iter().all(|(given, _)| given != name));
+        changed
+    }
+
+    /// Describes the restored parts that differ in the `other` backup.
+    fn parts(&mut self, other: &Manifest, restored: &Contents, options: &RestoreOptions) -> Vec<(Part, String)> {
+        let is_new = |part: &Part| options.restores(*part) && !self.parts.contains(part) && has(other, *part);
+        let parts = Vec::from_iter(PARTS.into_iter().filter(is_new));
+        self.parts.extend(&parts);
+        parts.into_iter().filter_map(|part| Some((part, changed_part(part, &other.contents, restored)?))).collect()
     }
 
     /// Warns of all, and returns the lines for `Summary::lacks`.
@@ -66,6 +89,10 @@ impl Changes {
         self.warnings.iter().for_each(|warning| observer.remark(&harmless(warning)));
         self.lacks.clone()
     }
+}
+
+fn has(backup: &Manifest, part: Part) -> bool {
+    !backup.summary.skipped.iter().any(|skipped| skipped == part.name())
 }
 
 fn changed_configs(before: &Topic, after: &Topic) -> BTreeSet<String> {

@@ -120,6 +120,10 @@ pub(super) async fn make(
     let is_current = writer_ms.is_some_and(|known_ms| known_ms >= wanted_ms);
     if Box::pin(newer::replaces_journal(&summaries, (&last, is_current), options, repository)).await? {
         observer.remark(&format!("note: the journal ends at {}, and a backup is newer", rfc3339(last.time_ms)));
+        if let Some(number) = last.newest_number {
+            unless_broken(load(number).await)?
+                .inspect(|point| omitted::warn_of_deleted(&point.tail, options, observer));
+        }
         return Ok(Choice::Backups);
     }
     let mut last_seen = LastSeen::default();
@@ -137,7 +141,7 @@ pub(super) async fn make(
             head.newest_number.filter(|newest| *newest > number && !options.transfer.topics.is_empty())
             && let Some(newest) = unless_broken(load(newest_number).await)?
         {
-            let Later { has_more, has_markers, is_complete } = later::compare(
+            let Later { has_more, has_changes, has_markers, is_complete } = later::compare(
                 &options.transfer.topics,
                 &point.manifest,
                 (&newest.manifest, &newest.tail),
@@ -146,11 +150,11 @@ pub(super) async fn make(
             let is_deleted = first_absent(&newest.manifest, options).is_some();
             let is_whole = is_complete && !has_markers && may_pass_exact;
             has_later_records = has_more && !is_whole;
-            if is_deleted || (has_more && is_whole) {
+            if is_deleted || (has_changes && is_whole) {
                 (point, number) = (newest, newest_number);
             }
             reached_number = if is_whole { newest_number } else { number };
-            if has_more && is_whole && !is_deleted {
+            if has_changes && is_whole && !is_deleted {
                 observer.remark("note: taking a later point than the last exact one, because these topics have had no transaction since");
             }
         }

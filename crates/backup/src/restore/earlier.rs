@@ -22,6 +22,8 @@ use crate::progress::Observer;
 const BACKUPS_READ_MAX: usize = 8;
 /// The timestamps of producers with good clocks may be so far out of order.
 pub(super) const DISORDER_MS_MAX: i64 = 10_000;
+/// A record with an earlier timestamp than this before `--until` counts as written by then.
+pub(super) const IN_FLIGHT_MS_MAX: i64 = 1000;
 
 /// A topic's ID and the index of a partition.
 pub(super) type Place = (String, i32);
@@ -35,7 +37,7 @@ pub(super) struct Earlier {
     ends: BTreeMap<Place, (i64, i64)>,
     /// By the name of the group. The restore has the output of all records before these offsets.
     offsets: BTreeMap<(String, Place), GroupOffset>,
-    /// By the ID of a topic, a backup that has records beyond the restored end, with timestamps well after its own time.
+    /// By the ID of a topic, a backup that has records beyond the restored end, with timestamps after its own time.
     ahead: BTreeMap<String, String>,
     /// The partitions that were not compacted, each with whether it was a mirror.
     uncompacted: BTreeMap<Place, (Partition, bool)>,
@@ -90,7 +92,7 @@ impl Earlier {
             }
             earlier.changes.compare(&manifest, contents, options);
             has_all_names |= Patterns::new(&summary.selection).covers_all(&later.selection);
-            if earlier.add(manifest, &ends) && has_all_names {
+            if earlier.add(manifest, &ends, until_ms) && has_all_names {
                 break;
             }
         }
@@ -98,7 +100,7 @@ impl Earlier {
     }
 
     /// Returns whether no older backup is needed.
-    fn add(&mut self, Manifest { summary, contents }: Manifest, ends: &BTreeMap<Place, i64>) -> bool {
+    fn add(&mut self, Manifest { summary, contents }: Manifest, ends: &BTreeMap<Place, i64>, until_ms: i64) -> bool {
         for topic in contents.topics.iter().filter(|topic| !topic.is_compacted()) {
             for (place, saved) in places(std::slice::from_ref(topic)) {
                 if ends.contains_key(&place) && !self.starts.contains_key(&place) {
@@ -112,7 +114,9 @@ impl Earlier {
             found += 1;
             is_restored &= saved.end_offset <= *end_offset;
             let newest_ms = saved.chunks.iter().map(|chunk| chunk.max_timestamp_ms).max();
-            if saved.end_offset > *end_offset && newest_ms > Some(summary.point_ms.saturating_add(DISORDER_MS_MAX)) {
+            let has_existed = summary.point_ms.saturating_add(IN_FLIGHT_MS_MAX) < until_ms
+                || newest_ms > Some(summary.point_ms.saturating_add(DISORDER_MS_MAX));
+            if saved.end_offset > *end_offset && has_existed {
                 self.note_ahead(place.0.clone(), &summary);
             }
             self.ends.entry(place.clone()).or_insert((saved.end_offset, summary.point_ms));
@@ -145,6 +149,20 @@ impl Earlier {
         Some(format!(
             "any records of {names} that existed at {until}, but have later timestamps: --backup {id} without --until restores them"
         ))
+    }
+
+    /// Returns a line for the topics that have grown since the earlier backup, and end in records without timestamps.
+    pub(super) fn undated(&self, topics: &[Topic]) -> Option<String> {
+        let is_undated = |(place, saved): (Place, &Partition)| {
+            self.ends.get(&place).is_none_or(|(end_offset, _)| *end_offset < saved.end_offset)
+                && saved.chunks.last().is_some_and(|chunk| chunk.max_timestamp_ms <= 0)
+        };
+        let undated = topics.iter().filter(|topic| places(std::slice::from_ref(topic)).any(is_undated));
+        let names = Vec::from_iter(undated.map(|topic| topic.name.as_str()));
+        (!names.is_empty()).then(|| {
+            let names = listed("topic", &names);
+            format!("an end at --until for {names}, whose records have no timestamps: choose an earlier backup with --backup")
+        })
     }
 
     /// Returns a line for the topics with a partition whose start may have moved between `until_ms` and the backup.

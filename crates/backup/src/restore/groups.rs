@@ -1,7 +1,8 @@
 //! Restores the offsets of groups.
 
-use chronik_client::Cluster;
+use chronik_client::{Cluster, Topics};
 use chronik_operations::groups::catalogue::Catalogue;
+use chronik_operations::settings::{self, Resource};
 use chronik_operations::{OperationError, groups};
 use chronik_tier::backup::Group;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -12,6 +13,7 @@ use crate::progress::Observer;
 use crate::requests::patiently;
 
 const PARALLEL_GROUPS: usize = 8;
+const METADATA_MAX: &str = "offset.metadata.max.bytes";
 const OFFSETS_SHOWN_MAX: usize = 100;
 
 /// Returns what [`restore`] would return now, and changes nothing.
@@ -21,6 +23,7 @@ pub(super) async fn check(
     options: &RestoreOptions,
     observer: &dyn Observer,
 ) -> Result<Vec<String>, Error> {
+    check_metadata(cluster, saved).await.map_err(|error| Error::InPart(Part::Groups, Box::new(error)))?;
     // No client joins a group before an automatic restore has ended.
     if saved.is_empty() || options.automatic_number.is_some() {
         return Ok(Vec::new());
@@ -48,6 +51,31 @@ pub(super) async fn check(
         }
     }
     Ok(lines)
+}
+
+/// Fails if a node would refuse the metadata of an offset. One that does not tell its limit refuses it later.
+async fn check_metadata(cluster: &Cluster, saved: &[Group]) -> Result<(), Error> {
+    let lengths = saved.iter().flat_map(|group| {
+        group.offsets.iter().map(move |offset| (offset.metadata.encode_utf16().count(), &group.name))
+    });
+    let Some((length @ 1.., name)) = lengths.max() else { return Ok(()) };
+    for node in patiently(cluster, async || Ok(cluster.metadata(Topics::None).await?)).await?.brokers.into_keys() {
+        let described = settings::describe(cluster, &[Resource::Broker(node)], Some(METADATA_MAX)).await;
+        let limit = described
+            .unwrap_or_default()
+            .into_values()
+            .flatten()
+            .find_map(|config| config.value?.parse::<usize>().ok());
+        if let Some(limit) = limit.filter(|limit| *limit < length) {
+            return Err(Error::NeedsChoice {
+                what: format!(
+                    "group `{name}` has offset metadata of {length} characters, and node {node} takes {limit}"
+                ),
+                fix: format!("raise {METADATA_MAX} in [kafka] of all nodes, and restart them"),
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Returns a line for each group that keeps its offsets because it has members.

@@ -104,11 +104,15 @@ pub async fn run(
         topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
         let budget = Budget::new(repository, &options.transfer);
-        let expiring =
-            records::restore(cluster, repository, &contents.topics, &tail, &created, &budget, observer).await?;
-        let found = others.into_iter().filter(|topic| expiring.contains(&topic.id));
+        let ages = records::restore(cluster, repository, &contents.topics, &tail, &created, &budget, observer).await?;
+        let found = others.into_iter().filter(|topic| ages.expiring.contains(&topic.id));
         retention::warn(found, "set retention.ms=-1 on the topic now, or restore it again with --set", observer);
         let mut lacks = groups::restore(cluster, &contents.groups, options.is_whole()).await?;
+        if retention::reports_expiry(options, options.until_ms.is_some()) && tail.adoption_number.is_some() {
+            let expired =
+                retention::expired(contents.topics.iter(), None, |topic| ages.newest_ms.get(&topic.id).copied());
+            lacks.extend(expired.filter(|line| !summary.lacks.contains(line)));
+        }
         let filled = (contents.topics.as_slice(), created.as_slice());
         lacks.extend(Box::pin(retention::check_starts(options, cluster, filled, observer)).await?);
         state::write(cluster, &contents.state.records, false).await?;

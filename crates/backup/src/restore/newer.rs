@@ -10,7 +10,9 @@ use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
-use super::earlier::has_records;
+use super::changes::Changes;
+use super::earlier::{has_records, places};
+use super::retention::expires_soon;
 use super::tail::{self, Tail};
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
@@ -115,12 +117,12 @@ pub(super) async fn check_start(
         Order::Backup => {
             observer.remark(&harmless(&format!("warning: backup {id} has records that the restored point lacks")))
         }
-        Order::Unknown => {}
+        Order::PerhapsJournal | Order::Unknown => {}
     }
     Ok(())
 }
 
-/// Returns the lines for `Summary::lacks` that name the later backups with more records or other offsets of the wanted topics.
+/// Returns the lines for `Summary::lacks` that name the later backups which differ from the point in what is wanted.
 pub(super) async fn left_out(
     (point, tail): (&Manifest, &Tail),
     options: &RestoreOptions,
@@ -129,6 +131,7 @@ pub(super) async fn left_out(
     let Catalogue { summaries, unreadable } = Catalogue::load(repository).await?;
     let mut search = Search::after(&point.summary.cluster_id, point.summary.point_ms);
     let (mut named_topics, mut named_groups, mut lacks) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    let mut changes = Changes::default();
     let lacks_unreadable =
         |id: &str| format!("any further records of the later backup {id}, whose manifest cannot be read");
     let later = unreadable.iter().filter(|(id, _)| *id > id_at(point.summary.point_ms));
@@ -147,20 +150,33 @@ pub(super) async fn left_out(
             }
             read => read?,
         };
-        if !search.on_read(candidate(summary), order(point, tail, &backup)) {
+        // An earlier backup of the same job has the last records of a deleted topic.
+        let is_complete = summary.lacks.is_empty() && !has_deleted_topic(point, &backup);
+        if !search.on_read(Candidate { is_complete, ..candidate(summary) }, order(point, tail, &backup)) {
             continue;
         }
-        let longer = longer_topics(&backup, point).into_iter();
-        let longer = longer.filter(|topic| !is_registry(topic) || options.restores(Part::Schemas));
-        let mut names =
-            Patterns::new(&options.transfer.topics).choose(longer.map(|topic| topic.name.clone()), |_| false).names;
+        let (registry, longer): (Vec<_>, Vec<_>) =
+            longer_topics(&backup, point).into_iter().partition(|topic| is_registry(topic));
+        let longer = longer.iter().map(|topic| topic.name.clone());
+        let mut names = Patterns::new(&options.transfer.topics).choose(longer, |_| false).names;
+        names.extend(registry.iter().filter(|_| options.restores(Part::Schemas)).map(|topic| topic.name.clone()));
         names.retain(|name| named_topics.insert((&summary.cluster_id, name.clone())));
         lacks.extend(list("topic", &names).map(|topics| later_records(&topics, summary, &point.summary)));
+        let mut names = Patterns::new(&options.transfer.topics).choose(changed_topics(&backup, point), |_| false).names;
+        names.retain(|name| {
+            summary.cluster_id == point.summary.cluster_id && named_topics.insert((&summary.cluster_id, name.clone()))
+        });
+        lacks.extend(list("topic", &names).map(|topics| {
+            format!("new partitions or deletions of records in {topics}, which backup {id} has: restore them by name with --backup {id}")
+        }));
         let mut groups = if options.restores(Part::Groups) { moved_groups(&backup, point) } else { Vec::new() };
         groups.retain(|name| named_groups.insert(name.clone()));
         lacks.extend(list("group", &groups).map(|groups| {
             format!("later offsets of {groups}, which backup {id} has: restore their topics by name with --backup {id}")
         }));
+        if summary.cluster_id == point.summary.cluster_id {
+            lacks.extend(changes.of_later(point, &backup, options));
+        }
     }
     Ok(lacks)
 }
@@ -285,6 +301,30 @@ fn longer_topics<'a>(backup: &'a Manifest, point: &Manifest) -> Vec<&'a Topic> {
         })
     };
     backup.contents.topics.iter().filter(is_longer).collect()
+}
+
+/// Returns whether the backup lacks a topic of the point that is in its scope.
+fn has_deleted_topic(point: &Manifest, backup: &Manifest) -> bool {
+    let scope = Patterns::new(&backup.summary.selection);
+    let ids = BTreeSet::from_iter(backup.contents.topics.iter().map(|topic| &topic.id));
+    point
+        .contents
+        .topics
+        .iter()
+        .any(|topic| !is_registry(topic) && scope.covers(&topic.name) && !ids.contains(&topic.id))
+}
+
+/// Returns the topics of which the backup has a partition that the point lacks, or one that starts later than retention explains.
+fn changed_topics(backup: &Manifest, point: &Manifest) -> impl Iterator<Item = String> {
+    let known = BTreeMap::from_iter(places(&point.contents.topics));
+    let changed = backup.contents.topics.iter().filter(|topic| !is_registry(topic)).filter(move |topic| {
+        places(std::slice::from_ref(topic)).any(|(place, later)| {
+            let Some(saved) = known.get(&place) else { return true };
+            let has_expired = saved.chunks.first().is_some_and(|first| expires_soon(topic, first.max_timestamp_ms));
+            saved.start_offset < later.start_offset && !has_expired
+        })
+    });
+    changed.map(|topic| topic.name.clone())
 }
 
 /// Returns whether a backup of the journal's cluster is no base of its entries, has the wanted topics in its scope, and is not after the wanted time.

@@ -7,7 +7,9 @@ use chronik_tier::backup::{Manifest, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 
+use super::later::state;
 use super::tail::{self, Tail};
+use crate::catalogue::Catalogue;
 use crate::chain::Chain;
 use crate::error::Error;
 use crate::options::RestoreOptions;
@@ -48,6 +50,7 @@ impl LastSeen {
                 _ => {}
             }
         }
+        let mut lacks = Vec::new();
         for (number, names) in later {
             let last = match chain.try_read(number).await?.and_then(|stored| stored.entry.head.newest_number) {
                 Some(newest) if newest == number => tail::unless_broken(tail::load(&chain, repository, number).await)?,
@@ -55,9 +58,19 @@ impl LastSeen {
             };
             let differs =
                 |name: &&str| last.as_ref().is_none_or(|(last, _)| state_of(last, name) != state_of(point, name));
-            cut.extend(names.into_iter().filter(differs));
+            let (longer, mut changed): (Vec<_>, Vec<_>) = names.into_iter().partition(differs);
+            cut.extend(longer);
+            changed.retain(|name| {
+                let is_named = |other: &str| other == *name;
+                last.as_ref().is_some_and(|(last, _)| state(last, &is_named) != state(point, &is_named))
+            });
+            lacks.extend((!changed.is_empty()).then(|| {
+                format!(
+                    "changes to the configs, starts or groups of {} after {time}; restore each by its name",
+                    listed("topic", &changed)
+                )
+            }));
         }
-        let mut lacks = Vec::new();
         if !cut.is_empty() {
             let topics = listed("topic", &cut);
             if !options.newest {
@@ -123,4 +136,23 @@ pub(super) async fn last_with_topics(
 
 pub(super) fn has_topics(point: &Manifest) -> bool {
     !point.contents.topics.iter().all(is_registry)
+}
+
+/// Names the wanted topics whose deletion the journal has seen, for the restore of a newer backup.
+pub(super) fn warn_of_deleted(tail: &Tail, options: &RestoreOptions, observer: &dyn Observer) {
+    let deleted = Patterns::new(&options.transfer.topics).choose(tail.deleted.keys().cloned(), |_| false).names;
+    if !deleted.is_empty() {
+        let topics = listed("topic", &Vec::from_iter(deleted.iter().map(String::as_str)));
+        observer.remark(&harmless(&format!(
+            "warning: {topics}: deleted before that backup; the journal has the records for an earlier --until"
+        )));
+    }
+}
+
+/// Returns a line for `Summary::lacks` if an earlier backup has more topics than the `empty` one.
+pub(super) async fn of_empty_backup(repository: &Repository, empty: &Manifest) -> Result<Option<String>, Error> {
+    let summaries = Catalogue::load(repository).await?.summaries;
+    let fuller =
+        summaries.iter().rfind(|other| other.point_ms < empty.summary.point_ms && other.topics > empty.summary.topics);
+    Ok(fuller.map(|other| format!("all topics: restore the last backup that has some with --backup {}", other.id)))
 }

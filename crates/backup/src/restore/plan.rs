@@ -16,7 +16,7 @@ use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::choice::{self, Choice};
-use super::earlier::{DISORDER_MS_MAX, Earlier, Place, has_records, places};
+use super::earlier::{DISORDER_MS_MAX, Earlier, IN_FLIGHT_MS_MAX, Place, has_records, places};
 use super::tail::Tail;
 use super::{gaps, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state};
 use crate::budget::Budget;
@@ -25,9 +25,6 @@ use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
 use crate::schemas;
-
-/// A record with an earlier timestamp than this before `--until` counts as written by then.
-const IN_FLIGHT_MS_MAX: i64 = 1000;
 
 /// The place at which `--until` ends a partition.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -71,6 +68,10 @@ pub(super) async fn make(
         };
     if options.transfer.topics.is_empty() && !omitted::has_topics(&manifest) {
         observer.remark(&format!("warning: the state of {} has no topics", rfc3339(manifest.summary.point_ms)));
+        if wants_last && label.is_none() {
+            let lacks = Box::pin(omitted::of_empty_backup(repository, &manifest)).await?;
+            manifest.summary.lacks.extend(lacks);
+        }
     }
     if wants_last && label.is_none() {
         catalogue::note_lost_journal(repository, &mut manifest.summary).await?;
@@ -109,9 +110,19 @@ pub(super) async fn make(
             observer.remark(&format!("warning: {names}: the point may lack records, {why}"));
         }
     }
-    // Without `--until`, the lost original of a whole cluster would have deleted these records too.
-    if !options.is_whole() || has_until {
-        let expired = retention::expired(options, &manifest, &tail);
+    let overtaken = manifest.contents.topics.iter().filter(|topic| tail.overtaken.contains(&topic.id));
+    let overtaken = Vec::from_iter(overtaken.map(|topic| topic.name.as_str()));
+    if !overtaken.is_empty() {
+        let names = listed("topic", &overtaken);
+        manifest
+            .summary
+            .lacks
+            .push(format!("the last values of keys in {names}, which compaction removed before their copy"));
+    }
+    if retention::reports_expiry(options, has_until) {
+        // Only the copy finds the timestamps of the journal's records.
+        let in_tail = |topic: &Topic| tail.first_ms.contains_key(&topic.id).then_some(manifest.summary.point_ms);
+        let expired = retention::expired(manifest.contents.topics.iter(), options.until_ms, in_tail);
         manifest.summary.lacks.extend(expired);
     }
     let shares = manifest.contents.groups.iter().filter(|group| group.is_share_group);
@@ -176,6 +187,7 @@ async fn reduce(
         summary.lacks.extend(before.cut_off(&contents.topics, until_ms));
         if until_ms < summary.point_ms {
             Box::pin(before.warn_of_backdated(repository, &contents.topics, observer)).await?;
+            summary.lacks.extend(before.undated(&contents.topics));
             summary.lacks.extend(before.changes.report(observer));
             let deleted = before.deleted_topics.report(repository, (&summary, &contents.topics), observer);
             let deleted = Box::pin(deleted).await?;

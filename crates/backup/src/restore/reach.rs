@@ -146,10 +146,6 @@ impl Candidate<'_> {
         }
         let (known, wanted, why) = (rfc3339(known_ms), rfc3339(wanted_ms), self.reason(next.as_ref(), chain).await);
         let missing = harmless(&format!("the changes from {known} to {wanted}: {why}"));
-        if !stops && !is_behind {
-            observer.remark(&format!("warning: the restore may lack {missing}"));
-            return Ok(None);
-        }
         if !stops || (options.newest && options.until_ms.is_none()) {
             return Ok(Some(missing));
         }

@@ -2,8 +2,6 @@
 
 mod parts;
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use chronik_client::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use chronik_client::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -13,7 +11,7 @@ use chronik_operations::offsets;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::retention::oldest_batch_ms;
+use super::retention::{Ages, oldest_batch_ms};
 use super::tail::Tail;
 use crate::budget::Budget;
 use crate::chain::Chain;
@@ -40,8 +38,7 @@ struct Target<'a> {
     first_leader: Option<i32>,
 }
 
-/// Returns when all records are committed, with the IDs of the topics whose records expire soon. `created` has the
-/// order of `topics`.
+/// Returns when all records are committed. `created` has the order of `topics`.
 pub(super) async fn restore(
     cluster: &Cluster,
     repository: &Repository,
@@ -50,7 +47,7 @@ pub(super) async fn restore(
     created: &[chronik_client::Topic],
     budget: &Budget,
     observer: &dyn Observer,
-) -> Result<BTreeSet<String>, Error> {
+) -> Result<Ages, Error> {
     let ends = patiently(cluster, async || Ok(offsets(cluster, created, OffsetQuery::LATEST).await?)).await?;
     let mut targets = Vec::new();
     for (topic, created) in topics.iter().zip(created) {
@@ -71,7 +68,7 @@ pub(super) async fn restore(
             (filled, _) => parts::write(&chain, tail, filled?, budget, &progress).await,
         }
     };
-    let expiring = progress.during(observer, Box::pin(work)).await?;
+    let ages = progress.during(observer, Box::pin(work)).await?;
     patiently(cluster, async || {
         let ends = offsets(cluster, created, OffsetQuery::LATEST).await?;
         match targets.iter().find(|target| ends[&(target.topic.name.clone(), target.index)] != target.saved.end_offset)
@@ -84,7 +81,7 @@ pub(super) async fn restore(
     })
     .await?;
     let raised = targets.iter().filter(|target| target.saved.start_offset > 0).map(Target::raise_start);
-    stream::iter(raised).buffer_unordered(budget.parallel).try_collect().await.map(|()| expiring)
+    stream::iter(raised).buffer_unordered(budget.parallel).try_collect().await.map(|()| ages)
 }
 
 impl Target<'_> {

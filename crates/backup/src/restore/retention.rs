@@ -1,14 +1,15 @@
 //! Warns of restored records that retention deletes soon. They keep their timestamps.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_client::{Cluster, OffsetQuery};
 use chronik_log::batch::batches;
 use chronik_operations::offsets;
-use chronik_tier::backup::{Manifest, Partition, Topic};
+use chronik_tier::backup::{Partition, Topic};
 use chronik_units::text::listed;
 use chronik_units::time::now_ms;
 
 use super::earlier::has_records;
-use super::tail::Tail;
 use crate::configs::RETENTION;
 use crate::error::Error;
 use crate::options::RestoreOptions;
@@ -18,6 +19,15 @@ use crate::requests::patiently;
 /// The time that an operator needs to use the records.
 const SOON_MS: i64 = 3_600_000;
 const DEFAULT_SEGMENT_BYTES: u64 = 1 << 30;
+
+/// The times that the copy has found, by the IDs of the topics.
+#[derive(Default)]
+pub(super) struct Ages {
+    /// They have batches that expire soon.
+    pub(super) expiring: BTreeSet<String>,
+    /// The newest timestamp of their batches in the journal.
+    pub(super) newest_ms: BTreeMap<String, i64>,
+}
 
 /// Returns whether retention deletes a record with this timestamp now or soon.
 pub(super) fn expires_soon(topic: &Topic, timestamp_ms: i64) -> bool {
@@ -30,16 +40,25 @@ fn expires_by(topic: &Topic, timestamp_ms: i64, time_ms: i64) -> bool {
     (1..limit_ms).contains(&timestamp_ms)
 }
 
-/// Returns a line for the topics that the next check of retention empties, unless `--set` has chosen that retention.
-pub(super) fn expired(options: &RestoreOptions, manifest: &Manifest, tail: &Tail) -> Option<String> {
+/// Without `--until`, the lost original of a whole cluster would have deleted expired records too. With `--set`, the operator has
+/// chosen their retention.
+pub(super) fn reports_expiry(options: &RestoreOptions, has_until: bool) -> bool {
+    (!options.is_whole() || has_until) && options.set.iter().all(|(name, _)| name != "retention.ms")
+}
+
+/// Returns a line for the topics that the next check of retention empties. `in_tail` has their newest time in the journal.
+pub(super) fn expired<'a>(
+    topics: impl Iterator<Item = &'a Topic>,
+    until_ms: Option<i64>,
+    in_tail: impl Fn(&Topic) -> Option<i64>,
+) -> Option<String> {
     let is_expired = |topic: &&Topic| {
-        let in_tail = tail.first_ms.contains_key(&topic.id).then_some(manifest.summary.point_ms);
-        let newest_ms = topic.chunks().map(|(_, chunk)| chunk.max_timestamp_ms).chain(in_tail).max();
-        let newest_ms = newest_ms.map(|time_ms| time_ms.min(options.until_ms.unwrap_or(i64::MAX)));
+        let newest_ms = topic.chunks().map(|(_, chunk)| chunk.max_timestamp_ms).chain(in_tail(topic)).max();
+        let newest_ms = newest_ms.map(|time_ms| time_ms.min(until_ms.unwrap_or(i64::MAX)));
         has_records(topic) && newest_ms.is_some_and(|time_ms| expires_by(topic, time_ms, now_ms()))
     };
-    let names = Vec::from_iter(manifest.contents.topics.iter().filter(is_expired).map(|topic| topic.name.as_str()));
-    (!names.is_empty() && options.set.iter().all(|(name, _)| name != "retention.ms")).then(|| {
+    let names = Vec::from_iter(topics.filter(is_expired).map(|topic| topic.name.as_str()));
+    (!names.is_empty()).then(|| {
         format!(
             "all records of {} from the next check of retention on, because they have expired: to keep them, restore into a \
              new topic with --set retention.ms=-1",

@@ -31,11 +31,26 @@ pub(super) async fn missing<'a>(
         for (topic, found) in existing.iter().zip(describe_own(cluster, &existing).await?) {
             if options.automatic_number.is_none() && !is_registry(topic) {
                 check_configs(topic, &found, options)?;
+                check_replicas(&known[&topic.name], options)?;
             }
         }
         Ok(missing)
     })
     .await
+}
+
+fn check_replicas(found: &chronik_client::Topic, options: &RestoreOptions) -> Result<(), Error> {
+    let present = found.partitions.iter().map(|partition| partition.replicas.len() as i16).min();
+    match options.replication_factor.zip(present).filter(|(wanted, present)| wanted != present) {
+        None => Ok(()),
+        Some((wanted, present)) => Err(Error::NeedsChoice {
+            what: format!(
+                "the unfinished topic `{}` has the replication factor {present}, and not {wanted}",
+                found.name
+            ),
+            fix: "delete that topic, or continue without --replication-factor".to_owned(),
+        }),
+    }
 }
 
 /// The label of a restore does not have its `--set`. The restore itself adds to the subjects of a table.

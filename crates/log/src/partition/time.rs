@@ -219,7 +219,7 @@ pub fn first_in_batch(batch: &BatchView<'_>, timestamp_ms: TimestampMs, from: Of
     match records::first_since(batch, timestamp_ms, from) {
         Ok(Some((offset, timestamp_ms))) => Some(TimestampOffset { offset, timestamp_ms, leader_epoch }),
         // Its newest record may stand before `from`.
-        Ok(None) if batch.base_offset() < from => None,
+        Ok(None) if batch.base_offset() < from && !batch.is_filler() => None,
         // Its records cannot be read, or its header says more than they do; earlier versions stored such batches. The header counts,
         // or a search could have to unpack all batches there are.
         Err(_) | Ok(None) => (batch.max_timestamp() >= timestamp_ms).then(|| TimestampOffset {

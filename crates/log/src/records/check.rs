@@ -158,10 +158,19 @@ pub fn first_since(
     timestamp: TimestampMs,
     from: Offset,
 ) -> Result<Option<(Offset, TimestampMs)>, RecordError> {
+    first_within(batch, timestamp..=TimestampMs::MAX, from)
+}
+
+/// As [`first_since`], for a timestamp within `times`.
+pub fn first_within(
+    batch: &BatchView<'_>,
+    times: std::ops::RangeInclusive<TimestampMs>,
+    from: Offset,
+) -> Result<Option<(Offset, TimestampMs)>, RecordError> {
     let found = Cell::new(None);
     let mut walk = Walk::new(batch, |seen| {
         let offset = batch.base_offset().saturating_add(seen.offset_delta);
-        if found.get().is_none() && seen.timestamp >= timestamp && offset >= from {
+        if found.get().is_none() && times.contains(&seen.timestamp) && offset >= from {
             found.set(Some((offset, seen.timestamp)));
         }
     })

@@ -17,11 +17,17 @@ pub fn filler(bounds: BatchBounds) -> OwnedBatch {
     OwnedBatch::finish(vec![0; HEADER_BYTES], &empty_header(bounds))
 }
 
+/// Returns a filler for markers or aborted records up to this time. Retention keeps its segment as long as it would keep theirs.
+pub fn dated_filler(bounds: BatchBounds, max_timestamp: TimestampMs) -> OwnedBatch {
+    OwnedBatch::finish(vec![0; HEADER_BYTES], &HeaderFields { max_timestamp, ..empty_header(bounds) })
+}
+
 /// Makes a filler at the start of `batches` begin at `offset`, where the log of a follower ends.
 pub fn trim_filler(batches: &mut [u8], offset: Offset) {
     let Ok(first) = BatchView::parse(batches) else { return };
     if first.is_filler() && first.base_offset() < offset && offset <= first.last_offset() {
-        empty_header(BatchBounds { base_offset: offset, ..first.bounds() }).write(&mut batches[..HEADER_BYTES]);
+        let header = empty_header(BatchBounds { base_offset: offset, ..first.bounds() });
+        HeaderFields { max_timestamp: first.max_timestamp(), ..header }.write(&mut batches[..HEADER_BYTES]);
     }
 }
 

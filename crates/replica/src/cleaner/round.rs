@@ -71,6 +71,10 @@ impl Round<'_> {
             Some(topic) if topic_name::is_internal(&topic.name) => Demand::Eager,
             _ => Demand::Normal,
         };
+        // The rest of a restore may choose another cleanup policy.
+        if partition.settings().is_restoring {
+            return Ok(None);
+        }
         let held_from = partition.held_from(&image, now_ms);
         let plan = survey.plan(&policy, demand, partition.last_stable_offset().min(held_from), now_ms).or_else(|| {
             // The other replicas are asked only if their answer matters.

@@ -22,8 +22,8 @@ use super::validate::Validated;
 pub fn validate(records: &[u8], settings: &TopicSettings) -> Option<Result<Validated, ProduceError>> {
     let check = || {
         for batch in parse(records)? {
-            check_restored(&batch, settings.max_unpacked_bytes)
-                .map_err(|error| ProduceError::Invalid(error.to_string()))?;
+            // A saved batch may be older than the topic's limit, which the creator of the topic could raise anyway.
+            check_restored(&batch, i32::MAX as usize).map_err(|error| ProduceError::Invalid(error.to_string()))?;
         }
         Ok(Validated { max_timestamp: -1, rebuilt: None })
     };

@@ -9,6 +9,8 @@ use crate::ids::Offset;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     Journal,
+    /// Only the journal has a topic. A restore prefers it, but the backup may be later.
+    PerhapsJournal,
     /// The backup has later records of a log that both have.
     Backup,
     /// The offsets are equal, or each state has records that the other lacks.
@@ -29,7 +31,9 @@ impl Order {
             (false, true) => Order::Backup,
             (false, false) if knows_deletion => Order::Journal,
             // The topic may also have been deleted after the journal's end. To bring it back is the lesser harm.
-            (false, false) if has_more_logs(journal, backup) && !has_more_logs(backup, journal) => Order::Journal,
+            (false, false) if has_more_logs(journal, backup) && !has_more_logs(backup, journal) => {
+                Order::PerhapsJournal
+            }
             _ => Order::Unknown,
         }
     }
@@ -48,7 +52,7 @@ mod tests {
     fn common_logs_decide_before_topics() {
         assert_eq!(order(&[(1, 30)], &[(1, 20), (2, 5)], false), Order::Journal);
         assert_eq!(order(&[(1, 20), (2, 5)], &[(1, 30)], true), Order::Backup);
-        assert_eq!(order(&[(1, 20), (2, 5)], &[(1, 20)], false), Order::Journal);
+        assert_eq!(order(&[(1, 20), (2, 5)], &[(1, 20)], false), Order::PerhapsJournal);
         assert_eq!(order(&[(1, 20)], &[(1, 20), (2, 5)], true), Order::Journal);
     }
 

@@ -13,7 +13,7 @@ const TOLERATED_MS: i64 = 10_000;
 pub enum Shortfall {
     /// No point is missing.
     Usual,
-    /// The restore goes on, and names the time.
+    /// The restore goes on, and ends as incomplete.
     Short,
     /// The restore stops, and leaves the choice to the operator.
     Long,

@@ -99,7 +99,7 @@ impl ChunkWriter {
             position += batch.bytes().len();
             self.next_offset = batch.last_offset().saturating_add(1);
             last = LastBatch::of(batch.bytes());
-            if batch.record_count() == 0 {
+            if batch.record_count() == 0 && batch.filler_time().is_none() {
                 continue;
             }
             if let Some(marker) = marker_of(&batch) {

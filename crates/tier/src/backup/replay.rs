@@ -8,7 +8,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use chronik_log::batch;
-use chronik_log::records::{OwnedBatch, RESTORE_PREFIX, filler, first_since, marker_of, restored_batch};
+use chronik_log::records::{
+    OwnedBatch, RESTORE_PREFIX, dated_filler, first_since, first_within, marker_of, restored_batch,
+};
 use chronik_state::backup::{Markers, REQUEST_BATCHES_MAX, REQUEST_OFFSETS_MAX};
 use chronik_state::partition::stream::BatchBounds;
 
@@ -23,6 +25,8 @@ pub struct Replay {
     offsets: Range<i64>,
     markers: Markers,
     next_offset: i64,
+    /// The newest timestamp of the markers and aborted batches that the next filler covers.
+    skipped_ms: Option<i64>,
     requests: Vec<Request>,
 }
 
@@ -39,7 +43,13 @@ impl Replay {
         for (producer_id, (offset, is_commit)) in partition.chunks.iter().flat_map(|chunk| &chunk.first_markers) {
             markers.insert(*producer_id, *offset, *is_commit);
         }
-        Replay { offsets: partition.start_offset..end_offset, markers, next_offset, requests: Vec::new() }
+        Replay {
+            offsets: partition.start_offset..end_offset,
+            markers,
+            next_offset,
+            skipped_ms: None,
+            requests: Vec::new(),
+        }
     }
 
     /// Adds the markers of the journal that continues the chunks.
@@ -55,13 +65,12 @@ impl Replay {
         for batch in batch::batches(chunk) {
             let batch = batch?.verify()?;
             let is_committed = || self.markers.is_committed(batch.producer_id(), batch.base_offset(), self.offsets.end);
-            if batch.base_offset() < self.next_offset
-                || batch.is_control()
-                || (batch.is_transactional() && !is_committed())
-            {
+            if !(self.next_offset..self.offsets.end).contains(&batch.base_offset()) {
                 continue;
             }
-            if let Some(restored) = restored_batch(&batch, &self.offsets)? {
+            if batch.is_control() || batch.is_filler() || (batch.is_transactional() && !is_committed()) {
+                self.skipped_ms = self.skipped_ms.max(Some(batch.max_timestamp()));
+            } else if let Some(restored) = restored_batch(&batch, &self.offsets)? {
                 self.fill_to(batch.base_offset());
                 self.push(&restored);
             }
@@ -79,7 +88,8 @@ impl Replay {
     fn fill_to(&mut self, offset: i64) {
         while self.next_offset < offset {
             let last_offset = offset.min(self.next_offset.saturating_add(FILLER_OFFSETS_MAX)) - 1;
-            self.push(&filler(BatchBounds { base_offset: self.next_offset, last_offset, epoch: -1 }));
+            let time_ms = self.skipped_ms.take_if(|_| last_offset + 1 == offset).unwrap_or(-1);
+            self.push(&dated_filler(BatchBounds { base_offset: self.next_offset, last_offset, epoch: -1 }, time_ms));
         }
     }
 
@@ -120,11 +130,15 @@ pub fn first_after(chunk: &[u8], time_ms: i64, start_offset: i64) -> Result<Opti
     Ok(None)
 }
 
-/// Returns whether `chunk` has a batch that begins within `offsets`, and whose records are all earlier than `time_ms`.
+/// Returns whether `chunk` has a record within `offsets` that is earlier than `time_ms`.
 pub fn has_earlier(chunk: &[u8], time_ms: i64, offsets: Range<i64>) -> bool {
-    batch::batches(chunk).map_while(Result::ok).any(|batch| {
-        let has_records = !batch.is_control() && batch.record_count() > 0;
-        has_records && offsets.contains(&batch.base_offset()) && (0..time_ms).contains(&batch.max_timestamp())
+    let overlapping = batch::batches(chunk).map_while(Result::ok).filter(|batch| {
+        batch.base_offset().max(offsets.start) < batch.last_offset().saturating_add(1).min(offsets.end)
+    });
+    overlapping.filter(|batch| !batch.is_control() && batch.record_count() > 0).any(|batch| {
+        let first = || first_within(&batch, 0..=time_ms.saturating_sub(1), offsets.start).ok().flatten();
+        (0..time_ms).contains(&batch.max_timestamp())
+            || (!batch.has_log_append_time() && first().is_some_and(|(offset, _)| offset < offsets.end))
     })
 }
 

@@ -18,7 +18,7 @@ use crate::chain::Chain;
 use crate::error::Error;
 use crate::point::LogKey;
 use crate::progress::Progress;
-use crate::restore::retention::expires_soon;
+use crate::restore::retention::{Ages, expires_soon};
 use crate::restore::tail::Tail;
 
 /// The records of all partitions are collected up to this size, and then written.
@@ -35,23 +35,28 @@ struct Log<'a> {
     collected: Vec<u8>,
     /// The timestamp of the oldest batch, in the chunks or collected.
     oldest_ms: i64,
+    /// That of the newest batch in the parts, also if an earlier run has written it.
+    newest_ms: Option<i64>,
 }
 
 /// The records of one partition in a request.
 type Piece<'a> = (&'a Target<'a>, Bytes);
 
-/// Continues each replay up to the end of its partition. Returns the IDs of the topics that got batches which expire soon.
+/// Continues each replay up to the end of its partition.
 pub(super) async fn write<'a>(
     chain: &Chain<'_>,
     tail: &Tail,
     replays: Vec<(&'a Target<'a>, Replay, i64)>,
     budget: &Budget,
     progress: &Progress,
-) -> Result<BTreeSet<String>, Error> {
+) -> Result<Ages, Error> {
     let mut logs = BTreeMap::new();
     for (target, replay, oldest_ms) in replays {
         let next_offset = tail.logs.get(&target.key()).map_or(0, |log| log.first_offset).max(target.first_offset);
-        logs.insert(target.key(), Log { target, replay, next_offset, collected: Vec::new(), oldest_ms });
+        logs.insert(
+            target.key(),
+            Log { target, replay, next_offset, collected: Vec::new(), oldest_ms, newest_ms: None },
+        );
     }
     let (sender, mut downloaded) = mpsc::unbounded_channel();
     let download = async move {
@@ -83,9 +88,14 @@ pub(super) async fn write<'a>(
         Ok::<_, Error>(())
     };
     tokio::try_join!(download, upload)?;
-    let expiring = logs.values().filter(|log| expires_soon(log.target.topic, log.oldest_ms));
-    let expiring = expiring.map(|log| log.target.topic.id.clone()).collect();
-    produce(logs.into_values().map(|log| (log.target, log.replay.finish().into())).collect()).await.map(|()| expiring)
+    let mut ages = Ages::default();
+    for log in logs.values() {
+        let topic = log.target.topic;
+        ages.expiring.extend(expires_soon(topic, log.oldest_ms).then(|| topic.id.clone()));
+        let newest_ms = log.newest_ms.max(ages.newest_ms.get(&topic.id).copied());
+        ages.newest_ms.extend(newest_ms.map(|time_ms| (topic.id.clone(), time_ms)));
+    }
+    produce(logs.into_values().map(|log| (log.target, log.replay.finish().into())).collect()).await.map(|()| ages)
 }
 
 /// Returns the bytes that the restored partitions have in a part.
@@ -101,7 +111,8 @@ fn collect(
         let Some(log) = logs.get_mut(&(topic_id, slice.partition)) else { continue };
         for batch in batches(slice.batches) {
             let batch = batch.map_err(|error| BackupError::damaged(&place.key, error))?;
-            if batch.last_offset() >= log.next_offset && batch.record_count() > 0 {
+            log.newest_ms = log.newest_ms.max(Some(batch.max_timestamp()));
+            if batch.last_offset() >= log.next_offset && (batch.record_count() > 0 || batch.filler_time().is_some()) {
                 log.next_offset = batch.last_offset().saturating_add(1);
                 if batch.max_timestamp() > 0 {
                     log.oldest_ms = log.oldest_ms.min(batch.max_timestamp());

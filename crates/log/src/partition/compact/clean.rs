@@ -150,7 +150,7 @@ impl Cleaner<'_, '_> {
             match self.selector.select(&batch, &transactions, &mut self.filter) {
                 Outcome::Same => output.keep(&batch, self.throttle)?,
                 Outcome::Rewritten(new) => output.keep(&new.as_valid(), self.throttle)?,
-                Outcome::Removed => output.remove(batch.bounds()),
+                Outcome::Removed => output.remove(batch.bounds(), batch.filler_time()),
             }
         }
         Ok(())

@@ -106,7 +106,7 @@ impl SegmentCopy<'_> {
                     .iter()
                     .all(|at| epochs.epoch_at(*at).is_none_or(|epoch| epoch == fitted.epoch));
             match is_of_this_log {
-                true if batch.is_filler() => self.output.remove(fitted),
+                true if batch.is_filler() => self.output.remove(fitted, batch.filler_time()),
                 true if batch.bounds() == fitted => self.output.keep(&batch, &mut |_| true)?,
                 _ => return Err(CompactError::Unlike),
             }
@@ -171,7 +171,7 @@ impl SegmentCopy<'_> {
         if offset < base_offset && base_offset <= self.start_offset {
             let deleted =
                 BatchBounds { base_offset: offset, last_offset: base_offset - 1, epoch: batch.leader_epoch() };
-            self.output.remove(deleted);
+            self.output.remove(deleted, None);
         } else if base_offset < offset
             && offset <= self.start_offset
             && offset == self.output.base

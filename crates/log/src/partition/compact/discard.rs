@@ -160,7 +160,7 @@ impl SegmentCopy<'_> {
             let next = epochs.entries().iter().find(|next| next.start_offset > base_offset);
             let end = end_offset.min(base_offset + SPAN_MAX).min(next.map_or(Offset::MAX, |next| next.start_offset));
             let epoch = epochs.epoch_at(base_offset).or(next.map(|next| next.epoch)).unwrap_or(0);
-            self.output.remove(BatchBounds { base_offset, last_offset: end - 1, epoch });
+            self.output.remove(BatchBounds { base_offset, last_offset: end - 1, epoch }, None);
         }
     }
 }

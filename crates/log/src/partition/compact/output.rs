@@ -15,7 +15,7 @@ use crate::errors::UpkeepError;
 use crate::gather::write_gathered;
 use crate::partition::index::{IndexBuilder, IndexEntry};
 use crate::partition::segment::{Bounds, Segment};
-use crate::records::filler;
+use crate::records::dated_filler;
 
 /// Output is gathered in memory up to this size, one batch apart.
 const WRITE_BYTES: usize = 1 << 20;
@@ -30,6 +30,8 @@ pub(super) struct Output<'a> {
     builder: IndexBuilder,
     /// Removed batches that are not covered by a written filler yet.
     removed: Option<BatchBounds>,
+    /// The newest [time of a filler](BatchView::filler_time) among them.
+    removed_ms: Option<TimestampMs>,
     /// One past the last offset so far.
     pub(super) end_offset: Offset,
 }
@@ -61,6 +63,7 @@ impl<'a> Output<'a> {
             index: create(NEW_INDEX)?,
             builder,
             removed: None,
+            removed_ms: None,
             end_offset: base,
         })
     }
@@ -85,7 +88,7 @@ impl<'a> Output<'a> {
         if self.data.pending.len() >= WRITE_BYTES { self.flush(throttle) } else { Ok(()) }
     }
 
-    pub(super) fn remove(&mut self, batch: BatchBounds) {
+    pub(super) fn remove(&mut self, batch: BatchBounds, filler_ms: Option<TimestampMs>) {
         match &mut self.removed {
             Some(removed) if extends_filler(*removed, batch) => removed.last_offset = batch.last_offset,
             _ => {
@@ -93,6 +96,7 @@ impl<'a> Output<'a> {
                 self.removed = Some(batch);
             }
         }
+        self.removed_ms = self.removed_ms.max(filler_ms);
         self.end_offset = batch.last_offset + 1;
     }
 
@@ -119,7 +123,8 @@ impl<'a> Output<'a> {
 
     fn push_filler(&mut self) {
         if let Some(removed) = self.removed.take() {
-            self.push(&filler(removed).as_valid());
+            let time_ms = self.removed_ms.take().unwrap_or(-1);
+            self.push(&dated_filler(removed, time_ms).as_valid());
         }
     }
 

@@ -46,6 +46,9 @@ pub struct Entry {
     /// leave it out, and `caught_up_ms` then says whether there are any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<BTreeSet<String>>,
+    /// The IDs of the topics of which compaction has removed values of this point before they were copied.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub overtaken: BTreeSet<String>,
     /// The topics and groups that ACLs may hide from the writer, in words.
     pub lacks: Vec<String>,
     /// The parts that the writer leaves out. The writer of the base may have had them.
