@@ -184,3 +184,14 @@ fn work_that_counts_already_is_never_refused() {
     usage.expire_groups(&["moved".into()].into(), 60_000);
     assert_eq!(usage.groups(), 1);
 }
+
+#[test]
+fn a_topic_joins_a_team_only_if_each_partition_has_enough_replicas() {
+    let mut controller = cluster("prefixes=a. min.insync.replicas=2");
+    let topics = vec![topic("free", 1, 2, 1, "")];
+    commit(&mut controller, |it| it.create_topics(&CreateTopics { topics, validate_only: false }));
+    let wanted =
+        Reassignment { topic: "free".into(), partition: 0, replicas: Some(vec![1, 2]), may_change_count: true };
+    assert_eq!(commit(&mut controller, |it| it.reassign_partitions(&[wanted])), [true]);
+    assert_eq!(configure(&mut controller, ConfigResourceKind::Topic, &[("free", CONFIGS[5])]), [false]);
+}

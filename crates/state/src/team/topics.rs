@@ -218,7 +218,10 @@ impl Controller {
                         tally,
                         name,
                         configs,
-                        (topic.partitions.len(), topic.replication_factor()),
+                        (
+                            topic.partitions.len(),
+                            topic.partitions.values().map(|one| one.target().count()).min().unwrap_or(0),
+                        ),
                     ),
                 }
             }
