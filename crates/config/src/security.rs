@@ -113,6 +113,7 @@ pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         users: Default::default(),
         ignores_stored_acls: crate::acl::is_disabled_explicitly(settings),
         has_audit_trail: is_true(&crate::schema::audit::ENABLED),
+        audit_file: settings.entry(&crate::schema::audit::FILE).value.as_ref().map(|path| path.to_string().into()),
         oauth: oauth(settings, problems),
         nodes: node_security::nodes(settings, own.files(), problems),
         http: node_security::http(settings, problems),

@@ -22,8 +22,7 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use chronik_log::disk::DiskCalls;
-use chronik_log::{Storage, probe_disk};
+use chronik_log::Storage;
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::progress::{Hang, ServingThreads, ThreadWatch};
@@ -39,6 +38,7 @@ use tracing::{debug, error, info, warn};
 
 use crate::cluster::disk::{DiskState, Silence};
 use crate::cluster::{Cluster, Member};
+use crate::disk_probes::{self, Probe};
 use crate::dns;
 use crate::messages::{DiskSilence, HeartbeatRequest, HeartbeatResponse, Levels, Relief, VERSION};
 use crate::metadata::Metadata;
@@ -50,9 +50,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The same on a single node, and after how long it reports that the disk hangs: no other node could take over.
 const ALONE_LOOK_EVERY: Duration = Duration::from_secs(1);
 const ALONE_LIMIT_MS: u64 = 3000;
-
-/// How often the disk of the data directory is probed, if the write-ahead log has another one.
-const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 /// The position of the call of the write-ahead log in [`Storage::open_disk_calls`].
 const WAL_CALL: usize = 0;
@@ -81,7 +78,7 @@ impl DiskMonitor {
     /// Starts the monitor's thread. It ends when the node stops.
     pub fn spawn(self) -> std::io::Result<JoinHandle<()>> {
         let shutdown = Arc::clone(&self.shutdown);
-        let probes = self.spawn_probes()?;
+        let probes = disk_probes::spawn(&self.config, &self.storage, &shutdown)?;
         let body = move || match event_loop() {
             Ok(event_loop) => event_loop.block_on(watch(&Rc::new(self), &probes)),
             Err(error) => {
@@ -90,34 +87,16 @@ impl DiskMonitor {
         };
         thread::spawn("disk-watch".to_owned(), "the thread that watches the disk", &shutdown, Box::new(body))
     }
-
-    /// With `wal_dir`, no commit shows that the data disk hangs, and producers wait once the memory of the log is full. The writes
-    /// of segments are too large to be timed. A stop does not wait for this thread.
-    fn spawn_probes(&self) -> std::io::Result<Arc<DiskCalls>> {
-        let probes = Arc::new(DiskCalls::default());
-        if self.storage.wal_directory().is_some() {
-            let (calls, shutdown) = (Arc::clone(&probes), Arc::clone(&self.shutdown));
-            let (disk, data_dir) = (self.storage.shared_disk(), self.config.data_dir.clone());
-            let body = move || {
-                while !shutdown.is_stopping() {
-                    // An error is an answer. The writes of records report their own.
-                    let _ = calls.during(|| probe_disk(disk.as_ref(), &data_dir));
-                    std::thread::sleep(PROBE_EVERY);
-                }
-            };
-            thread::spawn("disk-probe".to_owned(), "the thread that probes the disk", &self.shutdown, Box::new(body))?;
-        }
-        Ok(probes)
-    }
 }
 
 /// Returns each timed call with its directory.
-fn open_calls<'a>(monitor: &'a DiskMonitor, probes: &DiskCalls) -> Vec<(&'a Path, Option<u64>)> {
-    let own = monitor.storage.open_disk_calls().into_iter().chain([monitor.metadata.open_disk_call(), probes.open()]);
+fn open_calls<'a>(monitor: &'a DiskMonitor, probes: &'a [Probe]) -> Vec<(&'a Path, Option<u64>)> {
+    let own = monitor.storage.open_disk_calls().into_iter().chain([monitor.metadata.open_disk_call()]);
     let mut calls = Vec::from_iter(own.map(|open| (monitor.config.data_dir.as_path(), open)));
     if let Some(wal_dir) = monitor.storage.wal_directory() {
         calls[WAL_CALL].0 = wal_dir;
     }
+    calls.extend(probes.iter().map(|probe| (probe.root.as_path(), probe.calls.open())));
     if let Some(stores) = &monitor.needed_stores {
         for store in stores.others() {
             let open = stores.open_disk_calls(store).map(|open| open.filter(|_| !store.is_offline()));
@@ -127,7 +106,7 @@ fn open_calls<'a>(monitor: &'a DiskMonitor, probes: &DiskCalls) -> Vec<(&'a Path
     calls
 }
 
-async fn watch(monitor: &Rc<DiskMonitor>, probes: &DiskCalls) {
+async fn watch(monitor: &Rc<DiskMonitor>, probes: &[Probe]) {
     let session_ms = monitor.config.cluster.as_ref().map_or(ALONE_LIMIT_MS, |cluster| cluster.session_timeout_ms);
     let look_every = if monitor.cluster.is_some() { LOOK_EVERY } else { ALONE_LOOK_EVERY };
     let limit_ms = i64::try_from(session_ms).unwrap_or(i64::MAX);

@@ -6,7 +6,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `dns`, `endpoints`, `messages`, `versions`, `waiting`
+//! - `disk_probes`, `dns`, `endpoints`, `messages`, `versions`, `waiting`
 //! - `cluster`, `handlers`
 //! - `metadata`, `rpc`
 //! - `bootstrap`, `disk_watch`, `recover`, `testing`
@@ -17,6 +17,7 @@ pub mod bootstrap;
 pub mod client;
 pub mod cluster;
 pub mod control;
+mod disk_probes;
 pub mod disk_watch;
 pub mod dns;
 pub mod endpoints;

@@ -1,4 +1,4 @@
-//! A small synced write to `metadata/probe`, which shows whether the disk of the data directory answers.
+//! A small synced write, which shows whether the disk of a file answers.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -9,7 +9,7 @@ use crate::disk::{Disk, OpenMode};
 ///
 /// # Errors
 /// The disk has answered with an error.
-pub fn probe_disk(disk: &dyn Disk, data_directory: &Path) -> io::Result<()> {
-    let file = disk.open(&data_directory.join("metadata/probe"), OpenMode::Write)?;
+pub fn probe_disk(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    let file = disk.open(path, OpenMode::Write)?;
     file.write_durable(&[IoSlice::new(&[0])], 0)
 }

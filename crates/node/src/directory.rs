@@ -20,6 +20,7 @@ use chronik_runtime::config::{Config, KAFKA_VARIABLES_FILE};
 use chronik_runtime::ids::{random_id, readable_id};
 use chronik_state::discovery::UNNUMBERED;
 use chronik_state::health::LostRecords;
+use chronik_state::ids::LogId;
 use tracing::{error, info, warn};
 
 use crate::discovery::discovers;
@@ -104,9 +105,20 @@ pub(crate) fn open_stores(
     for (path, reason) in directories.unavailable() {
         error!("the directory {path} is offline until the node restarts: {reason}. See docs/operate/disks.md");
     }
-    let leads_alone = config.cluster.is_none() && !config.follows();
-    lost_records::mark(first, leads_alone, || judge_loss(config, identity, first)).map_err(StartError::Mark)?;
+    let has_last_copy = |logs: Vec<LogId>| has_last_copy(config, identity, first, &logs);
+    lost_records::mark(first, has_last_copy, || judge_loss(config, identity, first)).map_err(StartError::Mark)?;
     Ok(directories)
+}
+
+/// Returns whether one of these logs had no other replica in sync before this start.
+fn has_last_copy(config: &Config, identity: &Identity, first: &Storage, logs: &[LogId]) -> bool {
+    if config.cluster.is_none() {
+        return !config.follows();
+    }
+    metadata::read_stored(first, &config.data_dir, identity).is_ok_and(|image| {
+        let mut partitions = logs.iter().filter_map(|log| image.partition(log.topic, log.partition));
+        partitions.any(|partition| partition.in_sync.iter().all(|id| *id == config.node_id))
+    })
 }
 
 fn judge_loss(config: &Config, identity: &Identity, first: &Storage) -> LostRecords {

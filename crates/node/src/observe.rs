@@ -169,6 +169,9 @@ impl Observer {
         let lacks_disk = stores.iter().any(|store| store.is_offline()) || !stores.directories.unavailable().is_empty();
         let offline =
             lacks_disk.then(|| reason("DISK_OFFLINE", "a directory of data_dirs is offline: the others work"));
+        let hanging = stores.online().find(|store| store.hangs());
+        let hanging =
+            hanging.map(|_| reason("DISK_HANGS", "a directory of data_dirs does not answer: the others work"));
         let shortage = stores.online().find(|store| store.storage.is_full());
         let full = shortage.map(|_| reason("DISK_FULL", "the disk is too full for records: reads and deletions work"));
         let warning = |silence: Duration| Reason {
@@ -187,6 +190,7 @@ impl Observer {
             .chain(behind.map(catching_up))
             .chain(full)
             .chain(offline)
+            .chain(hanging)
             .chain(blocked)
             .collect()
     }

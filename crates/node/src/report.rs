@@ -160,6 +160,7 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     for (id, site) in image.brokers().filter_map(|broker| Some((broker.id, broker.site.clone()?))) {
         examination.site(id, site);
     }
+    add_directories(&mut examination, reporter, image);
     for topic in image.topics() {
         for (index, partition) in topic.partitions.iter() {
             examination.partition(&PartitionFacts {
@@ -178,9 +179,6 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     // Of other nodes' disks this one knows nothing.
     if reporter.stores.room() == chronik_state::metadata::record::Room::Cordoned {
         examination.cordoned(reporter.config.node_id);
-    }
-    for (path, fault) in directory_faults(reporter) {
-        examination.directory(reporter.config.node_id, &path, &fault);
     }
     for segment in reporter.stores.damaged_segments() {
         if let Some(topic) = image.topics().find(|topic| topic.id == segment.log.topic) {
@@ -213,22 +211,36 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     health
 }
 
-/// Returns the faults of the directories of this node. Those of the disk count only if it has several.
-fn directory_faults(reporter: &ClusterReporter) -> Vec<(String, DirectoryFault)> {
+/// Adds the faults of the directories of this node. Those of the disk count only if it has several.
+fn add_directories(examination: &mut Examination, reporter: &ClusterReporter, image: &Image) {
     let leads = |id: &_| reporter.partitions.partition(*id).is_some_and(|partition| partition.epoch_as_leader().is_some());
     let states = if reporter.stores.directories.has_ledger() { reporter.stores.states() } else { Vec::new() };
     let faults = states.into_iter().filter_map(|state| match state.store {
         Err(reason) => Some((state.name, DirectoryFault::Offline { reason })),
+        Ok(store) if store.hangs() => {
+            let leaders = store.storage.log_ids().into_iter().filter(leads).count();
+            for log in store.storage.log_ids() {
+                image.topic_by_id(log.topic).inspect(|topic| examination.replica_hangs(&topic.name, log.partition, reporter.config.node_id));
+            }
+            store.silent_ms.lock().map(|silent_ms| (state.name, DirectoryFault::Hangs { silent_ms, leaders }))
+        }
         Ok(store) if store.storage.is_full() => {
             let leaders = store.storage.log_ids().into_iter().filter(leads).count();
             let [free_bytes, wal_free_bytes] = [state.space, store.storage.wal_disk_space()].map(|space| Some(space?.usable_bytes));
             let shortage = Shortage::of_fuller_disk(free_bytes.unwrap_or(0), wal_free_bytes, reporter.config.disk_reserve_bytes);
+            for log in store.storage.log_ids() {
+                if let Some(topic) = image.topic_by_id(log.topic) {
+                    examination.replica_lacks_space(&topic.name, log.partition, reporter.config.node_id, shortage);
+                }
+            }
             Some(DirectoryFault::full(state.name, shortage, leaders, store.index == reporter.stores.first().index))
         }
         Ok(store) => reporter.stores.old_copies(store).map(|(count, example)| (state.name, DirectoryFault::OldCopies { count, example })),
     });
     let fault = |lost| (reporter.stores.first().path.display().to_string(), DirectoryFault::LostRecords(lost));
-    faults.chain(reporter.stores.lost_records().map(fault)).collect()
+    for (path, fault) in Vec::from_iter(faults.chain(reporter.stores.lost_records().map(fault))) {
+        examination.directory(reporter.config.node_id, &path, &fault);
+    }
 }
 
 /// A node knows only its own connections.

@@ -30,6 +30,8 @@ const STAMP_EVERY: Duration = Duration::from_secs(1);
 /// After a crash, a copy of a disk from the last so many stamps is known only by the end of its write-ahead log.
 const STAMPS_PER_SAVE: u64 = 30;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// A write that is open for so long is a problem of the status, as on the disk of `data_dir`.
+const HANGS_AFTER_MS: u64 = 3000;
 const JOIN_EVERY: Duration = Duration::from_millis(5);
 /// A thread of the whole node that is silent for so long after a store has failed waits for that disk.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
@@ -164,8 +166,7 @@ impl Guard {
         self.store.commit.stop_writers();
         self.unless_stopping(async {
             self.stores.directories.set_awaited(self.store.index, false);
-            let (stores, store) = (Arc::clone(&self.stores), Arc::clone(&self.store));
-            tokio::join!(on_another_thread(move || stores.note_unsynced_end(&store)), self.close_replicas());
+            self.go_offline().await;
         })
         .await;
     }
@@ -193,7 +194,7 @@ impl Guard {
     }
 
     async fn until_return(&self, stall: &mut Stall, watches: &mut [DiskWatch]) {
-        self.close_replicas().await;
+        self.go_offline().await;
         let mut is_awaited = true;
         loop {
             self.look(watches).await;
@@ -216,11 +217,34 @@ impl Guard {
         }
     }
 
+    /// A disk that stalls may lose its unsynced records as well as one that has failed.
+    async fn go_offline(&self) {
+        let (stores, store) = (Arc::clone(&self.stores), Arc::clone(&self.store));
+        tokio::join!(on_another_thread(move || stores.note_unsynced_end(&store)), self.close_replicas());
+    }
+
     /// Waits for the next look. Returns the age of a write that has been open for longer than the limit.
     async fn look(&self, watches: &mut [DiskWatch]) -> Option<i64> {
         sleep(LOOK_EVERY).await;
         let calls = self.stores.open_disk_calls(&self.store);
-        watches.iter_mut().zip(calls).filter_map(|(watch, open)| watch.look(open, steady_ms())).max()
+        let overdue_ms = watches.iter_mut().zip(calls).filter_map(|(watch, open)| watch.look(open, steady_ms())).max();
+        // Those of the write-ahead log and of the stamp. Producers may not wait for a slow segment.
+        let open_ms = watches
+            .first()
+            .into_iter()
+            .chain(watches.last())
+            .filter_map(DiskWatch::open_ms)
+            .max()
+            .map(i64::unsigned_abs);
+        let silent_ms = open_ms.filter(|ms| *ms > HANGS_AFTER_MS && overdue_ms.is_none());
+        let before = std::mem::replace(&mut *self.store.silent_ms.lock(), silent_ms);
+        if let (None, Some(silent_ms)) = (before, silent_ms) {
+            warn!(
+                "the disk of {} has not answered a write for {silent_ms} ms: its partitions wait",
+                self.store.path.display()
+            );
+        }
+        overdue_ms
     }
 
     /// Returns once every thread has seen that the replicas are closed. Stops the node if one is caught by this disk.

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use crate::commit::{GroupCommit, disk_shortage};
 use crate::disk_moves::DiskMoves;
 use crate::maintenance::MaintenanceWaker;
+use crate::metrics::DiskTrend;
 use crate::shutdown::Shutdown;
 
 /// The place of a store in [`Stores`]. It holds for one run of the node.
@@ -36,6 +37,10 @@ pub struct Store {
     stall: watch::Sender<Option<String>>,
     /// The same without a lock, for the path of a record.
     is_stalled: AtomicBool,
+    /// The age of a write that hangs, while that is below `disk_timeout`.
+    pub silent_ms: parking_lot::Mutex<Option<u64>>,
+    /// The free space of its disk at earlier scrapes.
+    pub trend: DiskTrend,
     /// Its deleted or overwritten files are being saved. The end of the process would lose them.
     pub is_saving_files: AtomicBool,
     /// The moved or rebuilt replicas whose old copy here may have records that the present one lacks.
@@ -79,6 +84,8 @@ impl Stores {
             commit,
             stall: watch::Sender::new(None),
             is_stalled: AtomicBool::new(false),
+            silent_ms: parking_lot::Mutex::default(),
+            trend: DiskTrend::default(),
             is_saving_files: AtomicBool::new(false),
             needed_copies: parking_lot::Mutex::default(),
         });
@@ -112,9 +119,9 @@ impl Stores {
         self.iter().any(|store| store.is_saving_files.load(Ordering::Relaxed))
     }
 
-    /// Returns the end of a further store that has failed with acknowledged records that are not synced.
+    /// Returns the end of a further store that has failed or hangs with acknowledged records that are not synced.
     pub fn unsynced_end(&self, store: &Store) -> Option<chronik_log::WalEnd> {
-        let has_failed_alone = store.shutdown.has_failed() && !self.first().shutdown.has_failed();
+        let has_failed_alone = (store.is_offline() || store.hangs()) && !self.first().shutdown.has_failed();
         has_failed_alone.then(|| store.storage.unsynced_wal_end()).flatten()
     }
 
@@ -125,7 +132,7 @@ impl Stores {
         }
     }
 
-    /// Describes all directories, the offline ones too. It calls no disk but that of `data_dir`.
+    /// Describes all directories, the offline ones too. It calls no disks but those of `data_dir` and `wal_dir`.
     pub fn states(&self) -> Vec<DirectoryState<'_>> {
         let opened = self.iter().zip(&self.directories.open).map(|(store, directory)| {
             let failure = store.shutdown.failure().map(str::to_owned).or_else(|| store.stall.borrow().clone());
@@ -233,9 +240,10 @@ impl Stores {
 }
 
 impl Store {
-    /// Wakes upkeep if another program has filled the disk, so that appends and placements agree with the status.
+    /// Wakes upkeep if another program has filled the disk or that of `wal_dir`, so that appends and placements agree with the status.
     pub fn note_space(&self, space: Option<DiskSpace>) {
-        if !self.storage.is_full() && space.is_some_and(|space| self.storage.is_too_little(&space)) {
+        let mut spaces = space.into_iter().chain(space.and_then(|_| self.storage.wal_disk_space()));
+        if !self.storage.is_full() && spaces.any(|space| self.storage.is_too_little(&space)) {
             self.commit.maintenance.ask_for_room();
         }
     }
@@ -244,6 +252,11 @@ impl Store {
     #[inline]
     pub fn is_offline(&self) -> bool {
         self.index != FIRST_STORE && (self.shutdown.has_failed() || self.is_stalled.load(Ordering::Acquire))
+    }
+
+    /// Returns whether it has a [silence](Store::silent_ms).
+    pub fn hangs(&self) -> bool {
+        self.silent_ms.lock().is_some()
     }
 
     /// Takes a further store offline for this reason, or with `None` ends its stall. A failure never ends.

@@ -45,6 +45,11 @@ impl DiskWatch {
         (open_ms > self.limit_ms).then_some(open_ms)
     }
 
+    /// Returns the time for which the write of the last look has been open.
+    pub fn open_ms(&self) -> Option<i64> {
+        self.open.map(|(_, open_ms)| open_ms)
+    }
+
     /// True once the open write may have kept a thread from its work that says that the node lives: from then on the thread that watches the disk
     /// says so, until the disk counts as hanging. A session that ended before that would hand over what only this node has.
     pub fn is_slow(&self) -> bool {

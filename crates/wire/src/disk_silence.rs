@@ -11,6 +11,11 @@ pub fn of_disk_silence(silent_ms: u64) -> TaggedFields {
     of_milliseconds(TAG, silent_ms)
 }
 
+/// Returns the `fields` of a directory in DescribeLogDirs, with the same about its disk.
+pub fn with_disk_silence(fields: &TaggedFields, silent_ms: u64) -> TaggedFields {
+    crate::add_field::with_field(fields, TAG, bytes::Bytes::copy_from_slice(&silent_ms.to_be_bytes()))
+}
+
 /// For how long it has not, if the field is there.
 pub fn disk_silence(fields: &TaggedFields) -> Option<u64> {
     milliseconds(TAG, fields)

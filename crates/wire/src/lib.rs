@@ -59,7 +59,7 @@ pub use api_versions::{AdvertisedApi, advertise, api_versions_response, api_vers
 pub use assignment::consumer_assignment;
 pub use bytes::{Bytes, BytesMut};
 pub use decode::{DecodeError, Limits};
-pub use disk_silence::{disk_silence, of_disk_silence, of_thread_silence, thread_silence};
+pub use disk_silence::{disk_silence, of_disk_silence, of_thread_silence, thread_silence, with_disk_silence};
 pub use error_code::ErrorCode;
 pub use frame::{
     EncodeError, FrameError, Request, RequestHeader, ResponseHeader, decode_response, encode_request, encode_response,

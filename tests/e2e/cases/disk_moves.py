@@ -7,13 +7,13 @@ import shutil
 import threading
 from contextlib import contextmanager
 
-from harness import commands, tiering, wire
+from harness import commands, frozen, tiering, wire
 from harness.context import equal, eventually
-from harness.disks import futures, give, layout, move
+from harness.disks import futures, give, layout, move, start_with_records
 from harness.flow import read_all
 from harness.members import ElasticCluster
 from harness.records import produce_all
-from harness.registry import breadth, case
+from harness.registry import Skipped, breadth, case
 
 CORDONED, RATE = "cordoned.log.dirs", "replica.alter.log.dirs.io.max.bytes.per.second"
 INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT = 38, 39
@@ -327,3 +327,28 @@ def the_tools_of_kafka_move_a_replica(cx):
     said = cx.java_tool(*tool, "--verify")
     assert "completed successfully" in said, said
     equal(stored(cx, topic, 1), [(0, b"v")])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_disk_is_empty_only_when_all_its_directories_are(cx):
+    if not frozen.available():
+        raise Skipped("needs root and loop devices")
+    node = cx.new_broker("node", storage={"disk_reserve": "32MiB"})
+    node.disk = frozen.HangingDisk(node.directory / "data")
+    topic, placed, (_, second, third) = start_with_records(cx, node, "data", "second", "third")
+    assert f"take replicas: {third}" in commands.run(cx, "cluster", "empty-disk", "--node", 1, second, code=8).error
+    equal(layout(node, topic)["third"], placed["third"])
+    commands.run(cx, "cluster", "empty-disk", "--node", 1, third)
+
+
+@case(fresh=True, only_chronik=True)
+def an_emptied_directory_keeps_the_audit_file_and_the_links_of_another(cx):
+    node = cx.new_broker("node")
+    _, _, (_, second, third) = start_with_records(cx, node, "data", "second", "third")
+    node.stop()
+    (second / "wal").symlink_to((second / "wal").rename(third / "borrowed"))
+    node.tables["audit"] = {"file": str(third / "audit.log")}
+    node.start()
+    error = commands.run(cx, "cluster", "empty-disk", "--node", 1, third, code=8).error
+    assert f"link {second}/wal" in error and "audit.log" in error, error

@@ -16,7 +16,8 @@ from harness.members import ElasticCluster
 from harness.recovery import ACCEPT_DATA_LOSS, recover
 from harness.registry import Skipped, breadth, case
 from harness.starts import assert_refused
-from harness.status import wait_for_status
+from harness.status import wait_for_problem, wait_for_status
+from harness.topics import placed_topic
 
 NOT_LEADER, STORAGE_ERROR = 6, 56
 
@@ -435,3 +436,24 @@ def a_power_cut_leaves_no_transaction_open_across_disks(cx):
     node.disk.cut_power()
     node.start()
     transactions.shows(cx, topic, [b"a"])
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def a_cluster_reports_an_accepted_older_disk_with_a_last_copy(cx):
+    cluster = ElasticCluster(cx)
+    node, snapshot = cluster[1], cx.directory / "snapshot"
+    (second,) = give(node, "second")
+    cluster.start()
+    write_to_each(cx, topic := placed_topic(cx, [[1]]), [0], b"a")
+    node.stop()
+    shutil.copytree(second, snapshot)
+    cluster.come_back([node])
+    write_to_each(cx, topic, [0], b"b")
+    commands.run(cx, "consume", topic, "--group", "readers", "--exit")
+    node.stop()
+    swap(second, snapshot)
+    (second / "accept-disk").touch()
+    cluster.come_back([node])
+    assert "may lack acknowledged records" in str(wait_for_problem(cx, "RECORDS_LOST"))
+    eventually(lambda: "beyond the end" in commands.run(cx, "group", "describe", "readers", code=None).error, "the group is named")

@@ -15,7 +15,7 @@ from harness.members import ElasticCluster
 from harness.node_log import wait_for_log
 from harness.registry import Skipped, breadth, case
 from harness.starts import assert_refused
-from harness.status import wait_for_status
+from harness.status import problems, wait_for_problem, wait_for_status
 from harness.store import Directory
 
 OWN = {"fresh": True, "only_chronik": True}
@@ -329,3 +329,34 @@ def a_single_node_without_a_disk_refuses_new_topics(cx):
     away.rename(second)
     node.start()
     write_to_each(cx, cx.topic(partitions=1), [0], b"a")
+
+
+@breadth
+@case(**OWN)
+def a_disk_that_hangs_is_reported_without_a_write_and_before_its_timeout(cx):
+    for name in "data", "second":
+        node = cx.new_broker(f"node-{name}", storage=SMALL | {"disk_timeout": "5m"})
+        node.disk = disk_at(node.directory / name)
+        start_with_records(cx, node, "second")
+        node.disk.freeze()
+        wait_for_problem(cx, "DISK_HANGS")
+        commands.run(cx, "topic", "create", "late", "--timeout", "1s", code=None)
+        wait_for_problem(cx, "DISK_HANGS")
+        assert all("DISK_HANGS" in str(http.document(node, path)) for path in ("/clusterz", "/readyz"))
+        node.disk.thaw()
+        eventually(lambda: "DISK_HANGS" not in problems(cx), "the disk answers")
+
+
+@breadth
+@case(**OWN)
+def an_idle_node_with_one_disk_notices_its_hang_and_its_failure(cx):
+    node = cx.new_broker("node", storage=SMALL)
+    node.disk = disk_at(node.directory / "data")
+    cx.use(node.start())
+    eventually((node.data_dir / "metadata/probe").exists, "the node is idle")
+    node.disk.freeze()
+    wait_for_problem(cx, "DISK_HANGS")
+    node.disk.thaw()
+    frozen.run("mount", "-o", "remount,abort", node.disk.mounted)
+    assert node.process.wait(60) != 0
+    node.kill()

@@ -5,12 +5,12 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from harness import commands
+from harness import commands, frozen
 from harness.broker import Chronik
 from harness.context import equal, eventually
 from harness.disks import give, joined_values, layout, move, start_with_records, wait_for_offline, with_tmpfs, write_to_each
 from harness.hangs import stopped_threads
-from harness.registry import breadth, case
+from harness.registry import Skipped, breadth, case
 from harness.status import wait_for_status
 
 
@@ -103,3 +103,25 @@ def the_unsynced_records_that_a_failed_disk_has_lost_are_reported(cx):
 def a_failed_disk_that_has_kept_its_unsynced_records_is_healthy(cx):
     equal(fail_with_unsynced_record(cx, loses_it=False), b"abc")
     commands.run(cx, "cluster", "status")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def the_unsynced_records_that_a_stalled_disk_has_lost_are_reported(cx):
+    if not frozen.available():
+        raise Skipped("needs root and loop devices")
+    node = cx.new_broker("node", storage={"sync": "interval", "sync_interval": "1m", "disk_timeout": "3s", "disk_reserve": "32MiB"})
+    node.disk = frozen.HangingDisk(node.directory / "second")
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    with stopped_threads(node, "sync-timer"), stopped_threads(node, "upkeep"):
+        synced = shutil.copytree(second / "wal", cx.directory / "synced")
+        write_to_each(cx, topic, placed["second"], b"b")
+        node.disk.freeze()
+        wait_for_offline(node, topic, placed["second"])
+        eventually(lambda: any(note.stat().st_size == 40 for note in node.data_dir.glob("metadata/wal-end-*")), "the unsynced end is noted")
+    node.process.kill()
+    node.disk.thaw()
+    node.kill()
+    shutil.copytree(synced, second / "wal", dirs_exist_ok=True)
+    node.start()
+    wait_for_status(cx, "may lack acknowledged records")

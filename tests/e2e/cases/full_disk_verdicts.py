@@ -4,7 +4,7 @@ import json
 import shutil
 from pathlib import Path
 
-from harness import commands
+from harness import commands, http
 from harness.broker import Chronik
 from harness.cluster import ChronikNode, Cluster
 from harness.context import equal, eventually
@@ -56,6 +56,22 @@ def idle_followers_without_space_do_not_count_for_the_minimum(cx):
 
 
 @breadth
+@case(nodes=3, only_chronik=True)
+def a_second_full_leader_gives_way(cx):
+    cluster = cx.use_cluster(SmallDiskCluster("chronik", cx.directory, {}, 3, storage=STORAGE))
+    for node in cluster.nodes:
+        give(node, "small")
+    cluster.start()
+    write_to_each(cx, topic := placed_topic(cx, [[1, 2, 3]]), [0], b"a")
+    for full in 2, 1:
+        cluster[full].leave_free(24)
+        wait_for_status(cx, f"of node {full} has only")
+    equal(http.scrape(cluster[1])("chronik_disk_full_eta_seconds"), 0)
+    eventually(lambda: verdict(cx) == "DEGRADED", "node 3 leads")
+    write_to_each(cx, topic, [0], b"b")
+
+
+@breadth
 @case(fresh=True, only_chronik=True)
 def a_full_wal_dir_stops_new_topics_and_no_partition_of_another_disk(cx):
     directory = cx.directory / "node"
@@ -73,6 +89,5 @@ def a_full_wal_dir_stops_new_topics_and_no_partition_of_another_disk(cx):
     def refusal():
         return commands.run(cx, "topic", "create", cx.name(), "--timeout", "2s", code=None).error
 
-    # An idle node finds the shortage at its next upkeep.
-    eventually(lambda: "disk_reserve" in refusal(), "a new topic is refused", 90)
+    eventually(lambda: "disk_reserve" in refusal(), "a new topic is refused")
     write_to_each(cx, topic, [0], b"a")

@@ -36,6 +36,8 @@ const SOUND_WITHIN: Duration = Duration::from_secs(30);
 const CORDONED: &str = "cordoned.log.dirs";
 /// On each line, a directory, a tab, and a store on its disk. A node before version 0.17 does not have it.
 const STORES: &str = "chronik.store.directories";
+/// The same with the other directories of `data_dirs` on its disk. Version 0.20.5 does not have it.
+const NEIGHBOURS: &str = "chronik.neighbour.directories";
 /// After so long without a finished move, the command says what the others wait for.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 const TIMEOUT_HELP: &str = "Stop waiting after this time, with exit code 9; the node continues the moves \
@@ -114,6 +116,10 @@ async fn empty(arguments: &EmptyDiskArguments, cluster: &Cluster) -> Result<Exit
             "{} is not empty yet. The requested moves go on: repeat the command to wait for them",
             emptying.name
         )),
+        Err(_) if emptying.has_cordoned => print::remark(&format!(
+            "note: {} stays cordoned. To undo that, take it out of the node's setting {CORDONED}",
+            emptying.name
+        )),
         Err(_) => {}
     }
     let has_changed = emptying.has_cordoned || !emptying.requests.is_empty();
@@ -130,7 +136,7 @@ impl Emptying<'_> {
         let directories = describe(cluster, node).await?;
         let source = find(&directories, &self.arguments.directory, &self.name)?;
         let others = directories.iter().filter(|other| other.log_dir != source.log_dir && other.error_code == 0);
-        let targets = Vec::from_iter(others.clone().filter(|other| !other.is_cordoned).map(Target::of));
+        let mut targets = Vec::from_iter(others.clone().filter(|other| !other.is_cordoned).map(Target::of));
         let (left, is_awaited) = (replicas(source, false), !replicas(source, true).is_empty());
         self.seen.extend(left.keys().cloned());
         if source.is_cordoned && left.is_empty() && !is_awaited {
@@ -145,6 +151,13 @@ impl Emptying<'_> {
         if source.is_cordoned {
             let mut unasked = left.clone();
             others.flat_map(|other| replicas(other, true)).for_each(|(moving, _)| _ = unasked.remove(&moving));
+            // The check after the moves reports disks that do not answer.
+            let neighbours =
+                if unasked.is_empty() { Vec::new() } else { self.on_disk(NEIGHBOURS).await.unwrap_or_default() };
+            let is_elsewhere = |target: &Target<'_>| !neighbours.contains(&escaped(&target.directory.log_dir));
+            if targets.iter().any(is_elsewhere) {
+                targets.retain(is_elsewhere);
+            }
             request(cluster, node, plan(targets, unasked), &mut self.requests).await?;
             self.show(&left).await;
         } else if !self.has_cordoned {
@@ -186,11 +199,10 @@ impl Emptying<'_> {
         Err(Failure::new(problem, Exit::Incomplete))
     }
 
-    /// Returns the metadata, write-ahead log, tables, tiered segments and backup on the disk.
-    async fn stores(&self) -> Result<Vec<String>, Failure> {
-        let described =
-            settings::describe(self.cluster, &[Resource::Broker(self.arguments.node)], Some(STORES)).await?;
-        let Some(config) = described.into_values().flatten().find(|config| config.name == STORES) else {
+    /// Returns the entries for the directory in [`STORES`] or [`NEIGHBOURS`].
+    async fn on_disk(&self, name: &str) -> Result<Vec<String>, Failure> {
+        let described = settings::describe(self.cluster, &[Resource::Broker(self.arguments.node)], Some(name)).await?;
+        let Some(config) = described.into_values().flatten().find(|config| config.name == name) else {
             return Ok(Vec::new());
         };
         let Some(lines) = config.value else {
@@ -206,12 +218,20 @@ impl Emptying<'_> {
 
     /// Fails if the disk still has stores or old copies of replicas, which no move takes along.
     async fn check_rest(&self) -> Result<(), Failure> {
-        let mut rest = self.stores().await?;
+        let mut rest = self.on_disk(STORES).await?;
         let mut fix =
             "keep the disk, or stop the node and copy these files to another disk that you mount at the same path"
                 .to_owned();
         let directories = describe(self.cluster, self.arguments.node).await?;
         let source = find(&directories, &self.arguments.directory, &self.name)?;
+        let neighbours = self.on_disk(NEIGHBOURS).await?;
+        let used = directories.iter().filter(|other| !other.is_cordoned || !other.topics.is_empty());
+        let used = Vec::from_iter(used.map(|other| escaped(&other.log_dir)).filter(|path| neighbours.contains(path)));
+        if !used.is_empty() {
+            let further = if rest.is_empty() { String::new() } else { format!(". For the rest, {fix}") };
+            fix = format!("to free the disk, empty each of its directories{further}");
+            rest.push(format!("directories that have or take replicas: {}", used.join(", ")));
+        }
         if let Some((count, example)) = old_copies(&source.unknown_tagged_fields) {
             rest.push(format!(
                 "old copies of replicas, which may have records that the present copies lack: {count}, such as {}",
@@ -386,7 +406,7 @@ async fn request(
             };
             let mut failure = refusal(format!("{} cannot move", partitions::named([&id])), result.error_code, None);
             if let Some(fix) = fix {
-                failure.problem.fix = fix.to_owned();
+                (failure.problem.fix, failure.exit) = (fix.to_owned(), Exit::Refused);
             }
             return Err(failure);
         }

@@ -35,6 +35,7 @@ pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Res
             print::out(&texts.join("\n"));
         }
     }
+    groups.iter().for_each(warn_of_skips);
     let completeness = super::completeness(&catalogue);
     let unknown = groups.iter().flat_map(without_lag).map(|partition| (partition.topic.clone(), partition.index));
     let of_lags = crate::evidence::unanswered("the lag is", unknown);
@@ -45,6 +46,20 @@ pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Res
         Some(exit) if groups.is_empty() => *exit,
         Some(_) => Exit::Partly,
     })
+}
+
+/// Such a partition has no lag, although the group has not read its newest records.
+fn warn_of_skips(group: &Group) {
+    let beyond =
+        group.partitions.iter().filter(|partition| partition.end.is_some() && partition.committed > partition.end);
+    let ids = Vec::from_iter(beyond.map(|partition| (partition.topic.clone(), partition.index)));
+    if !ids.is_empty() {
+        print::remark(&format!(
+            "warning: group `{}` is beyond the end of {}, and may skip new records: run chronik-server group reset",
+            escaped(&group.listed.name),
+            crate::partitions::named(&ids)
+        ));
+    }
 }
 
 fn without_lag(group: &Group) -> impl Iterator<Item = &Partition> {

@@ -175,7 +175,7 @@ impl Cluster {
         match code(&response) {
             code if is_transient(code) => {
                 let is_full = matches!(to, To::Controller) && code == ErrorCode::KafkaStorageError.code();
-                let message = is_full.then(|| "the metadata leader lacks disk space (see `disk_reserve`)".to_owned());
+                let message = is_full.then(|| "the controller's disk is full or fails (see `disk_reserve`)".to_owned());
                 Err(ClusterError::Refused { api: api_of::<R>(), address, code, message })
             }
             _ => Ok(response),

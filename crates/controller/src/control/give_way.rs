@@ -38,6 +38,7 @@ pub(super) fn note_reports(control: &Control, heartbeat: &HeartbeatRequest) {
     sessions.survey.conditions.note(heartbeat.node_id, hearing, heartbeat.shortage.is_some());
     let full_replicas = heartbeat.full_replicas.iter().filter_map(StoredReplica::log).collect();
     sessions.survey.conditions.note_full_replicas(heartbeat.node_id, full_replicas);
+    sessions.survey.conditions.note_reserve(heartbeat.node_id, heartbeat.has_follower_space);
     sessions.connectivity.note(heartbeat.node_id, heartbeat.connected.clone().map(|peers| peers.node_ids));
     sessions.connectivity.note_space(heartbeat.node_id, heartbeat.has_metadata_space);
 }

@@ -242,6 +242,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         full_replicas: full_replicas(stores),
         room: Some(stores.room() as u32),
         has_metadata_space: Some(!stores.first().storage.is_scarce()),
+        has_follower_space: stores.online().all(|store| !store.storage.is_scarce()),
         directory_id: control.cluster.directory_id.to_vec(),
         sites: Some(SiteSettings::of(control.config.site.as_ref())),
         logs: control

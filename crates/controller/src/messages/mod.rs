@@ -356,6 +356,9 @@ pub(crate) struct HeartbeatRequest {
     /// As the metadata leader, it would have the space for new topics. Absent before version 0.20.4.
     #[prost(bool, optional, tag = "63")]
     pub(crate) has_metadata_space: Option<bool>,
+    /// Half of the reserve is left on each of its disks, so its followers take records.
+    #[prost(bool, tag = "64")]
+    pub(crate) has_follower_space: bool,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub cluster_id: Option<String>,

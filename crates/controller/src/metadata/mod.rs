@@ -342,7 +342,7 @@ impl Metadata {
         let settled = raft.settle(now_ms(), sync, async |applied| self.take_in(applied).await).await;
         self.has_open_round.store(settled.is_err(), Ordering::Relaxed);
         std::mem::forget(unfinished);
-        if self.alone {
+        if self.alone && settled.is_ok() {
             raft.forget_entries();
         }
         let has_applied = raft.applied_index() != self.applied_index();

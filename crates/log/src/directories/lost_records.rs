@@ -3,20 +3,25 @@
 use std::io;
 
 use chronik_state::health::LostRecords;
+use chronik_state::ids::LogId;
 
 use super::set_back;
 use crate::disk::{OpenMode, is_full};
 use crate::storage::Storage;
 
 /// Creates a file durably if a store has lost the end of its log without an operator's consent, unless the disk has no room
-/// even for its name. `first` is the storage of `data_dir`. A node that `leads_alone` also reports an accepted loss: no replica
-/// brings its records back, and an earlier retention could delete more.
+/// even for its name. `first` is the storage of `data_dir`. An accepted loss counts too if it `has_last_copy`: no replica
+/// brings its records back, groups may skip new ones, and an earlier retention could delete more.
 ///
 /// # Errors
 /// The disk has failed otherwise.
-pub fn mark(first: &Storage, leads_alone: bool, judge: impl FnOnce() -> LostRecords) -> io::Result<()> {
+pub fn mark(
+    first: &Storage,
+    has_last_copy: impl FnOnce(Vec<LogId>) -> bool,
+    judge: impl FnOnce() -> LostRecords,
+) -> io::Result<()> {
     let (disk, data_dir) = (first.disk(), first.directory());
-    let has_given_up = leads_alone && set_back::logs(first, data_dir, set_back::Cause::Accepted)?.is_some();
+    let has_given_up = set_back::logs(first, data_dir, set_back::Cause::Accepted)?.is_some_and(has_last_copy);
     if !has_given_up && !set_back::has_unaccepted_loss(disk, data_dir)? {
         return Ok(());
     }

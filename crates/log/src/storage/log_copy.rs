@@ -39,7 +39,7 @@ pub enum LogCopyError {
     NoSpace,
     #[error(
         "its present disk has no space for its newest records, which go to their segment before a move. Fix: free \
-         some space on that disk"
+         some space and inodes on that disk"
     )]
     SourceFull,
     #[error("the target still has an earlier copy of the replica")]

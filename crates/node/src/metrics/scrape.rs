@@ -194,10 +194,13 @@ fn own(text: &mut Text, exporter: &Exporter) {
     if let Ok(space) = exporter.stores.first().storage.disk_space() {
         text.one(&DISK_FREE, space.usable_bytes as f64);
         text.one(&DISK_TOTAL, space.total_bytes as f64);
-        let left = space.usable_bytes.saturating_sub(exporter.config.disk_reserve_bytes);
-        text.one(&DISK_FULL_ETA, exporter.metrics.disk.full_in_s(Instant::now(), left));
     }
     let wal_space = exporter.stores.first().storage.wal_disk_space();
+    let disks = exporter.stores.states().into_iter().filter_map(|state| Some((&state.store.ok()?.trend, state.space?)));
+    let times_s = disks.chain(wal_space.map(|space| (&exporter.metrics.wal_disk, space))).map(|(trend, space)| {
+        trend.full_in_s(Instant::now(), space.usable_bytes.saturating_sub(exporter.config.disk_reserve_bytes))
+    });
+    times_s.reduce(f64::min).into_iter().for_each(|time_s| text.one(&DISK_FULL_ETA, time_s));
     for (metric, bytes) in [
         (&WAL_DISK_FREE, wal_space.map(|space| space.usable_bytes)),
         (&WAL_DISK_TOTAL, wal_space.map(|space| space.total_bytes)),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_client::disk_silence;
 use chronik_client::lost_records::lost_records;
 use chronik_client::messages::DescribeLogDirsResponse;
 use chronik_client::messages::describe_log_dirs_response::DescribeLogDirsTopic;
@@ -30,9 +31,16 @@ pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led:
         if result.error_code != 0 {
             let reason = offline_reason(fields).unwrap_or_else(|| "see the log of the node".to_owned());
             own.directory_faults.push((path, DirectoryFault::Offline { reason }));
+        } else if let Some(silent_ms) = disk_silence(fields) {
+            for topic in &result.topics {
+                own.hanging_replicas.extend(replicas(topic).map(|index| (topic.name.to_string(), index)));
+            }
+            let leaders = result.topics.iter().map(leaders).sum();
+            own.directory_faults.push((path, DirectoryFault::Hangs { silent_ms, leaders }));
         } else if let Some(shortage) = shortage {
-            for topic in result.topics.iter().filter(|_| shortage.is_scarce()) {
-                own.replicas_without_space.extend(replicas(topic).map(|index| (topic.name.to_string(), index)));
+            for topic in &result.topics {
+                own.replicas_without_space
+                    .extend(replicas(topic).map(|index| (topic.name.to_string(), index, shortage)));
             }
             let leaders = result.topics.iter().map(leaders).sum();
             own.directory_faults.push(DirectoryFault::full(path, shortage, leaders, is_data_dir));

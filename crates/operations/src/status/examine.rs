@@ -26,7 +26,9 @@ pub fn examine(found: &Found) -> Health {
     }
     for (id, own) in &found.own {
         let replicas = own.iter().flat_map(|own| &own.replicas_without_space);
-        replicas.for_each(|(topic, partition)| examination.replica_lacks_space(topic, *partition, *id));
+        replicas.for_each(|(topic, index, shortage)| examination.replica_lacks_space(topic, *index, *id, *shortage));
+        let hanging = own.iter().flat_map(|own| &own.hanging_replicas);
+        hanging.for_each(|(topic, index)| examination.replica_hangs(topic, *index, *id));
     }
     for topic in &found.metadata.topics {
         let Some(name) = topic.name.as_ref().map(|name| name.as_str()).filter(|_| topic.error_code == 0) else {

@@ -131,7 +131,8 @@ pub struct Own {
     pub deleted_jobs: String,
     /// Its offline and full directories, if it has several.
     pub directory_faults: Vec<(String, chronik_state::health::DirectoryFault)>,
-    pub replicas_without_space: Vec<(String, i32)>,
+    pub hanging_replicas: Vec<(String, i32)>,
+    pub replicas_without_space: Vec<(String, i32, chronik_state::health::Shortage)>,
     /// All its directories are cordoned.
     pub is_cordoned: bool,
     /// All partitions together.

@@ -211,7 +211,10 @@ impl ReplicaManager {
             store.storage.allow_references(image.allows_references());
             store.storage.allow_producer_changes(image.is_level_11());
         }
-        self.stores.directories.online(|index| self.stores.at(index).is_offline())
+        let mut online = self.stores.directories.online(|index| self.stores.at(index).is_offline());
+        // A disk that hangs takes no records either.
+        online.iter_mut().for_each(|store| store.is_full |= self.stores.at(store.index).hangs());
+        online
     }
 }
 

@@ -57,6 +57,8 @@ pub struct SecurityConfig {
     pub ignores_stored_acls: bool,
     /// The log writes the audit trail.
     pub has_audit_trail: bool,
+    /// `audit.file`
+    pub audit_file: Option<PathBuf>,
     /// The conditions for OAUTHBEARER tokens.
     pub oauth: Option<OauthConfig>,
     /// None if the connections between nodes are plain.

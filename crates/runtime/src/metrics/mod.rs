@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use chronik_wire::ApiKey;
 use parking_lot::Mutex;
 
-use disk::DiskTrend;
+pub use disk::DiskTrend;
 use histogram::{Snapshot, add_alone};
 pub use histogram::Histogram;
 
@@ -36,7 +36,7 @@ pub struct Metrics {
     pub isr_expands: Counter,
     pub leader_changes: Counter,
     pub snapshots: SnapshotMetrics,
-    pub disk: DiskTrend,
+    pub wal_disk: DiskTrend,
     pub rpcs: [OnceLock<Box<RpcMetrics>>; Rpc::ALL.len()],
 }
 
@@ -129,7 +129,7 @@ impl Metrics {
             isr_expands: Counter::default(),
             leader_changes: Counter::default(),
             snapshots: SnapshotMetrics::default(),
-            disk: DiskTrend::default(),
+            wal_disk: DiskTrend::default(),
             rpcs: Default::default(),
         }
     }

@@ -14,6 +14,11 @@ pub enum DirectoryFault {
     Offline {
         reason: String,
     },
+    /// A write does not end, and the directory is not offline yet. The node leads so many of the partitions in it.
+    Hangs {
+        silent_ms: u64,
+        leaders: usize,
+    },
     /// It takes no records. The node leads so many of the partitions in it.
     Full {
         free_bytes: u64,
@@ -53,6 +58,15 @@ impl Examination {
                      node's other disks meanwhile; a last copy waits for this one"
                 ),
             ),
+            DirectoryFault::Hangs { silent_ms, leaders } => {
+                let effect = some_partitions(*leaders).map(|led| format!(": produce requests for {led} wait"));
+                (
+                    if *leaders > 0 { Severity::Unavailable } else { Severity::Degraded },
+                    "DISK_HANGS",
+                    format!("has not answered a write for {} s{}", silent_ms / 1000, effect.unwrap_or_default()),
+                    "the system's log (dmesg) says what the device waits for. The directory goes offline after `disk_timeout`".into(),
+                )
+            }
             DirectoryFault::Full { free_bytes, leaders, stops_metadata } => {
                 let refuses_topics = *stops_metadata && self.metadata_leader == Some(node);
                 let topics = if refuses_topics { "; no topic can be created" } else { "" };
@@ -109,6 +123,8 @@ impl Examination {
     }
 
     pub(super) fn has_directory_fault(&self, node: BrokerId) -> bool {
-        self.directories.iter().any(|(id, problem)| *id == node && matches!(problem.code, "DISK_OFFLINE" | "DISK_FULL"))
+        self.directories
+            .iter()
+            .any(|(id, problem)| *id == node && matches!(problem.code, "DISK_OFFLINE" | "DISK_HANGS" | "DISK_FULL"))
     }
 }

@@ -562,7 +562,9 @@ impl Examination {
     fn is_stalled(&self, partition: &PartitionFacts<'_>) -> bool {
         let leader = partition.leader.and_then(|id| self.nodes.get(&id));
         leader.is_some_and(|node| {
-            node.shortage.is_some() || matches!(node.state, NodeState::DiskHangs | NodeState::ThreadHangs)
+            self.shortage_of(partition, node.id).is_some()
+                || self.hangs(partition, node.id)
+                || matches!(node.state, NodeState::DiskHangs | NodeState::ThreadHangs)
         }) || (self.metadata_leader.is_none()
             && (self.has_configured_leader
                 || (!partition.commits_by_quorum && partition.in_sync.iter().any(|id| !self.serves(*id)))))

@@ -421,6 +421,10 @@ fn disk_hangs(node: &NodeHealth) -> Problem {
         0 => (Severity::Degraded, "other nodes lead its partitions".to_string()),
         kept => (Severity::Unavailable, format!("no other node can lead {kept} of its partitions: writes to them wait")),
     };
+    let remedy = match node.leaders {
+        0 => format!("replace the disk, and run chronik-server cluster replace-node {id}"),
+        _ => "and repair or copy the disk: it may have the last copy of records".to_string(),
+    };
     Problem {
         severity,
         code: "DISK_HANGS",
@@ -428,7 +432,7 @@ fn disk_hangs(node: &NodeHealth) -> Problem {
         fix: format!(
             "find out what the disk waits for: the system log (dmesg) on node {id} shows a failing device or a lost \
              network volume. The node recovers by itself when the disk answers; if it does not, stop the node, \
-             replace the disk, and run chronik-server cluster replace-node {id}"
+             {remedy}"
         ),
         count: 1,
         examples: Vec::from([format!("node {id}")]),

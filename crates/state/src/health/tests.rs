@@ -251,6 +251,26 @@ fn a_partition_needs_enough_followers_with_space() {
 }
 
 #[test]
+fn a_partition_needs_enough_followers_whose_disks_answer() {
+    for (hanging, expected) in [(&[2][..], &[][..]), (&[2, 3], &["DISK_HANGS"])] {
+        let (mut examination, facts) = (Examination::new(Some(1), nodes(&[Up, Up, Up])), partition(0, Some(1), &[1, 2, 3]));
+        hanging.iter().for_each(|node| examination.replica_hangs(facts.topic, 0, *node));
+        examination.partition(&facts);
+        codes(&examination.finish(), expected);
+    }
+}
+
+#[test]
+fn writes_do_not_continue_on_the_full_directory_of_a_leader() {
+    for (full_partition, continues) in [(0, false), (1, true)] {
+        let (mut examination, facts) = (Examination::new(Some(1), nodes(&[Up, Up, Up])), partition(0, Some(1), &[1, 2]));
+        examination.replica_lacks_space(facts.topic, full_partition, 1, Shortage::of_fuller_disk(90, None, 100));
+        examination.partition(&facts);
+        assert_eq!(examination.finish().problems[0].title.contains("writes continue"), continues);
+    }
+}
+
+#[test]
 fn a_move_to_a_node_with_a_full_directory_names_it() {
     let mut examination = Examination::new(Some(1), nodes(&[Up, Up, Up]));
     examination.partition(&PartitionFacts { adding: &[3], ..partition(0, Some(1), &[1, 2]) });

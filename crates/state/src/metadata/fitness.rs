@@ -29,6 +29,8 @@ pub struct Conditions {
     full: BTreeSet<BrokerId>,
     /// The replicas on the full disks of nodes that have several.
     full_replicas: BTreeMap<BrokerId, BTreeSet<LogId>>,
+    /// The nodes whose followers take records even on a full disk, because half of its reserve is left.
+    with_reserve: BTreeSet<BrokerId>,
     /// The time since which the records of one active node do not reach another.
     cuts: BTreeMap<(BrokerId, BrokerId), TimestampMs>,
     /// The nodes that most others do not hear.
@@ -57,6 +59,12 @@ impl Conditions {
         }
     }
 
+    /// Notes whether each full disk of a node still takes the records of followers. Call it after its other reports.
+    pub fn note_reserve(&mut self, id: BrokerId, has_reserve: bool) {
+        let has_reserve = has_reserve && self.full().any(|full| full == id);
+        self.has_changed |= if has_reserve { self.with_reserve.insert(id) } else { self.with_reserve.remove(&id) };
+    }
+
     /// Brings the cuts up to date. A cut has lasted after `patience_ms`, within which the reports of all nodes arrive.
     pub fn review(&mut self, image: &Image, patience_ms: i64, now_ms: TimestampMs) {
         let counts = |id: &BrokerId| image.is_active(*id) && self.hearing.contains_key(id);
@@ -65,6 +73,7 @@ impl Conditions {
         self.cuts = cuts.map(|cut| (cut, self.cuts.get(&cut).copied().unwrap_or(now_ms))).collect();
         self.full.retain(|id| image.broker(*id).is_some());
         self.full_replicas.retain(|id, _| image.broker(*id).is_some());
+        self.with_reserve.retain(|id| image.broker(*id).is_some());
         self.unheard.clear();
         if !self.cuts.is_empty() && upheld(Rule::UnheardLeadNothing) {
             self.unheard = unheard(&Vec::from_iter(image.active_brokers().map(|broker| broker.id)), &self.hearing);
@@ -144,7 +153,8 @@ impl Conditions {
             return Fitness::Fit;
         }
         let is_cut = |to: BrokerId| is_cut(to) && upheld(Rule::CutOffLeadersGiveWay);
-        let is_full = |node: BrokerId| self.is_full(node, log) && upheld(Rule::FullLeadersGiveWay);
+        let may_use_reserve = |node: BrokerId| node != id && self.with_reserve.contains(&node);
+        let is_full = |node| self.is_full(node, log) && !may_use_reserve(node) && upheld(Rule::FullLeadersGiveWay);
         let confirms = |replica: BrokerId| image.is_online(partition, replica) && !is_full(replica) && !is_cut(replica);
         // As `Leader::counted_in_sync`: with quorum commit, the replicas from before a move or those after it commit.
         let commits_without = |others: &[BrokerId], is_majority_needed: bool| {

@@ -13,7 +13,7 @@ const FORMATTED: Label = Label { owner: [1; 16], id: [2; 16], stamp: Stamp { gen
 fn cluster(replicas: &[i32], level: i16) -> Controller {
     let mut controller = Controller::default();
     controller.apply(&Record::of_version(level));
-    for id in [1, 2] {
+    for id in 1..=replicas.len().max(2) as i32 {
         let broker = BrokerRecord::unregistered(id, [id as u8; 16], Vec::new(), None);
         controller.apply(&Record::Broker(BrokerRecord { epoch: 1, fenced: false, ..broker }));
     }
@@ -25,7 +25,7 @@ fn cluster(replicas: &[i32], level: i16) -> Controller {
         controller.apply(&Record::Partition(PartitionRecord {
             leader: 1,
             last_known_leader: NO_LEADER,
-            min_in_sync_replicas: 1,
+            min_in_sync_replicas: record.replicas.len().div_ceil(2) as i32,
             ..record
         }));
     }
@@ -105,6 +105,20 @@ fn a_full_disk_moves_only_its_own_leaderships() {
     conditions.note_full_replicas(1, [LOG].into());
     let records = cluster(&[1, 2], 11).replace_unfit_leaders(&conditions).records;
     assert!(matches!(&records[..], [Record::PartitionChange(change)] if (change.partition, change.leader) == (0, 2)));
+}
+
+#[test]
+fn a_full_leader_gives_way_while_followers_can_use_their_reserve() {
+    for (has_reserve, successor) in [(false, None), (true, Some(3))] {
+        let mut conditions = Conditions::default();
+        for id in [1, 2] {
+            conditions.note_full_replicas(id, [LOG].into());
+            conditions.note_reserve(id, has_reserve);
+        }
+        let records = cluster(&[1, 2, 3], 11).replace_unfit_leaders(&conditions).records;
+        let leader = |record: &Record| if let Record::PartitionChange(change) = record { change.leader } else { -1 };
+        assert_eq!(records.first().map(leader), successor);
+    }
 }
 
 #[test]

@@ -56,7 +56,12 @@ fn denied(request: &Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
 async fn described(request: &Request<'_, ClusterApis>) -> DescribeQuorumResponse {
     let apis = request.apis;
     let (id, reached, image) = (apis.config.node_id, apis.metadata.log_progress(), apis.metadata.image());
-    let members = apis.metadata.members().await.into_iter().filter_map(|(raft_id, votes, log_end_offset)| {
+    let members = match image.broker(id).filter(|_| apis.cluster.is_none() && apis.disk.hangs()) {
+        // A change of the metadata that waits for the disk holds the list.
+        Some(own) => vec![(chronik_controller::metadata::raft_id(own.directory_id), true, reached.high_watermark)],
+        None => apis.metadata.members().await,
+    };
+    let members = members.into_iter().filter_map(|(raft_id, votes, log_end_offset)| {
         let broker =
             image.brokers().find(|broker| chronik_controller::metadata::raft_id(broker.directory_id) == raft_id)?;
         let heard_ms = match &apis.cluster {

@@ -1,4 +1,4 @@
-//! The metadata, write-ahead log and stores on the disks of `data_dirs`, for `cluster empty-disk`: a broker config that is returned only by name.
+//! The metadata, write-ahead log and stores on the disks of `data_dirs`, for `cluster empty-disk`: broker configs that are returned only by name.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,7 @@ use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 use crate::api::configs::resources::resource;
 
 const NAME: &str = "chronik.store.directories";
+const NEIGHBOURS: &str = "chronik.neighbour.directories";
 /// A network file system may hang.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -26,16 +27,18 @@ pub(super) async fn config(
     asked: &DescribeConfigsResource,
 ) -> Option<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();
-    asked.configuration_keys.as_deref()?.iter().find(|name| is_own && name.as_str() == NAME)?;
+    let keys = asked.configuration_keys.as_deref().filter(|_| is_own)?;
+    let name = [NAME, NEIGHBOURS].into_iter().find(|name| keys.iter().any(|key| key.as_str() == *name))?;
     let (config, places) = (Arc::clone(config), places_of_tables(image));
-    let value = tokio::time::timeout(TIMEOUT, on_another_thread(move || lines(&config, &places))).await.ok();
+    let find = move || if name == NAME { lines(&config, &places) } else { neighbours(&config) };
+    let value = tokio::time::timeout(TIMEOUT, on_another_thread(find)).await.ok();
     Some(ConfigDescription {
-        name: NAME,
+        name,
         value,
         source: ConfigSource::StaticBroker,
         synonyms: Vec::new(),
         config_type: ConfigType::String,
-        documentation: "On each line, a directory of data_dirs, a tab, and data other than replicas that lies in it or on its disk.",
+        documentation: "On each line, a directory of data_dirs, a tab, and something else that lies in it or on its disk.",
         read_only: true,
         sensitive: false,
     })
@@ -71,6 +74,7 @@ fn lines(config: &Config, places: &[String]) -> String {
     let former = places.iter().filter_map(|url| TablesConfig::place_on_disk(url, anywhere, anywhere));
     let former = former.filter(|root| Some(root.as_path()) != present && root.exists());
     roots.extend(former.map(|root| ("tables of a former tables.url", root)));
+    roots.extend(config.security.audit_file.clone().map(|path| ("the audit trail", path)));
     let (data_dir, mut lines) = (config.absolute_data_dir(), Vec::new());
     let wal_dir = config.wal_dir.clone().unwrap_or_else(|| data_dir.join("wal"));
     let mut links = links_in(&data_dir);
@@ -109,7 +113,22 @@ fn lines(config: &Config, places: &[String]) -> String {
         for other in &config.data_dirs {
             if other != directory && *other != data_dir && leads_into(other, directory) {
                 note("the directory", other);
+            } else if other != directory && *other != data_dir && !stays(other) {
+                links_in(other).iter().filter(|link| stays(link)).for_each(|link| note("the target of the link", link));
             }
+        }
+    }
+    lines.join("\n")
+}
+
+/// Returns each pair of directories that share a disk, unless all do. It blocks.
+fn neighbours(config: &Config) -> String {
+    let disks = Vec::from_iter(config.data_dirs.iter().filter_map(|path| Some((path, device(path)?))));
+    let (first_disk, mut lines) = (device(&config.data_dir), Vec::new());
+    if disks.iter().any(|(_, disk)| Some(*disk) != first_disk) {
+        for (path, disk) in &disks {
+            let others = disks.iter().filter(|(other, theirs)| other != path && theirs == disk);
+            lines.extend(others.map(|(other, _)| format!("{}\t{}", path.display(), other.display())));
         }
     }
     lines.join("\n")
@@ -121,10 +140,15 @@ fn leads_into(path: &Path, directory: &Path) -> bool {
     path.ancestors().any(|part| part.canonicalize().is_ok_and(|part| part.starts_with(&real)))
 }
 
-/// Returns the symbolic links directly in a directory. It blocks.
+/// Returns the symbolic links directly in a directory and in its `topics`. It blocks.
 fn links_in(directory: &Path) -> Vec<PathBuf> {
-    let Ok(entries) = directory.read_dir() else { return Vec::new() };
-    entries.filter_map(|entry| Some(entry.ok()?.path())).filter(|path| path.is_symlink()).collect()
+    let list =
+        |parent: PathBuf| RealDisk.list(&parent).unwrap_or_default().into_iter().map(move |name| parent.join(name));
+    [directory.to_owned(), directory.join("topics")]
+        .into_iter()
+        .flat_map(list)
+        .filter(|path| path.is_symlink())
+        .collect()
 }
 
 /// Returns the ID of the file system of a path. It blocks.

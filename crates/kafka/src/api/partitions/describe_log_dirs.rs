@@ -25,7 +25,7 @@ use chronik_wire::no_space::with_no_space;
 use chronik_wire::offline_reason::of_offline_reason;
 use chronik_wire::old_copies::with_old_copies;
 use chronik_wire::repeated_space::of_repeated_space;
-use chronik_wire::{ErrorCode, StrBytes, message};
+use chronik_wire::{ErrorCode, StrBytes, message, with_disk_silence};
 
 use super::PartitionApis;
 use crate::errors::BadRequest;
@@ -48,6 +48,9 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
                 }
                 if let Some((count, example)) = stores.old_copies(store).filter(|_| request.version() >= 2) {
                     result.unknown_tagged_fields = with_old_copies(&result.unknown_tagged_fields, count, &example);
+                }
+                if let Some(silent_ms) = store.silent_ms.lock().filter(|_| request.version() >= 2) {
+                    result.unknown_tagged_fields = with_disk_silence(&result.unknown_tagged_fields, silent_ms);
                 }
                 // A write has found no space or no inode.
                 let shortage = disk_shortage(&store.storage, request.apis.config.disk_reserve_bytes);
