@@ -236,14 +236,6 @@ impl Writer {
                              needs the table, delete {mark}"
                         )));
                     }
-                    if has_other_rows && !is_rebuild {
-                        return Err(Trouble::Wait(format!(
-                            "the table has rows of records that this cluster lacks, so its files stay. If this cluster is a \
-                             copy of another, give it another `tables.url`. If no other cluster needs the table, drop it \
-                             from any external catalog, and delete {}",
-                            catalog.warehouse().url_of(&record.head.directory)
-                        )));
-                    }
                     if has_other_rows || rival.is_some() {
                         self.replaced.next_id = None;
                         warn!(

@@ -570,17 +570,13 @@ def a_copy_of_the_data_deletes_no_table_that_the_original_has_continued(cx):
         assert "another `tables.url`" in tables.until(node, topic, state="stopped")["reason"]
     rebuild(cx, rebuilt)
     configure(node, deleted, {"chronik.table": "none"})
-    Api(node).send("DELETE", f"/tables/{deleted}")
-    place = originals[1].parent.parent
-    eventually(lambda: f"delete file://{place}" in str(tables.status(node, deleted)), "the deletion names the files that stay", WAIT_S)
+    commands.run(cx, "table", "delete", deleted, "--yes", "--http", f"127.0.0.1:{node.http_port}")
     own = Path(tables.until(node, rebuilt, state="running", rows=1)["location"].removeprefix("file://"))
     rebuild(cx, rebuilt)
     tables.until(node, rebuilt, state="running", rows=1)
     tables.delete(node, rebuilt)
     equal([path.exists() for path in originals], [True, True])
     equal(list(own.glob("data/*")), [])
-    shutil.rmtree(place)
-    eventually(lambda: not tables.status(node, deleted), "the table is deleted", WAIT_S)
 
 
 @case(**OWN)
