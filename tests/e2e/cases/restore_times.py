@@ -4,12 +4,13 @@ import time
 
 from confluent_kafka import TopicPartition
 from harness import commands
-from harness.backups import Backups
+from harness.backups import Backups, records
 from harness.commands import INCOMPLETE
 from harness.context import equal, eventually
 from harness.journal import start_with_base
 from harness.registry import case
 from harness.store import Directory
+from harness.topics import delete_before
 
 own_node = case({"log.retention.check.interval.ms": "3600000"}, fresh=True, only_chronik=True, timeout_s=200)
 RESTORE = ("restore", "--prefix", "old.", "--dry-run")
@@ -72,3 +73,16 @@ def a_pattern_names_the_emptied_and_recreated_topics_of_a_journal(cx):
     commands.run(cx, "topic", "delete", "orders", "--yes")
     cx.topic(name="orders")
     eventually(lambda: "created again" in journal.backups.run(*RESTORE, "ord*").error, "the restore names the namesake")
+
+
+@case({"log.retention.check.interval.ms": "200"}, fresh=True, only_chronik=True, timeout_s=200)
+def a_log_that_starts_above_zero_rolls_by_the_times_of_its_records(cx):
+    backups, topic = Backups(cx, Directory(cx)), cx.topic(configs={"retention.ms": "-1", "segment.ms": str(HOUR_MS)})
+    write_at(cx, topic, *(now_ms() - hours * HOUR_MS for hours in (100, 90, 80, 0)))
+    delete_before(cx, topic, 1)
+    backups("create")
+    backups("restore", "--prefix", "old.")
+    [found] = cx.consumer().offsets_for_times([TopicPartition(f"old.{topic}", 0, 1)], 60)
+    equal(found.offset, 1)
+    commands.run(cx, "topic", "set", f"old.{topic}", f"retention.ms={10 * HOUR_MS}")
+    eventually(lambda: [record.offset for record in records(cx, f"old.{topic}")] == [3], "the old records expire", 90)

@@ -9,7 +9,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use chronik_log::batch;
 use chronik_log::records::{
-    OwnedBatch, RESTORE_PREFIX, dated_filler, first_since, first_within, marker_of, restored_batch,
+    OwnedBatch, RESTORE_PREFIX, dated_filler, first_since, first_within, leading_filler_ms, marker_of, restored_batch,
 };
 use chronik_state::backup::{Markers, REQUEST_BATCHES_MAX, REQUEST_OFFSETS_MAX};
 use chronik_state::partition::stream::BatchBounds;
@@ -71,6 +71,11 @@ impl Replay {
             if batch.is_control() || batch.is_filler() || (batch.is_transactional() && !is_committed()) {
                 self.skipped_ms = self.skipped_ms.max(Some(batch.max_timestamp()));
             } else if let Some(restored) = restored_batch(&batch, &self.offsets)? {
+                if self.next_offset == 0 {
+                    let skipped_ms = self.skipped_ms.replace(leading_filler_ms(restored.as_valid().max_timestamp()));
+                    self.fill_to(self.offsets.start.min(batch.base_offset()));
+                    self.skipped_ms = skipped_ms.filter(|_| self.next_offset < batch.base_offset());
+                }
                 self.fill_to(batch.base_offset());
                 self.push(&restored);
             }
