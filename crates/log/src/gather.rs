@@ -15,24 +15,25 @@ pub(crate) const LARGE_WRITE_BYTES: usize = 128 << 10;
 const RUNS_MAX: usize = 512;
 
 /// Writes `buffers` one after another at `position`. Whole blocks of the file are written from memory
-/// that is aligned, as [`DiskFile::write_at`] likes it; with copies, in memory of `pool`, of what is not.
-pub(crate) fn write_gathered(file: &dyn DiskFile, pool: &Arc<ChunkPool>, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+/// that is aligned, as [`DiskFile::write_at`] likes it; with copies, in memory of `pool`, of what is not. It calls `on_answer` after each write.
+pub(crate) fn write_gathered(file: &dyn DiskFile, pool: &Arc<ChunkPool>, buffers: &[IoSlice<'_>], position: u64, on_answer: &dyn Fn()) -> io::Result<()> {
+    let write = |buffers: &[IoSlice<'_>], position| write(file, buffers, position).map(|()| on_answer());
     let mut memory = pool.take(BLOCK_BYTES);
     let mut memory = memory.take(memory.remaining());
     let memory = memory.bytes_mut();
     let mut source = Source { buffers, skip: 0 };
     let head = (position.next_multiple_of(BLOCK_BYTES as u64) - position) as usize;
     let head = source.copy(&mut memory[..head]);
-    write(file, &[IoSlice::new(&memory[..head])], position)?;
+    write(&[IoSlice::new(&memory[..head])], position)?;
     let mut position = position + head as u64;
     while !source.is_empty() {
         let mut step = Step { runs: Vec::new(), used: 0 };
         step.fill(&mut source, memory);
         let tail = step.cut_tail();
         let slices: Vec<_> = step.runs.iter().map(|run| IoSlice::new(run.bytes(memory))).collect();
-        write(file, &slices, position)?;
+        write(&slices, position)?;
         position += slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
-        write(file, &[IoSlice::new(&memory[tail.clone()])], position)?;
+        write(&[IoSlice::new(&memory[tail.clone()])], position)?;
         position += tail.len() as u64;
     }
     Ok(())
@@ -196,7 +197,7 @@ mod tests {
             file.write_at(&[IoSlice::new(&[9; POSITION as usize])], 0).unwrap();
             let batches = batches(&pool, shift);
             let slices: Vec<_> = batches.iter().map(|batch| IoSlice::new(batch)).collect();
-            write_gathered(file.as_ref(), &pool, &slices, POSITION).unwrap();
+            write_gathered(file.as_ref(), &pool, &slices, POSITION, &|| {}).unwrap();
             let mut read = vec![0; file.length().unwrap() as usize];
             file.read_at(&mut read, 0).unwrap();
             let (before, written) = read.split_at(POSITION as usize);
@@ -224,7 +225,7 @@ mod tests {
                 let appended = bytes(length, seed);
                 // In uneven parts, as batches are.
                 let parts: Vec<_> = appended.chunks(length / 3 + 1).map(IoSlice::new).collect();
-                write_gathered(file.as_ref(), &pool, &parts, expected.len() as u64).unwrap();
+                write_gathered(file.as_ref(), &pool, &parts, expected.len() as u64, &|| {}).unwrap();
                 expected.extend(appended);
                 assert_eq!(file.length().unwrap(), expected.len() as u64);
                 let mut read = vec![0; expected.len()];
@@ -240,10 +241,10 @@ mod tests {
         let file = RealDisk.open(&directory.path().join("segment"), OpenMode::Write).unwrap();
         let pool = ChunkPool::new(1 << 20, 1);
         let (first, second) = (bytes(2 << 20, 1), bytes(2 << 20, 2));
-        write_gathered(file.as_ref(), &pool, &[IoSlice::new(&first)], 0).unwrap();
+        write_gathered(file.as_ref(), &pool, &[IoSlice::new(&first)], 0, &|| {}).unwrap();
         let mut read = vec![0; first.len()];
         file.read_at(&mut read, 0).unwrap();
-        write_gathered(file.as_ref(), &pool, &[IoSlice::new(&second)], 0).unwrap();
+        write_gathered(file.as_ref(), &pool, &[IoSlice::new(&second)], 0, &|| {}).unwrap();
         file.read_at(&mut read, 0).unwrap();
         assert!(read == second);
     }

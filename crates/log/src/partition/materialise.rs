@@ -12,7 +12,6 @@ use parking_lot::MutexGuard;
 use super::index::IndexBuilder;
 use super::mend::is_damage;
 use super::segment::Segment;
-use super::shared::Shared;
 use super::{PartitionLog, State, TailBatch};
 use crate::checkpoint::ActiveRow;
 use crate::disk::{change_despite_bad_sector, is_full, total_bytes, unscheduled, write_despite_bad_sector};
@@ -47,6 +46,13 @@ struct Move {
     batches: Vec<TailBatch>,
     /// They go to the page cache, however many they are.
     is_cached: bool,
+}
+
+/// The work that moves batches to their segment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mover {
+    Round,
+    Background,
 }
 
 impl PartitionLog {
@@ -104,7 +110,7 @@ impl PartitionLog {
         is_taken: bool,
     ) -> Result<Progress, UpkeepError> {
         self.restore_active()?;
-        self.move_batches(until, bytes_max, now_ms, is_taken, Shared::limit_open_beside_rounds)
+        self.move_batches(until, bytes_max, now_ms, is_taken, Mover::Background)
     }
 
     /// As [`Self::move_tail`], with `limit_open` to close files after each write.
@@ -114,7 +120,7 @@ impl PartitionLog {
         bytes_max: u64,
         now_ms: TimestampMs,
         is_taken: bool,
-        limit_open: fn(&Shared) -> Result<(), UpkeepError>,
+        mover: Mover,
     ) -> Result<Progress, UpkeepError> {
         self.shared.wal.check()?;
         let mut bytes = 0;
@@ -136,12 +142,16 @@ impl PartitionLog {
                 return Ok(Progress { bytes, is_done: true });
             };
             drop(state);
-            let Some(entries) = self.write(&mut step, is_taken)? else { continue };
+            let Some(entries) = self.write(&mut step, is_taken, mover)? else { continue };
             bytes += self.publish(&mut self.state.lock(), step, entries, now_ms);
             if is_taken {
                 self.shared.stalls.upkeep_steps.fetch_add(1, Ordering::Relaxed);
             }
-            limit_open(&self.shared)?;
+            self.note_answer(mover);
+            match mover {
+                Mover::Round => self.shared.limit_open()?,
+                Mover::Background => self.shared.limit_open_beside_rounds()?,
+            }
         }
     }
 
@@ -211,14 +221,17 @@ impl PartitionLog {
     }
 
     /// Returns the new entries of the index; none if the batches have to go to a new segment instead.
-    fn write(&self, step: &mut Move, is_in_pass: bool) -> Result<Option<Vec<u8>>, UpkeepError> {
+    fn write(&self, step: &mut Move, is_in_pass: bool, mover: Mover) -> Result<Option<Vec<u8>>, UpkeepError> {
         let failed = |error| self.shared.upkeep_error("writing", step.segment.path(), error);
         let disk = self.shared.disk.as_ref();
         let buffers: Vec<IoSlice<'_>> = step.batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
         let files = step.segment.write(disk).map_err(failed)?;
+        self.note_answer(mover);
         let is_direct = !step.is_cached && total_bytes(&buffers) >= self.direct_bytes_min(is_in_pass);
         let write = || match is_direct {
-            true => write_gathered(files.data.as_ref(), &self.shared.pool, &buffers, step.active.length),
+            true => write_gathered(files.data.as_ref(), &self.shared.pool, &buffers, step.active.length, &|| {
+                self.note_answer(mover)
+            }),
             false => files.data.write_cached(&buffers, step.active.length),
         };
         let (start, rolls) = (step.active.length, Cell::new(false));
@@ -241,6 +254,7 @@ impl PartitionLog {
             return Ok(None);
         }
         written.map_err(failed)?;
+        self.note_answer(mover);
         let mut entries = Vec::new();
         let mut position = step.active.length;
         for batch in &step.batches {
@@ -259,6 +273,13 @@ impl PartitionLog {
             }
         }
         Ok(Some(entries))
+    }
+
+    /// Keeps several slow writes of a round from counting as one that hangs.
+    fn note_answer(&self, mover: Mover) {
+        if mover == Mover::Round {
+            self.shared.references.write_calls.note_progress();
+        }
     }
 
     /// Returns the size from which a write is direct. A pass is due when the write-ahead log holds that size for each log,

@@ -16,13 +16,12 @@ use std::sync::Arc;
 use chronik_state::ids::{LogId, Offset, TimestampMs};
 
 use super::append::Append;
-use super::materialise::{Progress, is_late};
+use super::materialise::{Mover, Progress, is_late};
 use super::{PartitionLog, Segment, State, sync_captured};
 use crate::batch::ValidBatch;
 use crate::disk::OpenMode;
 use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::mutation::Mutation;
-use crate::partition::shared::Shared;
 use crate::partition::shared::references::Referred;
 use crate::wal::entry::{EntryKind, offset_payload};
 use crate::wal::reference::{Place, REFERENCE_BYTES, Reference};
@@ -220,7 +219,7 @@ impl PartitionLog {
         } else if writer.is_some() && self.displaced_active().is_some() {
             return Ok(None);
         }
-        writer.map(|_writer| self.move_batches(until, bytes_max, now_ms, false, Shared::limit_open)).transpose()
+        writer.map(|_writer| self.move_batches(until, bytes_max, now_ms, false, Mover::Round)).transpose()
     }
 
     /// Notes that a round has synced so many bytes of this log.

@@ -1,8 +1,9 @@
 //! A round that meets a background sync keeps no producer waiting.
 
+use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
-use chronik_log::SyncClass;
+use chronik_log::{StorageOptions, SyncClass};
 use chronik_sim::disk::Stop;
 
 use crate::{FOR_EVER, LARGE, Node, SYNC_OF_INTERVAL, append_behind_leader, catch_up, stream_both};
@@ -74,5 +75,33 @@ fn no_batch_of_a_producer_shares_a_write_with_a_catch_up() {
         let restarted = node.restart(Stop::PowerCut);
         assert_eq!([restarted.verify(), restarted.other().verify()], [(0, 12), (0, 4)]);
         assert!(node.other().append_as(LARGE, sync).needs_segments);
+    }
+}
+
+/// Holds each call from now on, and sends the number under which a watch sees it.
+fn send_open_writes(node: &Node, numbers: Sender<u64>) {
+    let next = node.clone();
+    let hold = move || {
+        if let Some(number) = next.storage.open_disk_calls()[1] {
+            numbers.send(number).unwrap();
+            send_open_writes(&next, numbers);
+        }
+    };
+    node.hold.set(0, Box::new(hold));
+}
+
+#[test]
+fn slow_writes_of_one_log_are_not_one_that_hangs() {
+    let limits: [fn(&mut StorageOptions); 2] = [|_| {}, |options| options.direct_write_bytes = LARGE];
+    for limit in limits {
+        let node = Node { limit, ..Node::with_segments(None) }.restart(Stop::PowerCut);
+        node.stream();
+        (0..2).for_each(|_| assert!(node.append(LARGE).needs_segments));
+        let (sender, numbers) = std::sync::mpsc::channel();
+        send_open_writes(&node, sender);
+        node.storage.write_round(true, 1).unwrap();
+        // The first call only looks whether the segment is still there.
+        let numbers = Vec::from_iter(numbers.try_iter().skip(1));
+        assert!(numbers.len() > 2 && numbers.is_sorted_by(|one, next| one < next), "{numbers:?}");
     }
 }

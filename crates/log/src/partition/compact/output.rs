@@ -164,7 +164,7 @@ impl<'a> Output<'a> {
         let syncs = self.bytes() / SYNC_BYTES > self.data.written_bytes / SYNC_BYTES;
         for Appender { file, written_bytes, pending } in [&mut self.data, &mut self.index] {
             match pending.len() >= shared.options.direct_write_bytes {
-                true => write_gathered(file.as_ref(), &shared.pool, &[IoSlice::new(pending)], *written_bytes)?,
+                true => write_gathered(file.as_ref(), &shared.pool, &[IoSlice::new(pending)], *written_bytes, &|| {})?,
                 false if pending.is_empty() => {}
                 false => file.write_at(&[IoSlice::new(pending)], *written_bytes)?,
             }
