@@ -183,7 +183,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The lag of {{ with $labels.group }}group {{ . }}{{ else }}some groups{{ end }} is unknown in {{ $value }} partitions"
-          description: Their leaders do not answer, so ChronikGroupLag may miss a group that is behind. Run chronik-server cluster status.
+          description: Their leaders do not answer, or their logs end before the committed offsets, so ChronikGroupLag may miss a group that is behind. Run chronik-server group describe.
 
       - alert: ChronikDeadLettersHeld
         expr: chronik_share_held_dead_letters > 0

@@ -625,6 +625,9 @@ pub struct OffsetLag {
     /// The age of the oldest of them; 0 if there are none.
     #[prost(uint64, tag = "4")]
     pub age_ms: u64,
+    /// The log ends before the offset, so the group skips the records that are appended next.
+    #[prost(bool, tag = "5")]
+    pub is_beyond_end: bool,
 }
 
 /// The metadata leader asks a node for the sizes of its replicas. From level 3 on.

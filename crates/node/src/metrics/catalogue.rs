@@ -348,7 +348,7 @@ pub(crate) const GROUP_LAG_SECONDS: Metric = Metric {
 };
 pub(crate) const GROUP_LAG_UNKNOWN: Metric = Metric {
     labels: &["group"],
-    help: "Partitions of the group whose leader has not confirmed the lag. Their lag is omitted, or may be too low. An empty label stands for a sum.",
+    help: "Partitions of the group whose leader has not confirmed the lag, or whose log ends before the committed offset. Their lag is omitted, or may be too low. An empty label stands for a sum.",
     ..gauge("chronik_group_lag_unknown_partitions")
 };
 pub(crate) const GROUP_LAG_BYTES: Metric = Metric {

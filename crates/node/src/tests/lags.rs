@@ -42,5 +42,11 @@ fn lag_is_told_before_a_client_asks_and_only_of_records_that_are_there() {
             partition.log.advance_log_start(log_start_offset).unwrap();
             assert_eq!(lag().await.as_deref(), Some(left), "the log begins at {log_start_offset}");
         }
+        for (offset, unknown) in [(5, 0), (6, 1)] {
+            commit_offset(&node.coordinator.group_coordinator, reactor, "g", "t", offset).await.unwrap();
+            let text = metrics::scrape(&node.observed.exporter, false, None).await;
+            let line = format!("chronik_group_lag_unknown_partitions{{group=\"g\"}} {unknown}");
+            assert!(text.lines().any(|found| found == line), "the group is at {offset} of 5");
+        }
     });
 }

@@ -67,7 +67,8 @@ impl Partition {
         let records = end_offset.saturating_sub(next).max(0).unsigned_abs();
         let rest = if records > 0 { self.behind(next) } else { Default::default() };
         let age_ms = rest.since_ms.map_or(0, |since_ms| (now_ms() - since_ms).max(0).unsigned_abs());
-        OffsetLag { is_known: true, records, bytes: rest.bytes, age_ms }
+        let is_beyond_end = offset > self.log.log_end_offset();
+        OffsetLag { is_known: true, records, bytes: rest.bytes, age_ms, is_beyond_end }
     }
 
     /// The same, and unknown where this node does not lead the partition, or does not know its high watermark yet.

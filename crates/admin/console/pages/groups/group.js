@@ -205,7 +205,10 @@ function Offsets({ target }) {
   /** @type {List<Position>} */
   const offsets = useList(`${target}/offsets`, {}, "topic");
   const worst = Math.max(1, ...(offsets.data?.items.map((one) => Number(one.lag_records)) ?? []));
-  const committed = (/** @type {Position} */ { topic, partition, committed_offset: offset, lag_records }) => {
+  const committed = (/** @type {Position} */ { topic, partition, committed_offset: offset, end_offset, lag_records }) => {
+    if (offset !== null && end_offset !== null && BigInt(offset) > BigInt(end_offset)) {
+      return html`<strong title="The group skips new records until you reset it">${count(offset)}, beyond the end</strong>`;
+    }
     if (offset === null || !lag_records) return count(offset);
     const address = link(["records"], { topic, record: placeText({ topic, partition, offset }) });
     return html`<a href=${address} title="Show the next record of the group">${count(offset)}</a>`;

@@ -112,7 +112,8 @@ impl<'a> Meter<'a> {
         // An isolated node may have lost its groups and partitions to other nodes.
         let is_isolated = cluster.as_ref().is_some_and(|cluster| cluster.is_isolated.load(Ordering::Relaxed));
         for question in questions {
-            question.answer.is_confirmed = question.answer.lag.is_known && !is_isolated;
+            let OffsetLag { is_known, is_beyond_end, .. } = question.answer.lag;
+            question.answer.is_confirmed = is_known && !is_beyond_end && !is_isolated;
             if !question.answer.lag.is_known
                 && question.has_own_replica_in_sync
                 && let Some(follower) =
