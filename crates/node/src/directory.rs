@@ -110,14 +110,14 @@ pub(crate) fn open_stores(
     Ok(directories)
 }
 
-/// Returns whether one of these logs had no other replica in sync before this start.
+/// Returns whether one of these logs had no other replica in sync before this start. Unreadable metadata show no such replica.
 fn has_last_copy(config: &Config, identity: &Identity, first: &Storage, logs: &[LogId]) -> bool {
     if config.cluster.is_none() {
         return !config.follows();
     }
-    metadata::read_stored(first, &config.data_dir, identity).is_ok_and(|image| {
-        let mut partitions = logs.iter().filter_map(|log| image.partition(log.topic, log.partition));
-        partitions.any(|partition| partition.in_sync.iter().all(|id| *id == config.node_id))
+    metadata::read_stored(first, &config.data_dir, identity).ok().is_none_or(|image| {
+        let partitions = logs.iter().filter_map(|log| image.partition(log.topic, log.partition));
+        LostRecords::in_partitions(partitions, config.node_id) == LostRecords::LastCopy
     })
 }
 

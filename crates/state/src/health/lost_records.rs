@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::{Examination, Problem, Severity};
 use crate::ids::BrokerId;
-use crate::metadata::Image;
+use crate::metadata::{Image, Partition};
 
 const CODE: &str = "RECORDS_LOST";
 
@@ -23,10 +23,12 @@ impl LostRecords {
 
     /// Judges the loss of a broker by the metadata that it had before its start.
     pub fn of(image: &Image, broker: BrokerId) -> LostRecords {
-        let mut own = image
-            .topics()
-            .flat_map(|topic| topic.partitions.values())
-            .filter(|partition| partition.replicas.contains(&broker));
+        LostRecords::in_partitions(image.topics().flat_map(|topic| topic.partitions.values()), broker)
+    }
+
+    /// The same for a loss in these partitions only.
+    pub fn in_partitions<'a>(partitions: impl Iterator<Item = &'a Partition>, broker: BrokerId) -> LostRecords {
+        let mut own = partitions.filter(|partition| partition.replicas.contains(&broker));
         let has_last_copy = own.any(|partition| partition.in_sync.iter().all(|id| *id == broker));
         if has_last_copy { LostRecords::LastCopy } else { LostRecords::Replicated }
     }
