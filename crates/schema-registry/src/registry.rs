@@ -159,10 +159,10 @@ impl Registry {
         Some(((entry.version.id, self.cache.parse(&self.state, entry).ok()?.schema), relation))
     }
 
-    /// Returns the ids of the live versions of the subject that has the [closest](Registry::closest_schema) schema.
+    /// Returns the ids of the versions, also soft-deleted ones, of the subject that has the [closest](Registry::closest_schema) schema.
     pub fn closest_versions(&self, id: SchemaId, subjects: &TopicSubjects) -> Option<Vec<i32>> {
         let (entry, _) = subjects.closest(&self.state, id)?;
-        Some(self.state.live_versions(entry.subject).map(|entry| entry.version.id).collect())
+        Some(self.state.versions(entry.subject).map(|entry| entry.version.id).collect())
     }
 
     /// Returns the id and the schema of the latest version of a topic's first subject.

@@ -6,7 +6,8 @@
 use chronik_iceberg::{Field as Column, Type};
 
 use crate::identity::{Names, wanted_name};
-use crate::mapping::{FirstUse, Mapping, Origins};
+use crate::inherited;
+use crate::mapping::{FirstUse, Mapping};
 use crate::record::Record;
 use crate::step::Step;
 
@@ -15,7 +16,7 @@ impl Mapping {
     #[must_use]
     pub fn arranged(&self, is_complete: bool) -> Mapping {
         let mut mapping = self.clone();
-        arrange(&mut mapping.fields, true, &self.origins);
+        arrange(&mut mapping.fields, true, self);
         if is_complete {
             mapping.origins.values_mut().for_each(|origin| origin.first = None);
         }
@@ -38,8 +39,9 @@ impl Mapping {
     }
 }
 
-fn arrange(columns: &mut [Column], is_top_level: bool, origins: &Origins) {
-    columns.iter_mut().for_each(|column| arrange_within(&mut column.kind, origins));
+fn arrange(columns: &mut [Column], is_top_level: bool, mapping: &Mapping) {
+    let origins = &mapping.origins;
+    columns.iter_mut().for_each(|column| arrange_within(&mut column.kind, mapping));
     let first_use = |column: &Column| origins.get(&column.id)?.first;
     let places = Vec::from_iter((0..columns.len()).filter(|place| first_use(&columns[*place]).is_some()));
     if places.is_sorted_by_key(|place| first_use(&columns[*place])) {
@@ -53,14 +55,16 @@ fn arrange(columns: &mut [Column], is_top_level: bool, origins: &Origins) {
     for place in places {
         let is_branch = first_use(&columns[place]).is_some_and(|first| first.is_branch);
         let named = columns.iter().filter(|other| !other.name.is_empty());
-        columns[place].name = names.take(&wanted_name(&columns[place], is_branch, named, origins));
+        let former = mapping.inherited.get(&inherited::key(&columns[place], &origins[&columns[place].id])).cloned();
+        columns[place].name =
+            names.take(&former.unwrap_or_else(|| wanted_name(&columns[place], is_branch, named, origins)));
     }
 }
 
-fn arrange_within(kind: &mut Type, origins: &Origins) {
+fn arrange_within(kind: &mut Type, mapping: &Mapping) {
     match kind {
-        Type::Struct(columns) => arrange(columns, false, origins),
-        Type::List(inner) | Type::Map(_, inner) => arrange_within(&mut inner.kind, origins),
+        Type::Struct(columns) => arrange(columns, false, mapping),
+        Type::List(inner) | Type::Map(_, inner) => arrange_within(&mut inner.kind, mapping),
         _ => {}
     }
 }

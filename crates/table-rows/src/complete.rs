@@ -27,6 +27,8 @@ const ROWS_MAX: usize = 1024;
 const LEFT_OUT: &str = "Debezium has left out the unchanged value of";
 /// Its end, after the names of the values.
 const NO_SOURCE: &str = ", and no earlier row of the key has it";
+/// Marks a delete event that Debezium's `ExtractNewRecordState` has rewritten. Its other fields have defaults, not values.
+const DELETED: &str = "__deleted";
 
 /// A row of a file that the caller has numbered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -125,9 +127,11 @@ impl Completer {
         let level_of = |leaf: usize, column: i32| targets[leaf].iter().find(|level| level.id == Some(column)).copied();
         let rounding = leaves.iter().zip(&targets).filter(|(leaf, _)| may_round(&leaf.kind));
         let rounding = BTreeSet::from_iter(rounding.flat_map(|(_, path)| path).filter_map(|level| level.id));
+        let deleted = self.mapping.fields.iter().find(|field| field.name == DELETED).map(|field| field.id);
         let gather = |leaf: usize| {
             let needs_source = |column: i32| match leaves[leaf].id {
                 ERROR_FIELD_ID => true,
+                _ if deleted.and_then(|id| level_of(leaf, id)).is_some() => true,
                 RAW_FIELD_ID => rounding.contains(&column),
                 _ => level_of(leaf, column).is_some(),
             };
@@ -137,7 +141,7 @@ impl Completer {
         };
         let columns = stubs.iter().flat_map(|stub| &stub.values).map(|(value, _)| value.column);
         let (mut first_leaves, mut by_leaf) = (BTreeMap::new(), BTreeMap::new());
-        for column in BTreeSet::from_iter(columns.chain([ERROR_FIELD_ID, RAW_FIELD_ID])) {
+        for column in BTreeSet::from_iter(columns.chain([ERROR_FIELD_ID, RAW_FIELD_ID]).chain(deleted)) {
             let first = (0..leaves.len()).find_map(|index| level_of(index, column).map(|level| (index, level)));
             let (index, level) = first.ok_or_else(|| FileError::other_type(column))?;
             first_leaves.insert(
@@ -146,7 +150,9 @@ impl Completer {
             );
             by_leaf.insert(index, gather(index)?);
         }
-        let completions = Vec::from_iter(stubs.iter().map(|stub| self.complete(stub, &first_leaves, &by_leaf)));
+        let deletions = deleted.map(|id| &by_leaf[&first_leaves[&id].index]);
+        let completions =
+            Vec::from_iter(stubs.iter().map(|stub| self.complete(stub, &first_leaves, &by_leaf, deletions)));
         let mut chunks = Vec::new();
         for (index, leaf) in leaves.iter().enumerate() {
             let gathered = by_leaf.remove(&index).map_or_else(|| gather(index), Ok)?;
@@ -175,6 +181,7 @@ impl Completer {
         stub: &Stub,
         first_leaves: &BTreeMap<i32, FirstLeaf>,
         by_leaf: &BTreeMap<usize, Gathered>,
+        deletions: Option<&Gathered>,
     ) -> Completion {
         let (mut completion, mut unknown) = (Completion::default(), Vec::<String>::new());
         let errors = &by_leaf[&first_leaves[&ERROR_FIELD_ID].index];
@@ -183,6 +190,11 @@ impl Completer {
             let first = &first_leaves[column];
             let gathered = &by_leaf[&first.index];
             let mut names = field_names(Vec::from_iter(&self.mapping.fields), *column).unwrap_or_default();
+            let is_schemaless = names == ["_text"];
+            let source = source.filter(|row| match is_schemaless {
+                true => !marks_deletion(gathered.text(*row)),
+                false => !deletions.is_some_and(|deletions| deletions.is_true(*row)),
+            });
             names.retain(|name| path.is_empty() || *name != "_text");
             names.extend(path.iter().map(String::as_str));
             // The `before` of the earlier change event is one change too old.
@@ -281,10 +293,17 @@ impl Gathered {
         self.chunk.definitions[self.rows[&row].0.start]
     }
 
+    fn first_value(&self, row: RowPlace) -> Option<Cell<'_>> {
+        (self.definition(row) == self.chunk.definition).then(|| self.chunk.value(self.rows[&row].1))
+    }
+
+    fn is_true(&self, row: RowPlace) -> bool {
+        matches!(self.first_value(row), Some(Cell::Boolean(true) | Cell::Bytes(b"true")))
+    }
+
     /// Returns the first value of a row if that is text, and otherwise an empty one.
     fn text(&self, row: RowPlace) -> &str {
-        let (entries, first_value) = &self.rows[&row];
-        match (self.chunk.definitions[entries.start] == self.chunk.definition).then(|| self.chunk.value(*first_value)) {
+        match self.first_value(row) {
             Some(Cell::Bytes(bytes)) => str::from_utf8(bytes).unwrap_or_default(),
             _ => "",
         }
@@ -304,6 +323,10 @@ impl Gathered {
         };
         entries.map(copy).sum()
     }
+}
+
+fn marks_deletion(json: &str) -> bool {
+    json.contains(DELETED) && matches!(property(json, &[DELETED.to_owned()]), Some("true" | "\"true\""))
 }
 
 fn may_round(kind: &Type) -> bool {

@@ -2,13 +2,14 @@
 //!
 //! Columns are only added, renamed or widened. So every file that was written stays valid, and no field ID is used twice.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::{Field, RecordError, Struct, Type};
 
 use crate::convert::{column_type, compound_type};
 use crate::identity::{Evidence, Names, Rivals, Scope, assign, wanted_name};
+use crate::inherited;
 use crate::layout::{Layout, ROOT_ID};
 use crate::limits::{COLUMNS_MAX, DEPTH_MAX, MAPPING_BYTES_MAX};
 use crate::mapping::{FIRST_RESERVED_FIELD_ID, FirstUse, Mapping, Origin, Origins, PARTITION_FIELD_ID};
@@ -30,8 +31,8 @@ pub(crate) struct Source<'a> {
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
 pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping, Step), RecordError> {
-    let Mapping { mut fields, last_column_id, origins, schemas } = mapping.clone();
-    let mut evolver = Evolver { source, last_column_id, origins };
+    let Mapping { mut fields, last_column_id, origins, schemas, inherited } = mapping.clone();
+    let mut evolver = Evolver { source, last_column_id, origins, inherited: &mapping.inherited };
     let mut step = through_optional(source.tree, |tree| {
         if source.unwraps_debezium { evolver.envelope(&mut fields, tree) } else { evolver.row(&mut fields, tree) }
     })?;
@@ -39,6 +40,7 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
     let (own, fixed) = kept.split_at(kept.iter().position(|field| field.id == PARTITION_FIELD_ID).unwrap_or(0));
     let mut evolved = Mapping {
         schemas,
+        inherited,
         fields: [own, &added, fixed].concat(),
         last_column_id: evolver.last_column_id,
         origins: evolver.origins,
@@ -65,6 +67,7 @@ struct Evolver<'a> {
     source: &'a Source<'a>,
     last_column_id: i32,
     origins: Origins,
+    inherited: &'a BTreeMap<String, String>,
 }
 
 /// A type, as far as its column depends on it.
@@ -136,9 +139,13 @@ impl Evolver<'_> {
                 None => (self.add(columns, field, is_branch)?, None),
             };
             let mut origin = self.origins[&columns[index].id].clone();
+            let origins = columns.iter().filter_map(|column| self.origins.get(&column.id));
+            let gets_number = field.number.is_some() && !scope.has_numbered(&origin);
+            let absences = if gets_number { scope.absences_of(field, origins) } else { Vec::new() };
             let changes_names = evidence.is_none() || origin.name != field.name || !field.aliases.is_empty();
             let rivals = if changes_names { self.rivals(columns, index) } else { Rivals::default() };
-            let needs_name = scope.adopt(field, &siblings, evidence, &mut origin, &rivals);
+            let needs_name = origin.with_spans(|origin| scope.adopt(field, &siblings, evidence, origin, &rivals));
+            absences.into_iter().for_each(|id| origin.note_absence(message, id));
             let column = &mut columns[index];
             self.origins.insert(column.id, origin);
             filled.insert(column.id);
@@ -148,29 +155,48 @@ impl Evolver<'_> {
             }
             steps[position] = self.fill(column, &field.kind, depth)?;
         }
-        // A former name keeps the older records out of the column that has the name now.
-        let has_former = |id: &i32| self.origins[id].former.keys().any(|name| siblings.contains(name.as_str()));
-        columns.retain(|column| column.id <= last_used || filled.contains(&column.id) || has_former(&column.id));
+        self.remove_unneeded(columns, |id| id <= last_used || filled.contains(&id));
         for column in columns.iter().filter(|column| !filled.contains(&column.id)) {
             if self.origins.get(&column.id).is_some_and(|origin| scope.has_numbered(origin)) {
                 for id in ids_of(column) {
-                    self.origins.entry(id).and_modify(|origin| scope.note_absence(origin));
+                    let message = message.filter(|_| id == column.id);
+                    self.origins.entry(id).and_modify(|origin| origin.note_absence(message, scope.schema_id));
                 }
             }
         }
         let mut names = Names::of(columns, depth == 1);
         for id in unnamed {
             let index = columns.iter().position(|column| column.id == id).expect("a filled column stays");
-            columns[index].name = names.take(&wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
+            let former = self.inherited.get(&inherited::key(&columns[index], &self.origins[&id])).cloned();
+            let wanted =
+                former.unwrap_or_else(|| wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
+            columns[index].name = names.take(&wanted);
         }
         Ok(steps)
+    }
+
+    /// Removes the columns of skipped versions. One stays if its former name keeps older records out of another that stays.
+    fn remove_unneeded(&self, columns: &mut Vec<Column>, is_used: impl Fn(i32) -> bool) {
+        let (mut staying, mut unneeded): (Vec<_>, Vec<_>) =
+            columns.iter().map(|column| column.id).partition(|id| is_used(*id));
+        while let Some(id) = staying.pop().filter(|_| !unneeded.is_empty()) {
+            let Some(origin) = self.origins.get(&id) else { continue };
+            let has_had = |name: &String| origin.name == *name || origin.former.contains_key(name);
+            staying.extend(unneeded.extract_if(.., |other| self.origins[other].former.keys().any(has_had)));
+        }
+        columns.retain(|column| !unneeded.contains(&column.id));
     }
 
     /// Returns for each member the column that it has already. No two members get the same.
     fn find(&self, columns: &[Column], members: Members<'_>, scope: Scope<'_>) -> Vec<Option<(usize, Evidence)>> {
         let mut candidates = vec![Vec::new(); members.fields.len()];
         for (index, column) in columns.iter().enumerate() {
-            let Some(origin) = self.origins.get(&column.id) else { continue };
+            // A struct can become a union, whose branches are named after their types.
+            let is_of_same_kind = |origin: &&Origin| match members.struct_name {
+                Some(_) => !origin.is_branch,
+                None => origin.records.is_empty() && origin.numbers.is_empty(),
+            };
+            let Some(origin) = self.origins.get(&column.id).filter(is_of_same_kind) else { continue };
             let rivals = if origin.former.is_empty() { Rivals::default() } else { self.rivals(columns, index) };
             for (position, field) in members.with_columns() {
                 let holds =
@@ -208,7 +234,7 @@ impl Evolver<'_> {
         let first = self.source.arranges_columns.then_some(unused);
         self.origins.insert(
             column.id,
-            Origin { name: field.name.clone(), is_json: is_json(&field.kind), first, ..Origin::default() },
+            Origin { name: field.name.clone(), is_json: is_json(&field.kind), is_branch, first, ..Origin::default() },
         );
         columns.push(column);
         Ok(columns.len() - 1)
@@ -289,7 +315,7 @@ fn shape(kind: &Type) -> Shape<'_> {
 }
 
 /// Returns the position and type of a union's branch, if it is the only one besides null.
-fn optional(kind: &Type) -> Option<(usize, &Type)> {
+pub(crate) fn optional(kind: &Type) -> Option<(usize, &Type)> {
     let Type::Union(fields) = kind else { return None };
     let mut branches = Members { fields, struct_name: None, struct_aliases: &[] }.with_columns();
     branches.next().filter(|_| branches.next().is_none()).map(|(position, branch)| (position, &branch.kind))

@@ -16,6 +16,7 @@ use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::Field;
 
 use crate::mapping::{Origin, Origins};
+use crate::span::Span;
 
 /// The names of Iceberg's metadata columns. Spark and Trino refuse to read a column that has one, and PyIceberg one with a name of Arrow's.
 const RESERVED: [&str; 14] = [
@@ -55,6 +56,9 @@ pub(crate) struct Scope<'a> {
 /// The reasons to take a field for the origin of a column, in the order in which the field prefers its columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Evidence {
+    /// Several columns have a number that was dropped and used again. The name at the time of the schema tells them apart.
+    NumberAndFormerName(i32),
+    NumberAndName,
     Number,
     /// The column had this name at the time of the schema, and until this schema ID. A newer field may have it now.
     NameAtTheTime(i32),
@@ -74,7 +78,7 @@ impl Evidence {
     /// A column that two fields of a schema want goes to the higher rank, so to the later of its names.
     fn rank(self) -> (u8, i32) {
         match self {
-            Self::Number => (4, 0),
+            Self::NumberAndFormerName(_) | Self::NumberAndName | Self::Number => (4, 0),
             Self::Name => (3, 0),
             Self::NameAtTheTime(until) => (2, until),
             Self::Alias => (1, 0),
@@ -120,8 +124,15 @@ impl Scope<'_> {
             });
             return (origin.name == field.name).then_some(evidence).or(had_name.then_some(Evidence::FormerName));
         }
-        if let Some(has_number) = has_number {
-            return has_number.then_some(Evidence::Number);
+        if let Some((has_number, message)) = has_number.zip(self.message) {
+            let is_within = origin.span(message).contains(self.schema_id);
+            // The former names of a shared column may be those of another message.
+            return match former.filter(|until| self.schema_id < *until && (is_within || !origin.is_shared())) {
+                _ if !has_number => None,
+                Some(until) => Some(Evidence::NumberAndFormerName(until)),
+                None if origin.name == field.name => Some(Evidence::NumberAndName),
+                None => is_within.then_some(Evidence::Number),
+            };
         }
         // A rename speaks only for its own record or message: other types of event in the topic may have a field of that name.
         let is_stranger = || {
@@ -144,7 +155,7 @@ impl Scope<'_> {
     }
 
     /// Returns whether the columns show that the numbers of the message have shifted: a name that two schemas have is no rename.
-    /// A name that was given up in a rename and used again later shows nothing. Nor is it a rename if a schema in between lacks the number.
+    /// A name that was given up in a rename and used again later shows nothing.
     pub(crate) fn shows_renumbering(self, fields: &[Field], origins: &[&Origin]) -> bool {
         let was_renamed_before = |field: &Field, successor: &Origin| {
             let own = origins.iter().filter(|origin| self.has_number(field, origin) == Some(true));
@@ -157,15 +168,7 @@ impl Scope<'_> {
                     && self.has_number(field, origin) == Some(false)
                     && !was_renamed_before(field, origin)
             };
-            let between = self.schema_id.min(origin.schema)..self.schema_id.max(origin.schema);
-            let is_reused = |field: &Field| {
-                origin.absent.is_some_and(|id| between.contains(&id))
-                    && self.has_number(field, origin) == Some(true)
-                    && field.name != origin.name
-                    && !origin.former.contains_key(&field.name)
-            };
-            origin.is_renumbered
-                || (!origin.numbers.is_empty() && fields.iter().any(|field| has_moved(field) || is_reused(field)))
+            origin.is_renumbered || (!origin.numbers.is_empty() && fields.iter().any(has_moved))
         })
     }
 
@@ -174,10 +177,10 @@ impl Scope<'_> {
         self.message.is_some_and(|message| origin.numbers.contains_key(message))
     }
 
-    /// Notes that the schema has dropped the number of a column or of a struct around it, or has given it another type.
-    pub(crate) fn note_absence(self, origin: &mut Origin) {
-        let ids = origin.absent.into_iter().chain([self.schema_id]);
-        origin.absent = ids.min_by_key(|id| (*id < origin.schema, id.abs_diff(origin.schema)));
+    /// Returns the IDs of schemas that lack a field which has no column yet. Other columns of its number show them.
+    pub(crate) fn absences_of<'a>(self, field: &Field, origins: impl Iterator<Item = &'a Origin>) -> Vec<i32> {
+        let holders = origins.filter(|origin| self.has_number(field, origin) == Some(true));
+        holders.map(|origin| origin.span(self.message.unwrap_or_default()).last).collect()
     }
 
     /// Returns the entries of [`Origin::records`] for the record that has a field without a number.
@@ -195,7 +198,7 @@ impl Scope<'_> {
     }
 
     /// Notes that `field` fills the column, which is new without `evidence`. Returns whether the column needs a name.
-    /// An older schema takes back no rename.
+    /// An older schema takes back no rename. Call it within [`Origin::with_spans`].
     pub(crate) fn adopt(
         self,
         field: &Field,
@@ -208,7 +211,7 @@ impl Scope<'_> {
         let renames = origin.name != field.name
             && match evidence {
                 // A column that several messages or formats fill keeps the name that the others have.
-                Some(Evidence::Number) => is_newer && origin.numbers.len() == 1 && origin.records.is_empty(),
+                Some(Evidence::NumberAndFormerName(_) | Evidence::Number) => is_newer && !origin.is_shared(),
                 Some(Evidence::Alias) => is_newer || !origin.former.contains_key(&field.name),
                 _ => false,
             };
@@ -232,6 +235,8 @@ impl Scope<'_> {
         }
         if let (Some(message), Some(number)) = (self.message, field.number) {
             origin.numbers.insert(message.to_owned(), number);
+            let span = origin.spans.entry(message.to_owned()).or_insert(Span::at(self.schema_id));
+            *span = span.with_field(self.schema_id);
             origin.is_renumbered |= self.is_renumbered;
         }
         if evidence.is_none() && records.is_empty() && field.number.is_none() && self.message.is_some() {
@@ -243,7 +248,9 @@ impl Scope<'_> {
         }
         origin.schema = origin.schema.max(self.schema_id);
         let needs_name = renames || evidence.is_none();
-        if needs_name && let Some(until) = rivals.had_until(&field.name) {
+        // An earlier Protobuf field of that name keeps its own time, by which its later renames and absences count.
+        let follows = |until: &i32| field.number.is_none() || self.schema_id >= *until;
+        if needs_name && let Some(until) = rivals.had_until(&field.name).filter(follows) {
             origin.schema = origin.schema.max(until.saturating_add(1));
         }
         needs_name
@@ -319,7 +326,7 @@ fn is_numbered_by_position(message: &str) -> bool {
 }
 
 /// Returns the end of the name of a field's second column.
-fn suffix(kind: &ColumnType, is_json: bool) -> String {
+pub(crate) fn suffix(kind: &ColumnType, is_json: bool) -> String {
     match kind {
         ColumnType::String if is_json => "json".to_owned(),
         ColumnType::Decimal { .. } => "decimal".to_owned(),

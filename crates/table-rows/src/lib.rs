@@ -8,9 +8,10 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `error`, `limits`, `record`
+//! - `error`, `limits`, `record`, `span`
 //! - `checksum`, `layout`, `mapping`
 //! - `chunk`, `identity`, `step`
+//! - `inherited`
 //! - `arrange`, `convert`, `input`, `placeholder`, `row_group`, `statistics`
 //! - `evolve`, `file`, `keys`, `shred`
 //! - `versions`
@@ -27,6 +28,7 @@ mod error;
 mod evolve;
 mod file;
 mod identity;
+mod inherited;
 mod input;
 mod keys;
 mod layout;
@@ -38,6 +40,7 @@ mod plans;
 mod record;
 mod row_group;
 mod shred;
+mod span;
 mod statistics;
 mod step;
 mod versions;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::MappingError;
 use crate::limits::DEPTH_MAX;
+use crate::span::Span;
 
 /// The table property that holds [`Mapping::property`].
 pub const MAPPING_PROPERTY: &str = "chronik.mapping";
@@ -40,6 +41,8 @@ pub struct Mapping {
     pub(crate) origins: Origins,
     /// The checksum of the schema that each ID in a record has named first. A new registry counts its IDs again.
     pub(crate) schemas: BTreeMap<i32, u32>,
+    /// Names of columns in the table that this one has replaced.
+    pub(crate) inherited: BTreeMap<String, String>,
 }
 
 /// By field ID. A column that another program has added has no origin, and gets nulls.
@@ -59,13 +62,19 @@ pub(crate) struct Origin {
     /// The number of the field in each Protobuf message.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) numbers: BTreeMap<String, u32>,
-    /// The nearest ID above `schema`, or else below it, of a schema whose Protobuf message lacks that number.
+    /// The versions of those messages that have the field; see [`Origin::span`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) spans: BTreeMap<String, Span>,
+    /// The ID of a schema that lacks the field, in a mapping from before `spans`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) absent: Option<i32>,
     /// The hashed names and aliases of the first record with the field, and 0 if others have it too.
     /// Empty for a column of an earlier version, or of Protobuf alone.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) records: BTreeSet<u32>,
+    /// The field is a branch of a union. The columns of earlier versions do not say that.
+    #[serde(rename = "branch", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_branch: bool,
     /// The strings of the column are JSON.
     #[serde(rename = "json", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_json: bool,
@@ -95,6 +104,40 @@ struct Property<T> {
     fields: T,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     schemas: BTreeMap<i32, u32>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    inherited: BTreeMap<String, String>,
+}
+
+impl Origin {
+    /// Returns the span in a message of `numbers`. It is stored only if it says more than `schema`.
+    pub(crate) fn span(&self, message: &str) -> Span {
+        // In a shared column, any of the messages may have been meant.
+        let implied =
+            || self.absent.into_iter().filter(|_| !self.is_shared()).fold(Span::at(self.schema), Span::without_field);
+        self.spans.get(message).copied().unwrap_or_else(implied)
+    }
+
+    /// Runs `change` with the spans of all messages stored.
+    pub(crate) fn with_spans<T>(&mut self, change: impl FnOnce(&mut Self) -> T) -> T {
+        self.spans = self.numbers.keys().map(|message| (message.clone(), self.span(message))).collect();
+        self.absent = None;
+        let result = change(self);
+        self.spans.retain(|_, span| *span != Span::at(self.schema));
+        result
+    }
+
+    /// Notes that a schema lacks the field in a message, or without one in all.
+    pub(crate) fn note_absence(&mut self, message: Option<&str>, schema_id: i32) {
+        self.with_spans(|origin| {
+            let spans = origin.spans.iter_mut().filter(|(name, _)| message.is_none_or(|message| message == *name));
+            spans.for_each(|(_, span)| *span = span.without_field(schema_id));
+        });
+    }
+
+    /// Returns whether several messages or formats fill the column.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.numbers.len() > 1 || !(self.numbers.is_empty() || self.records.is_empty())
+    }
 }
 
 impl Default for Mapping {
@@ -112,7 +155,8 @@ impl Default for Mapping {
             Field::optional(RAW_FIELD_ID, "_raw", Type::Binary),
             Field::optional(ERROR_FIELD_ID, "_error", Type::String),
         ];
-        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins: Origins::new(), schemas: BTreeMap::new() }
+        let (origins, schemas, inherited) = Default::default();
+        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins, schemas, inherited }
     }
 }
 
@@ -142,6 +186,7 @@ impl Mapping {
             last_column_id: ids.into_iter().fold(last_column_id, i32::max),
             origins,
             schemas: stored.schemas,
+            inherited: stored.inherited,
         })
     }
 
@@ -194,7 +239,8 @@ impl Mapping {
 
     /// Returns the value of [`MAPPING_PROPERTY`]. It has to be committed together with the fields.
     pub fn property(&self) -> String {
-        serde_json::to_string(&Property { version: VERSION, fields: &self.origins, schemas: self.schemas.clone() })
+        let (schemas, inherited) = (self.schemas.clone(), self.inherited.clone());
+        serde_json::to_string(&Property { version: VERSION, fields: &self.origins, schemas, inherited })
             .expect("the keys are numbers and strings")
     }
 }

@@ -10,12 +10,12 @@ use chronik_schema::{
 use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
-use crate::evolve::Source;
+use crate::evolve::{Source, evolve};
 use crate::mapping::Mapping;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::shred::{Counter, Place, Shredder};
 use crate::step::Step;
-use crate::versions::{self, evolve_after};
+use crate::versions::evolve_version;
 
 /// Binary values can look like millions of IDs.
 const IDS_MAX: usize = 1024;
@@ -224,16 +224,16 @@ impl Plans {
         if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
-        let skipped = match self.unwraps_debezium {
-            true => Vec::new(),
-            false => versions::skipped(&self.mapping, id, schema.format(), lookup.schemas)?,
-        };
-        let planned = self.plan(schema.tree(message), Encoding::Registered(schema), &skipped, lookup)?;
+        let planned = self.plan(schema.tree(message), Encoding::Registered(schema), lookup)?;
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
 
-    fn connect<'v>(&mut self, value: &'v [u8], lookup: &Lookup<'_>) -> Result<Option<(Arc<Plan>, &'v [u8])>, Obstacle> {
+    fn connect<'v>(
+        &mut self,
+        value: &'v [u8],
+        lookup: &mut Lookup<'_>,
+    ) -> Result<Option<(Arc<Plan>, &'v [u8])>, Obstacle> {
         for (prefix, planned) in self.by_prefix.iter().rev() {
             if let Some(payload) = ConnectSchema::payload(prefix, value) {
                 return Ok(Some((planned.clone()?, payload)));
@@ -241,22 +241,22 @@ impl Plans {
         }
         let Some(ConnectSchema { prefix, tree }) = ConnectSchema::read(value) else { return Ok(None) };
         let Some(payload) = ConnectSchema::payload(&prefix, value) else { return Ok(None) };
-        let planned = self.plan(Ok(tree), Encoding::Connect, &[], lookup)?;
+        let planned = self.plan(Ok(tree), Encoding::Connect, lookup)?;
         self.bytes += prefix.len();
         self.by_prefix.push((prefix, planned.clone()));
         Ok(Some((planned?, payload)))
     }
 
-    fn schemaless(&mut self, lookup: &Lookup<'_>) -> Result<Arc<Plan>, Obstacle> {
+    fn schemaless(&mut self, lookup: &mut Lookup<'_>) -> Result<Arc<Plan>, Obstacle> {
         if let Some(planned) = self.by_schema.get(&None) {
             return Ok(planned.clone()?);
         }
         let text = Type::Primitive(Primitive::String);
         let planned = if self.unwraps_debezium {
             let envelope = Type::of_fields("", vec![Field::new("after", Type::Json), Field::new("op", text)], None);
-            self.plan(Ok(envelope), Encoding::Change, &[], lookup)?
+            self.plan(Ok(envelope), Encoding::Change, lookup)?
         } else {
-            self.plan(Ok(text), Encoding::Text, &[], lookup)?
+            self.plan(Ok(text), Encoding::Text, lookup)?
         };
         self.by_schema.insert(None, planned.clone());
         Ok(planned?)
@@ -267,8 +267,7 @@ impl Plans {
         &mut self,
         tree: Result<Type, RecordError>,
         encoding: Encoding,
-        skipped: &[Registered],
-        lookup: &Lookup<'_>,
+        lookup: &mut Lookup<'_>,
     ) -> Result<Planned, Obstacle> {
         if self.bytes > PLANS_BYTES_MAX || self.by_prefix.len() == PREFIXES_MAX || self.by_schema.len() == IDS_MAX {
             self.clear();
@@ -276,18 +275,23 @@ impl Plans {
         let only_column = if matches!(encoding, Encoding::Text | Encoding::Change) { "_text" } else { "value" };
         let (schema_id, unwraps_debezium) = (lookup.schema_id.unwrap_or(0), self.unwraps_debezium);
         let arranges_columns = self.arranges_columns;
-        let evolved = tree.and_then(|tree| {
-            let source = Source {
-                tree: &tree,
-                schema_id,
-                only_column,
-                unwraps_debezium,
-                arranges_columns,
-                last_used_column_id: None,
-            };
-            Ok((evolve_after(&self.mapping, skipped, &source)?, tree))
-        });
-        let ((mapping, step), tree) = match evolved {
+        let tree = match tree {
+            Ok(tree) => tree,
+            Err(error) => return Ok(Err(error)),
+        };
+        let source = Source {
+            tree: &tree,
+            schema_id,
+            only_column,
+            unwraps_debezium,
+            arranges_columns,
+            last_used_column_id: None,
+        };
+        let evolved = match &encoding {
+            Encoding::Registered(schema) => evolve_version(&self.mapping, &source, schema.format(), lookup.schemas)?,
+            _ => evolve(&self.mapping, &source),
+        };
+        let (mapping, step) = match evolved {
             Ok(evolved) => evolved,
             Err(error) => return Ok(Err(error)),
         };

@@ -1,70 +1,120 @@
 //! Applies the renames of the versions that a table has skipped. Their records may lie in a partition that is read later, may be
 //! compacted away, or may not exist, and yet they decide which column a field of a later version is.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
+use std::mem::discriminant;
 
-use chronik_schema::{Format, RecordError, SchemaId, Type};
+use chronik_schema::{Format, RecordError, Schema, SchemaId, Type};
 
-use crate::evolve::{Source, evolve};
-use crate::mapping::Mapping;
+use crate::evolve::{Source, evolve, optional};
+use crate::mapping::{Mapping, Origin};
 use crate::record::{Registered, Schemas, Unavailable};
 use crate::step::Step;
 
 /// The newest ones count.
-const SKIPPED_MAX: usize = 64;
+const EARLIER_MAX: usize = 64;
 
-/// Returns the versions of a subject before schema `id`, oldest first, unless the table knows that or a later one. A version that
-/// it has read counts again, because it may lack a column that came afterwards.
-pub(crate) fn skipped(
+/// As [`evolve`] for a registered schema, after the earlier versions of its subject. Without a rename or a reused number they
+/// leave no trace. A version that the table has read counts again, because it may lack a column that came afterwards.
+pub(crate) fn evolve_version(
     mapping: &Mapping,
-    id: i32,
+    source: &Source<'_>,
     format: Format,
     schemas: &mut dyn Schemas,
-) -> Result<Vec<Registered>, Unavailable> {
-    let known =
-        BTreeSet::from_iter(mapping.noted_schema_ids().filter(|noted| *noted != id).chain(mapping.schema_ids()));
-    if format == Format::Json || known.contains(&id) {
-        return Ok(Vec::new());
+) -> Result<Result<(Mapping, Step), RecordError>, Unavailable> {
+    let direct = evolve(mapping, source);
+    let is_known = direct.as_ref().is_ok_and(|(evolved, _)| is_known(mapping, evolved));
+    if is_known || format == Format::Json || source.unwraps_debezium {
+        return Ok(direct);
     }
-    let (versions, mut found) = (BTreeSet::from_iter(schemas.versions(id)?), Vec::new());
-    if versions.range(id..).any(|version| known.contains(version)) {
-        return Ok(found);
-    }
-    for &version in versions.range(..id).rev().take(SKIPPED_MAX) {
+    let replayed = replay(mapping, &earlier(source.schema_id, format, schemas)?, source).and_then(|replayed| {
+        evolve(&replayed, &Source { last_used_column_id: Some(mapping.last_column_id), ..*source }).ok()
+    });
+    let has_history = |origin: &Origin| {
+        origin.is_renumbered || !origin.former.is_empty() || origin.spans.values().any(|span| span.before.is_some())
+    };
+    Ok(replayed.filter(|(evolved, _)| evolved.origins.values().any(has_history)).map_or(direct, Ok))
+}
+
+/// Returns whether the columns show that the table has applied this record or message of the schema before.
+fn is_known(before: &Mapping, after: &Mapping) -> bool {
+    let is_same = |(before, after): (&Origin, &Origin)| {
+        let has_read = |message: &String| {
+            before.numbers.contains_key(message) && before.span(message).last == after.span(message).last
+        };
+        (before.schema, &before.name, &before.former, before.is_renumbered)
+            == (after.schema, &after.name, &after.former, after.is_renumbered)
+            && after.numbers.keys().all(has_read)
+    };
+    before.fields == after.fields && before.origins.values().zip(after.origins.values()).all(is_same)
+}
+
+/// Returns the versions of a subject before schema `id`, oldest first.
+fn earlier(id: i32, format: Format, schemas: &mut dyn Schemas) -> Result<Vec<Registered>, Unavailable> {
+    let mut found = Vec::new();
+    for &version in BTreeSet::from_iter(schemas.versions(id)?).range(..id).rev().take(EARLIER_MAX) {
         found.extend(schemas.by_id(SchemaId::Id(version))?.filter(|earlier| earlier.schema.format() == format));
     }
     found.reverse();
     Ok(found)
 }
 
-/// As [`evolve`], after the `skipped` versions. Without a rename or a reused number they leave no trace.
-pub(crate) fn evolve_after(
-    mapping: &Mapping,
-    skipped: &[Registered],
-    source: &Source<'_>,
-) -> Result<(Mapping, Step), RecordError> {
-    let replayed = replay(mapping, skipped, source).and_then(|replayed| {
-        evolve(&replayed, &Source { last_used_column_id: Some(mapping.last_column_id), ..*source }).ok()
-    });
-    let has_renames = |(evolved, _): &(Mapping, Step)| {
-        evolved.origins.values().any(|origin| origin.is_renumbered || !origin.former.is_empty())
-    };
-    replayed.filter(has_renames).map_or_else(|| evolve(mapping, source), Ok)
-}
-
-/// Returns `None` if none of the versions has the record or message of `source`.
-fn replay(mapping: &Mapping, skipped: &[Registered], source: &Source<'_>) -> Option<Mapping> {
-    let Type::Struct(own) = source.tree else { return None };
-    let is_same = |tree: &Type| matches!(tree, Type::Struct(other) if other.name == own.name || own.aliases.contains(&other.name));
+/// Returns `None` if none of the versions has the type of `source`.
+fn replay(mapping: &Mapping, versions: &[Registered], source: &Source<'_>) -> Option<Mapping> {
+    let counterparts =
+        versions.iter().filter_map(|version| Some((version.id, counterpart(&version.schema, source.tree)?)));
+    let mut trees = Vec::from_iter(counterparts);
+    let mut next = source.tree;
+    for (_, tree) in trees.iter_mut().rev() {
+        undo_withdrawn_renames(tree, next);
+        next = tree;
+    }
     let mut replayed = None;
-    for Registered { id, schema } in skipped {
-        if let Some(tree) =
-            schema.message_named(&own.name).and_then(|message| schema.tree(message).ok()).filter(is_same)
-            && let Ok((next, _)) =
-                evolve(replayed.as_ref().unwrap_or(mapping), &Source { tree: &tree, schema_id: *id, ..*source })
-        {
-            replayed = Some(next);
-        }
+    for (id, tree) in &trees {
+        let evolved = evolve(replayed.as_ref().unwrap_or(mapping), &Source { tree, schema_id: *id, ..*source });
+        replayed = evolved.ok().map(|(next, _)| next).or(replayed);
     }
     replayed
+}
+
+/// Undoes the renames that the `next` version takes back: it has the old name, and not the new one. A consumer with that
+/// version reads the earlier records by the old name.
+fn undo_withdrawn_renames(kind: &mut Type, next: &Type) {
+    let (fields, next_fields) = match (kind, next) {
+        (Type::Struct(own), Type::Struct(next)) => (&mut own.fields, &next.fields),
+        (Type::Union(own), Type::Union(next)) => (own, next),
+        (Type::List(own), Type::List(next)) | (Type::Map(_, own), Type::Map(_, next)) => {
+            return undo_withdrawn_renames(own, next);
+        }
+        _ => return,
+    };
+    let names = next_fields.iter().flat_map(|field| field.aliases.iter().map(move |alias| (alias, field)));
+    let by_name = HashMap::<_, _>::from_iter(names.chain(next_fields.iter().map(|field| (&field.name, field))));
+    let own_names = BTreeSet::from_iter(fields.iter().map(|field| field.name.clone()));
+    for field in fields {
+        match by_name.get(&field.name) {
+            Some(successor) => undo_withdrawn_renames(&mut field.kind, &successor.kind),
+            None => {
+                let returns = |alias: &String| by_name.get(alias).is_some_and(|other| other.name == *alias);
+                if let Some(index) = field.aliases.iter().position(|alias| returns(alias) && !own_names.contains(alias))
+                {
+                    field.name = field.aliases.remove(index);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the type in an earlier version that has become `own`: the same record or message, or a union, list or map too.
+fn counterpart(schema: &Schema, own: &Type) -> Option<Type> {
+    let own = without_null(own);
+    let message = if let Type::Struct(own) = own { schema.message_named(&own.name)? } else { 0 };
+    schema.tree(message).ok().filter(|tree| match (without_null(tree), own) {
+        (Type::Struct(other), Type::Struct(own)) => other.name == own.name || own.aliases.contains(&other.name),
+        (other, own) => discriminant(other) == discriminant(own),
+    })
+}
+
+fn without_null(kind: &Type) -> &Type {
+    optional(kind).map_or(kind, |(_, inner)| inner)
 }

@@ -11,14 +11,14 @@ use chronik_state::table::{Phase, Position, Report, Stop, Table, is_appended_by_
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::{ErrorCode, message};
 
-use crate::catalog::{CatalogError, TableAddress};
-use crate::context::Context;
+use crate::budget::Budget;
+use crate::catalog::{Catalog, CatalogError, TableAddress};
 use crate::convert::record_hash;
 use crate::error::Trouble;
 use crate::open::OpenTable;
 use crate::owner;
 use crate::progress;
-use crate::tables::address;
+use crate::tables::{Tables, address};
 
 impl OpenTable<'_> {
     /// Stops the table if a log lacks its last batch. `table resume` then continues at the recorded offset.
@@ -33,7 +33,8 @@ impl OpenTable<'_> {
         let mut differing = Vec::new();
         for (partition, offset) in self.progress.unrecorded(&self.record.head) {
             let has_batch =
-                has_last_batch(self.context, topic, partition, self.progress.positions[partition], is_copy).await?;
+                has_last_batch(&self.context.tables, topic, partition, self.progress.positions[partition], is_copy)
+                    .await?;
             // A copy stops before the fetch that would settle a doubt.
             if !has_batch.unwrap_or_else(|| !self.context.is_copy_for(self.record.id)) {
                 differing.push((partition, offset));
@@ -47,20 +48,38 @@ impl OpenTable<'_> {
     }
 }
 
+impl Tables {
+    /// Returns whether a deletion would leave the files of a table: they lie at a former `tables.url`, or another cluster may
+    /// need them. Returns `None` while the table is switched on, and if its store or its topic cannot be read.
+    pub async fn deletion_keeps_files(&self, name: &str) -> Option<bool> {
+        let record = self.record(name).filter(|_| !self.handles.metadata.image().tables().is_enabled(name))?;
+        let (catalog, head) = (self.catalog(&self.catalog_of_readers).ok()?, &record.head);
+        if head.sequence > 0 && catalog.warehouse().key_of(&head.metadata_location).is_err() {
+            return Some(true);
+        }
+        has_other_history(self, catalog, name, &record).await.ok()
+    }
+}
+
 /// Returns whether the table has rows that neither its record nor the logs account for. Another cluster may be writing it.
-pub(crate) async fn has_other_history(context: &Context, name: &str, record: &Table) -> Result<bool, Trouble> {
-    let loaded = match context.catalog()?.load(&TableAddress { version: 0, ..address(name, record) }).await {
+pub(crate) async fn has_other_history(
+    tables: &Tables,
+    catalog: &Catalog,
+    name: &str,
+    record: &Table,
+) -> Result<bool, Trouble> {
+    let loaded = match catalog.load(&TableAddress { version: 0, ..address(name, record) }).await {
         // No writer can continue such a table, and a rebuild is its remedy.
         Err(CatalogError::Invalid(_) | CatalogError::Damaged(_)) => None,
         loaded => loaded?,
     };
     let Some(found) = loaded.and_then(|loaded| progress::find(&loaded.metadata)) else { return Ok(false) };
-    let topic = context.tables.handles.metadata.image().topic(name).cloned();
+    let topic = tables.handles.metadata.image().topic(name).cloned();
     let stored = found.property;
     let Some(partitions) = stored.unproven(&record.head) else { return Ok(true) };
     for index in partitions {
         let Some(topic) = topic.as_ref().filter(|topic| topic.id == stored.topic_id) else { return Ok(true) };
-        if has_last_batch(context, topic, index, stored.positions[index], false).await? != Some(true) {
+        if has_last_batch(tables, topic, index, stored.positions[index], false).await? != Some(true) {
             return Ok(true);
         }
     }
@@ -69,13 +88,13 @@ pub(crate) async fn has_other_history(context: &Context, name: &str, record: &Ta
 
 /// Returns whether a log has the batch before `position`; `None` if it has no records there to compare.
 async fn has_last_batch(
-    context: &Context,
+    tables: &Tables,
     topic: &Topic,
     index: usize,
     position: Position,
     is_copy: bool,
 ) -> Result<Option<bool>, Trouble> {
-    let source = &context.tables.source;
+    let (source, config) = (&tables.source, &tables.handles.config);
     let Some(partition) = topic.partitions.get(&(index as i32)) else { return Ok(Some(false)) };
     let unreadable = |reason: &str| Trouble::Wait(format!("partition {index} cannot be read: {reason}"));
     let wanted = message!(FetchPartition {
@@ -95,7 +114,7 @@ async fn has_last_batch(
         return Ok((position.offset > start.map_err(|reason| unreadable(&reason))?).then_some(false));
     }
     // Another node may have appended the batch or written its rows, and a link copies the same records again.
-    let is_alone = partition.leader == context.tables.handles.config.node_id
+    let is_alone = partition.leader == config.node_id
         && topic.partitions.get(&0).is_some_and(|first| first.replicas.len() == 1)
         && topic.mirror_link().is_none();
     match Batches::new(answer.records.as_deref().unwrap_or_default()).next() {
@@ -106,7 +125,7 @@ async fn has_last_batch(
         Some(Ok(batch)) if batch.record_count() == 0 => Ok(None),
         Some(Ok(batch)) => {
             let batch_ms = batch.max_timestamp_ms();
-            Ok(Some(position.follows(batch_ms, hash_at(batch, position.offset - 1, context.budget.record_bytes))))
+            Ok(Some(position.follows(batch_ms, hash_at(batch, position.offset - 1, Budget::of(config).record_bytes))))
         }
         Some(Err(error)) => Err(unreadable(&error.to_string())),
         // The log ends one offset before the table. The fetch at the table's own offset tells whether that is final.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chronik_iceberg::TableMetadata;
 use chronik_runtime::blocking::on_another_thread;
-use chronik_schema::SchemaId;
+use chronik_schema::{Format, SchemaId};
 use chronik_schema_store::{Naming, Relation, ValueSchemas};
 use chronik_state::metadata::Topic;
 use chronik_state::table::Command;
@@ -77,7 +77,7 @@ impl Tables {
     }
 }
 
-/// Returns whether the subject of a table's JSON values is gone, or all schemas of its columns are, or an ID names
+/// Returns whether the subject of a table's JSON values is gone or has another format, or all schemas of its columns are gone, or an ID names
 /// another schema now. It blocks.
 fn has_lost_schemas(json: &[u8], mut schemas: ValueSchemas) -> Result<bool, String> {
     let Ok(metadata) = TableMetadata::parse(json) else { return Ok(false) };
@@ -94,7 +94,7 @@ fn has_lost_schemas(json: &[u8], mut schemas: ValueSchemas) -> Result<bool, Stri
         }
     }
     if progress::find(&metadata).is_some_and(|found| found.property.has_json_subject) {
-        return Ok(schemas.latest()?.is_none());
+        return Ok(schemas.latest()?.is_none_or(|(_, latest)| latest.format() != Format::Json));
     }
     let ids = mapping.schema_ids();
     for id in &ids {

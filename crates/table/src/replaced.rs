@@ -8,6 +8,7 @@ use bytes::Bytes;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TimestampMs;
 use chronik_state::table::{KeyScope, Probation, Table, is_written_since};
+use chronik_table_rows::{MAPPING_PROPERTY, Mapping};
 use chronik_tier::Object;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -29,6 +30,8 @@ pub(crate) struct Replaced {
     unmarked: Vec<u64>,
     /// The id of the next table, whose directory has a mark already.
     pub(crate) next_id: Option<u64>,
+    /// The mapping with which the next table begins.
+    pub(crate) next_mapping: Option<Mapping>,
     /// The table has been complete and without a problem since then.
     sound_since: Option<(Instant, TimestampMs)>,
     has_expired: bool,
@@ -40,6 +43,13 @@ impl Replaced {
         let (catalog, directory) = (context.catalog()?, &record.head.directory);
         let address = address(name, record);
         let waits = |error: CatalogError| Trouble::Wait(error.to_string());
+        // A rebuild is also the remedy for a table that cannot be loaded.
+        if let Ok(Some(old)) = catalog.load(&address).await {
+            let (metadata, property) = (&old.metadata, old.metadata.properties.get(MAPPING_PROPERTY));
+            let mapping =
+                Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property.map(String::as_str));
+            self.next_mapping = mapping.ok().map(|mapping| mapping.successor());
+        }
         if catalog.may_be_renamed(&address).await.map_err(waits)? {
             // An earlier attempt may have left a mark.
             self.next_id = None;

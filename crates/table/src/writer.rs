@@ -212,7 +212,7 @@ impl Writer {
                 if context.config().store.is_some() || record.head.sequence > 0 {
                     context.create_root().await?;
                     let catalog = context.catalog()?;
-                    let has_other_rows = has_other_history(context, name, &record).await?;
+                    let has_other_rows = has_other_history(&context.tables, catalog, name, &record).await?;
                     let is_rebuild = context.tables.handles.metadata.image().tables().is_enabled(name);
                     let marks =
                         catalog.warehouse().store().list(&format!("{}/metadata", record.head.directory)).await?;
@@ -250,6 +250,7 @@ impl Writer {
                             let objects = catalog.warehouse().store().list(&record.head.directory).await?;
                             inherited::check_deletion(context, &objects)?;
                         }
+                        self.replaced.next_mapping = None;
                         self.replaced.delete(context, name, &record).await?;
                         catalog
                             .drop_table(&address(name, &record))
@@ -428,6 +429,10 @@ impl Writer {
         let loaded =
             OpenTable::load(&context, Arc::clone(&self.name), Arc::clone(record), topic.id, settings.mode).await;
         let mut table = loaded.map_err(explain)?;
+        self.replaced.next_mapping.take_if(|_| table.progress.sequence > 0);
+        if let Some(mapping) = &self.replaced.next_mapping {
+            table.mapping = mapping.clone();
+        }
         table.compare_unrecorded(topic).await.map_err(explain)?;
         if context.is_copy_for(record.id) {
             return Err(Trouble::Stop(heartbeat::cloned()));

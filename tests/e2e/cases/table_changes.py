@@ -1019,6 +1019,9 @@ def a_table_stops_for_the_subject_that_has_typed_its_values(cx):
     assert "Register the schema again" in tables.until(node, topic, state="stopped")["reason"]
     assert "no longer has the schemas" in tables.refused_rebuild(cx, topic)
     equal([row["count"] for row in Readers.of(node).duckdb(topic)], [1])
+    Registry(node).register(f"{topic}-value", '"string"')
+    assert "no longer has the schemas" in tables.refused_rebuild(cx, topic)
+    Registry(node).answer("DELETE", f"/subjects/{topic}-value")
     Registry(node).register(f"{topic}-value", COUNTS, schemaType="JSON")
     resume(node, topic)
     tables.until_complete(node, topic)

@@ -9,7 +9,7 @@ from harness.context import equal, eventually
 from harness.registry import case
 from harness.schema_registry import Registry, framed
 from harness.table_readers import Readers
-from harness.tables import PLACEHOLDER, body, resume, send, until
+from harness.tables import PLACEHOLDER, body, rebuild, resume, send, until
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
 UPSERT = {"chronik.table": "upsert", "chronik.table.interval.ms": "50"}
@@ -184,3 +184,22 @@ def a_number_is_no_record_of_another_topic(cx):
     rows = {row["_key"]: (row["_raw"], bool(row["_error"])) for row in Readers.of(cx.broker).pyiceberg(numbers)}
     equal(rows, {key: (value, key == b"doubtful") for key, value in values.items()})
     equal([row["z"] for row in Readers.of(cx.broker).pyiceberg(events)], [3])
+
+
+@case(**OWN)
+def a_rebuild_keeps_the_columns_of_a_reused_number_and_of_two_types(cx):
+    topic, registry = cx.topic(2, {"chronik.table": "append", "chronik.table.interval.ms": "50"}), Registry(cx.broker)
+    subject = f"{topic}-value"
+    registry("PUT", f"/config/{subject}", {"compatibility": "NONE"})
+    versions = "int32 price = 1; string email = 2;", "int32 price = 1;", "string price = 1; string phone = 2;"
+    first, _, last = (registry.register(subject, f'syntax = "proto3"; message M {{ {fields} }}', schemaType="PROTOBUF") for fields in versions)
+    registry("DELETE", f"/subjects/{subject}/versions/2")
+    now_ms = int(time.time() * 1000)
+    # The record of the later schema has the earlier timestamp.
+    for rows, (value, time_ms) in enumerate([(framed(first, b"\0\x08\x03\x12\1e"), now_ms), (framed(last, b"\0\x0a\1x\x12\1p"), now_ms - 60_000)], 1):
+        send(cx, topic, [(None, value)], partition=0, timestamp=time_ms)
+        location = until(cx.broker, topic, rows=rows, behind_offsets=0)["location"]
+    rebuild(cx, topic)
+    assert until(cx.broker, topic, rows=2, behind_offsets=0)["location"] != location
+    rows = sorted(Readers.of(cx.broker).duckdb(topic), key=lambda row: row["_offset"])
+    equal([[row[name] for name in ("price", "email", "price_string", "phone")] for row in rows], [[3, "e", None, None], [None, None, "x", "p"]])

@@ -362,7 +362,7 @@ fn a_version_without_records_still_decides_the_columns() {
     for (format, schemas, last, first_column) in [
         (Format::Avro, renamed("b: 'int'"), json!({"b": 3}), "b"),
         (Format::Avro, renamed("b: 'int'; a: 'int'"), json!({"b": 3, "a": 4}), "b"),
-        (Format::Avro, renamed("a: 'int'"), json!({"a": 3}), "b"),
+        (Format::Avro, renamed("a: 'int'"), json!({"a": 3}), "a"),
         (Format::Protobuf, ["int32 a = 2;", "", "int32 b = 2;"].map(message), json!({"b": 3}), "a"),
         (Format::Protobuf, ["int32 a = 2;", "string x = 2;", "int32 b = 2;"].map(message), json!({"b": 3}), "a"),
     ] {
@@ -417,4 +417,51 @@ fn a_former_name_counts_only_and_always_for_the_record_that_has_declared_it() {
         table.commit();
     }
     assert_eq!(table.values()[3], json!({"b": 1}));
+}
+
+#[test]
+fn a_rename_that_was_withdrawn_without_records_moves_no_value_at_any_depth() {
+    let inner = |fields| avro(&format!("n: ['null',{}]", avro(fields).replace("'R'", "'N'")));
+    let renamed = "b: 'int','aliases':['a']";
+    let mut table = Table::of(Format::Avro, &["a: 'int'", renamed, renamed, "a: 'int'; c: ['null','int']"].map(inner));
+    table.registry.is_one_subject = true;
+    let sent = [(1, json!({"n": {"a": 1}})), (4, json!({"n": {"a": 2, "c": 5}})), (1, json!({"n": {"a": 3}}))];
+    sent.iter().for_each(|(id, value)| _ = table.send(*id, value.clone()));
+    assert_eq!(table.values(), json!(sent.map(|(_, value)| value)));
+}
+
+#[test]
+fn a_branch_and_a_field_share_no_column() {
+    let object = "{'type':'object','properties':{'number':{'type':'integer'}}}";
+    let schemas = [object.to_owned(), format!("{{'oneOf':[{object},{{'type':'integer'}}]}}")];
+    for order in [[1, 2], [2, 1]] {
+        let mut table =
+            Table::of(Format::Json, &schemas.clone().map(|kind| format!("{{'properties':{{'to':{kind}}}}}")));
+        for id in order {
+            table.send(id, if id == 1 { json!({"to": {"number": 7}}) } else { json!({"to": 7}) });
+            table.commit();
+        }
+        assert_eq!(table.values(), json!([{"to": {"number": 7}}, {"to": {"number_2": 7}}]), "{order:?}");
+    }
+}
+
+#[test]
+fn a_rebuilt_table_keeps_the_names_of_two_columns_for_one_field() {
+    let schemas = ["price: 'int'", "price: 'string'", "price: 'long'"].map(avro);
+    let send =
+        |table: &mut Table, id| table.send(id, if id == 2 { json!({"price": "x"}) } else { json!({"price": 1}) });
+    let mut old = Table::of(Format::Avro, &schemas);
+    [1, 2, 3].into_iter().for_each(|id| _ = send(&mut old, id));
+    for arranges_columns in [false, true] {
+        let mut table = Table::of(Format::Avro, &schemas);
+        table.options.arranges_columns = arranges_columns;
+        table.writer = RowWriter::new(old.writer.mapping().successor(), table.options);
+        for id in [2, 1] {
+            table.commit();
+            send(&mut table, id);
+        }
+        table.commit();
+        table.writer = RowWriter::new(table.writer.mapping().arranged(true), table.options);
+        assert_eq!(table.values(), json!([{"price_string": "x"}, {"price": 1}]));
+    }
 }

@@ -4,6 +4,7 @@ mod bad_rows;
 mod debezium;
 mod evolution;
 mod files;
+mod histories;
 mod placeholders;
 mod random;
 mod types;

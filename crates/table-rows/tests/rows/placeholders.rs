@@ -275,3 +275,25 @@ fn a_rounded_value_brings_its_raw_record_along() {
     table.send_bytes(json!({"a": TEXT.as_bytes()}).to_string());
     assert_eq!(values(&completed_file(&mut table, Some(0)))[0]["_raw"], exact);
 }
+
+#[test]
+fn a_rewritten_delete_event_has_no_values() {
+    let error = "Debezium has left out the unchanged value of a, and no earlier row of the key has it";
+    for (kind, [no, yes]) in [("string", [json!("false"), json!("true")]), ("boolean", [json!(false), json!(true)])] {
+        for (is_typed, position) in [(true, 0), (true, 1), (false, 0), (false, 1)] {
+            let mut table = Table::new(UPSERT);
+            if is_typed {
+                let schema = format!("{{'properties':{{'a':{{'type':'string'}},'__deleted':{{'type':'{kind}'}}}}}}");
+                table.register(Format::Json, &schema);
+            }
+            table.send_bytes(json!({"a": "large", "__deleted": no}).to_string());
+            table.send_bytes(json!({"a": "", "__deleted": yes}).to_string());
+            table.commit();
+            table.send_bytes(json!({"a": TEXT, "__deleted": no}).to_string());
+            let row = completed(&mut table, Some(position));
+            let fields = row["_text"].as_str().map_or(row.clone(), |text| serde_json::from_str(text).unwrap());
+            let expected = if position == 0 { [json!("large"), Value::Null] } else { [Value::Null, json!(error)] };
+            assert_eq!([fields["a"].clone(), row["_error"].clone()], expected, "{kind} {is_typed}");
+        }
+    }
+}
