@@ -166,7 +166,7 @@ def a_restore_that_is_to_continue_a_table_refuses_another_of_its_name(cx):
     saved.write("new")
     commands.run(cx, "topic", "delete", saved.topic, "--yes")
     assert "table delete" in " ".join(saved.backups.run("restore", "--include", "tables", code=commands.REFUSED).error.split())
-    commands.run(cx, "table", "delete", saved.topic, "--yes", "--http", f"127.0.0.1:{saved.node.http_port}")
+    assert "deleted" in commands.run(cx, "table", "delete", saved.topic, "--yes", "--http", f"127.0.0.1:{saved.node.http_port}").out
     eventually(lambda: not tables.status(saved.node, saved.topic), "the table is deleted")
     saved.backups("restore", "--include", "tables")
     saved.check([0, 1])
@@ -199,7 +199,8 @@ def a_restored_cluster_deletes_no_table_with_rows_from_after_the_backup(cx):
     saved.backups("restore", "--include", "tables")
     tables.until(saved.node, saved.topic, state="stopped")
     commands.run(cx, "topic", "delete", saved.topic, "--yes")
-    commands.run(cx, "table", "delete", saved.topic, "--yes", "--http", f"127.0.0.1:{saved.node.http_port}")
+    deletion = commands.run(cx, "table", "delete", saved.topic, "--yes", "--http", f"127.0.0.1:{saved.node.http_port}")
+    assert "files kept" in deletion.out and str(last.parents[1]) in deletion.error, deletion
     eventually(lambda: not tables.status(saved.node, saved.topic), "the cluster has given the table up")
     assert last.exists(), "the original may only be down"
 

@@ -41,6 +41,7 @@ impl Change {
             Change::Delete => (Method::DELETE, "", "deleted"),
         };
         let before = description(client, &arguments.topic).await?;
+        let keeps_files = self == Change::Delete && before["deletion_keeps_files"] == true;
         let counts = if self == Change::Rebuild { offset_counts(client, &arguments.topic).await } else { None };
         let mut question = self.question(&before, counts);
         let is_compacted = self == Change::Rebuild && is_compacted(client, &arguments.topic).await;
@@ -70,7 +71,15 @@ impl Change {
             ));
         }
         let exit = if arguments.no_wait { Exit::Done } else { self.wait(client, arguments, &before).await? };
+        if keeps_files {
+            print::remark(&format!(
+                "warning: the files in {} stay, because they lie outside `tables.url` or have rows that this cluster lacks. \
+                 Delete them, and the table in an external catalog, if no other cluster needs them",
+                cell(&before["location"])
+            ));
+        }
         let result = match exit {
+            Exit::Done if !arguments.no_wait && keeps_files => "given up, files kept",
             Exit::Done if !arguments.no_wait => result,
             Exit::Unhealthy => "stopped",
             _ => "requested",
@@ -87,6 +96,9 @@ impl Change {
         let count = table["rows"].as_u64().unwrap_or(0);
         let (name, rows) = (cell(&table["table"]), counted(count as usize, "row"));
         match self {
+            Change::Delete if table["deletion_keeps_files"] == true => {
+                format!("give up table `{name}`, and keep its files")
+            }
             Change::Delete => format!("delete table `{name}` with its {rows}"),
             _ => format!(
                 "replace the {rows} of table `{name}` by the records that its topic still has ({})",

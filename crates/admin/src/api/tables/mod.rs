@@ -5,6 +5,8 @@
 pub(super) mod catalog;
 mod readers;
 
+use std::time::Duration;
+
 use chronik_iceberg::TableMetadata;
 use chronik_node::HttpChange;
 use chronik_node::tables::catalog::NAMESPACE;
@@ -12,10 +14,14 @@ use chronik_node::tables::{Command, TableError, TableStatus};
 use chronik_state::access::acl::{Operation, Resource};
 use hyper::StatusCode;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use self::readers::Readers;
 use super::lists::Listing;
 use super::{Answer, Problem, Request, Route, response, route};
+
+/// The state must also be shown while the store hangs.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) const ROUTES: &[Route] = &[
     route!(GET "/api/v1/tables", Reads, list),
@@ -40,8 +46,10 @@ async fn describe(request: Request) -> Result<Answer, Problem> {
     let topic = request.param("topic");
     request.check(Operation::Read, Resource::Topic(topic))?;
     let status = request.gateway().tables().status(&[topic.to_owned()]).await.pop().ok_or_else(|| no_table(topic))?;
-    let columns = columns(&request, topic).await;
+    let keeps_files = timeout(LOAD_TIMEOUT, request.gateway().tables().deletion_keeps_files(topic));
+    let (columns, keeps_files) = tokio::join!(columns(&request, topic), keeps_files);
     let mut document = document(&status);
+    document["deletion_keeps_files"] = keeps_files.ok().flatten().into();
     document["warnings"] = columns.as_ref().err().iter().map(|why| format!("the columns are unknown: {why}")).collect();
     document["columns"] = columns.ok().into();
     document["readers"] = Readers::of(&request, topic).to_json();
@@ -94,8 +102,7 @@ async fn columns(request: &Request, topic: &str) -> Result<Vec<Value>, String> {
     if tables.metadata_location(topic).is_none() {
         return Ok(Vec::new());
     }
-    // The state must also be shown while the store hangs.
-    let loaded = tokio::time::timeout(std::time::Duration::from_secs(10), tables.metadata_json(topic)).await;
+    let loaded = timeout(LOAD_TIMEOUT, tables.metadata_json(topic)).await;
     let (_, json) = loaded.map_err(|_| "the table was not loaded within 10 s")?.map_err(|error| error.to_string())?;
     let parsed = tokio::task::spawn_blocking(move || TableMetadata::parse(&json)).await;
     let metadata = parsed.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
