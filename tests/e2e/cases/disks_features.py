@@ -234,7 +234,7 @@ def a_transaction_whose_coordinator_has_lost_its_disk_is_aborted_by_command(cx):
     second.mkdir()
     (second / "accept-disk").touch()
     wait_for_offline(node.start(), "__transaction_state", states)
-    commands.run(cx, "cluster", "elect", "--unclean", "--topic", "__transaction_state", "--yes")
+    assert "abort --hanging" in commands.run(cx, "cluster", "elect", "--unclean", "--topic", "__transaction_state", "--yes").error
     equal(transactions.read(cx, topic), [b"before"])
     commands.run(cx, "transaction", "abort", "--hanging", "--yes")
     transactions.shows(cx, topic, [b"before", b"behind"])
@@ -306,3 +306,13 @@ def tables_under_a_former_url_are_named_by_empty_disk_and_the_status(cx):
     node.tables["tables"] = {"url": f"file://{former}"}
     node.start()
     topic.until(state="off")
+
+
+@case(fresh=True, only_chronik=True)
+def empty_disk_names_the_metadata_in_an_unlisted_data_dir(cx):
+    node = cx.use(cx.end_with_case(WithMount(cx.directory / "node")).start())
+    produce_all(cx.producer(), cx.topic(), [(None, b"value")])
+    node.stop()
+    give(node, "mount/second")
+    node.start()
+    assert "the metadata in data_dir" in commands.run(cx, "cluster", "empty-disk", "--node", 1, node.data_dir, code=8).error

@@ -8,7 +8,7 @@ from harness import commands, http
 from harness.broker import Chronik
 from harness.cluster import ChronikNode, Cluster
 from harness.context import equal, eventually
-from harness.disks import give, with_tmpfs, write_to_each
+from harness.disks import give, layout, with_tmpfs, write_to_each
 from harness.registry import breadth, case
 from harness.status import wait_for_status
 from harness.topics import placed_topic
@@ -26,6 +26,11 @@ class SmallDisk(Chronik):
         filler = Path(f"/proc/{self.pid}/root{self.directory}/small/filler")
         with filler.open("ab") as file:
             file.write(bytes(shutil.disk_usage(filler).free - (mib << 20)))
+
+
+class TwoSmallDisks(SmallDisk):
+    def _command(self):
+        return with_tmpfs(self.directory / "roomy", "size=192m", *super()._command())
 
 
 class SmallDiskNode(SmallDisk, ChronikNode):
@@ -91,3 +96,26 @@ def a_full_wal_dir_stops_new_topics_and_no_partition_of_another_disk(cx):
 
     eventually(lambda: "disk_reserve" in refusal(), "a new topic is refused")
     write_to_each(cx, topic, [0], b"a")
+
+
+@case(fresh=True, only_chronik=True)
+def a_disk_is_emptied_beside_a_full_target(cx):
+    node = cx.end_with_case(TwoSmallDisks(cx.directory / "node", storage=STORAGE))
+    source, small, roomy = give(node, "source", "small", "roomy")
+    cx.use(node.start())
+
+    def create_in(directory, partitions):
+        others = ",".join(str(other) for other in (source, small, roomy) if other != directory)
+        commands.run(cx, "setting", "set", "--broker", 1, f"cordoned.log.dirs={others}")
+        write_to_each(cx, topic := cx.topic(partitions=partitions), [0], b"a")
+        return topic
+
+    topic = create_in(source, 1)
+    # The free space for each replica is then lower than on the full disk.
+    create_in(roomy, 20)
+    commands.run(cx, "setting", "unset", "--broker", 1, "cordoned.log.dirs")
+    node.leave_free(24)
+    wait_for_status(cx, "of node 1 has only")
+    # The metadata stay on its disk.
+    assert "has no replicas" in commands.run(cx, "cluster", "empty-disk", "--node", 1, source, code=8).out
+    equal(layout(node, topic)["roomy"], [0])

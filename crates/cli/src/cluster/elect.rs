@@ -7,6 +7,8 @@ use chronik_client::messages::ElectLeadersRequest;
 use chronik_client::messages::elect_leaders_request::TopicPartitions;
 use chronik_client::{Cluster, ErrorCode, Partition, To, Topics, Versions, message};
 use chronik_config::{Code, Problem};
+use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
+use chronik_state::metadata::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use clap::{ArgGroup, Args};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -20,6 +22,16 @@ use crate::partitions::{self, PartitionArguments, PartitionId};
 use crate::{listing, print};
 
 const ELECT: Versions = Versions::new(1, 2);
+/// The effects of lost records in the internal topics on intact ones.
+const INTERNAL_LOSSES: [(&str, &str); 4] = [
+    (
+        SCHEMAS_TOPIC,
+        "records of other topics cannot be decoded without their schemas. A backup has them: see docs/operate/backup.md",
+    ),
+    (CONSUMER_OFFSETS, "groups without their offsets begin by `auto.offset.reset`"),
+    (TRANSACTION_STATE, "open transactions hang until `chronik-server transaction abort --hanging`"),
+    (SHARE_GROUP_STATE, "share groups without their state repeat or skip records"),
+];
 const PAUSE: Duration = Duration::from_millis(200);
 const EXAMPLES: &str = "Examples:
   chronik-server cluster elect --preferred --all
@@ -78,6 +90,11 @@ async fn elect(arguments: &ElectArguments, cluster: &Cluster) -> Result<Exit, Fa
     if !emptied.is_empty() {
         let named = partitions::named(emptied.iter().copied());
         print::remark(&format!("warning: all replicas of {named} are offline: an election gives up all their records"));
+    }
+    for (topic, effect) in INTERNAL_LOSSES {
+        if arguments.unclean && before.keys().any(|(name, _)| name == topic) {
+            print::remark(&format!("warning: {topic} may lose records, and {effect}"));
+        }
     }
     let (mut refused, mut after) = (BTreeMap::new(), Partitions::new());
     if before.is_empty() {

@@ -62,6 +62,8 @@ pub(crate) struct EmptyDiskArguments {
 /// The size of each replica.
 type Replicas = BTreeMap<PartitionId, i64>;
 
+type Refusals = BTreeSet<(PartitionId, String)>;
+
 /// A directory that takes replicas.
 struct Target<'a> {
     directory: &'a DescribeLogDirsResult,
@@ -78,6 +80,8 @@ struct Emptying<'a> {
     has_cordoned: bool,
     /// The accepted requests for each replica.
     requests: BTreeMap<PartitionId, u32>,
+    /// The directories that have refused a replica, as for lack of space.
+    refusals: Refusals,
     /// The replicas that the directory had during this run.
     seen: BTreeSet<PartitionId>,
     shown: usize,
@@ -96,6 +100,7 @@ async fn empty(arguments: &EmptyDiskArguments, cluster: &Cluster) -> Result<Exit
         name: format!("{} of node {}", arguments.directory.display(), arguments.node),
         has_cordoned: false,
         requests: BTreeMap::new(),
+        refusals: Refusals::new(),
         seen: BTreeSet::new(),
         shown: 0,
         explain_at: Instant::now() + EXPLAIN_AFTER,
@@ -158,7 +163,14 @@ impl Emptying<'_> {
             if targets.iter().any(is_elsewhere) {
                 targets.retain(is_elsewhere);
             }
-            request(cluster, node, plan(targets, unasked), &mut self.requests).await?;
+            let (targets, unplaced) = plan(targets, unasked, &self.refusals);
+            request(cluster, node, targets, (&mut self.requests, &mut self.refusals)).await?;
+            if !unplaced.is_empty() {
+                let text = format!("no other directory of node {node} takes {}", partitions::named(&unplaced));
+                let problem =
+                    Problem::error(Code::Disk, text).fix("free space on the other disks of the node, or add one");
+                return Err(Failure::new(problem, Exit::Refused));
+            }
             self.show(&left).await;
         } else if !self.has_cordoned {
             cordon(cluster, node, &source.log_dir).await?;
@@ -351,33 +363,38 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Gives each replica, the largest first, to the directory with the most free space for each of its replicas.
-fn plan(mut targets: Vec<Target<'_>>, left: Replicas) -> Vec<Target<'_>> {
-    let mut left = Vec::from_iter(left);
+/// Gives each replica, the largest first, to the directory with the most free space for each of its replicas. Also returns the
+/// replicas that all targets have refused.
+fn plan<'a>(mut targets: Vec<Target<'a>>, left: Replicas, refusals: &Refusals) -> (Vec<Target<'a>>, Vec<PartitionId>) {
+    let (mut left, mut unplaced) = (Vec::from_iter(left), Vec::new());
     left.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
     for (id, bytes) in left {
         let room = |target: &Target<'_>| target.free_bytes.saturating_sub(bytes) / (target.replicas + 1);
-        if let Some(target) = targets.iter_mut().max_by_key(|target| room(target)) {
+        let is_willing =
+            |target: &&mut Target<'_>| !refusals.contains(&(id.clone(), target.directory.log_dir.to_string()));
+        if let Some(target) = targets.iter_mut().filter(is_willing).max_by_key(|target| room(target)) {
             (target.free_bytes, target.replicas) = (target.free_bytes.saturating_sub(bytes), target.replicas + 1);
             target.planned.push(id);
+        } else {
+            unplaced.push(id);
         }
     }
-    targets
+    (targets, unplaced)
 }
 
-/// Asks for the planned moves, and counts those that the node accepts.
+/// Asks for the planned moves, and notes the node's answers.
 async fn request(
     cluster: &Cluster,
     node: i32,
     targets: Vec<Target<'_>>,
-    requests: &mut BTreeMap<PartitionId, u32>,
+    (requests, refusals): (&mut BTreeMap<PartitionId, u32>, &mut Refusals),
 ) -> Result<(), Failure> {
     let mut planned = targets.iter().flat_map(|target| &target.planned);
     if let Some(id) = planned.find(|id| requests.get(*id).is_some_and(|count| *count >= REQUESTS_MAX)) {
         let problem =
             Problem::error(Code::Disk, format!("node {node} has given up moving {}", partitions::named([id])))
                 .fix("find the reason in the node's log, behind `the replica stays in`, and run the command again");
-        return Err(Failure::new(problem, Exit::Failed));
+        return Err(Failure::new(problem, Exit::Partly));
     }
     let dirs = targets.iter().filter(|target| !target.planned.is_empty()).map(|target| {
         let topics = partitions::by_topic(target.planned.iter()).into_iter();
@@ -398,7 +415,11 @@ async fn request(
                     continue;
                 }
                 Some(ErrorCode::ReplicaNotAvailable | ErrorCode::UnknownTopicOrPartition) => continue,
-                Some(ErrorCode::KafkaStorageError) => Some("free space on the other disks of the node, or add one"),
+                Some(ErrorCode::KafkaStorageError) => {
+                    let refusing = targets.iter().filter(|target| target.planned.contains(&id));
+                    refusals.extend(refusing.map(|target| (id.clone(), target.directory.log_dir.to_string())));
+                    continue;
+                }
                 Some(ErrorCode::PolicyViolation) => Some(
                     "run chronik-server cluster upgrade. A node with or among read-only followers moves no replicas",
                 ),

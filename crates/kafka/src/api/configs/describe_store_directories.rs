@@ -82,7 +82,7 @@ fn lines(config: &Config, places: &[String]) -> String {
         let mut named = roots.iter().map(|(_, root)| root).chain(&config.data_dirs).chain([&wal_dir]);
         !named.any(|path| path.starts_with(link))
     });
-    for directory in &config.data_dirs {
+    for directory in &directories(config) {
         let disk = device(directory);
         let is_elsewhere = |other: &PathBuf| disk.is_some() && device(other).is_some_and(|id| Some(id) != disk);
         let has_other_disk = std::iter::once(&data_dir).chain(&config.data_dirs).any(is_elsewhere);
@@ -121,13 +121,20 @@ fn lines(config: &Config, places: &[String]) -> String {
     lines.join("\n")
 }
 
+/// Returns the directories that can have replicas. `data_dir` keeps its earlier ones also outside `data_dirs`.
+fn directories(config: &Config) -> Vec<PathBuf> {
+    let unlisted = Some(config.absolute_data_dir()).filter(|data_dir| !config.data_dirs.contains(data_dir));
+    config.data_dirs.iter().cloned().chain(unlisted).collect()
+}
+
 /// Returns each pair of directories that share a disk, unless all do. It blocks.
 fn neighbours(config: &Config) -> String {
     let disks = Vec::from_iter(config.data_dirs.iter().filter_map(|path| Some((path, device(path)?))));
     let (first_disk, mut lines) = (device(&config.data_dir), Vec::new());
     if disks.iter().any(|(_, disk)| Some(*disk) != first_disk) {
-        for (path, disk) in &disks {
-            let others = disks.iter().filter(|(other, theirs)| other != path && theirs == disk);
+        for path in &directories(config) {
+            let disk = device(path);
+            let others = disks.iter().filter(|(other, theirs)| *other != path && Some(*theirs) == disk);
             lines.extend(others.map(|(other, _)| format!("{}\t{}", path.display(), other.display())));
         }
     }
