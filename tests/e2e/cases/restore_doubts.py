@@ -361,3 +361,22 @@ def a_deleted_topic_hides_no_change_in_a_later_backup(cx):
     commands.run(cx, "topic", "delete", "shop.b", "--yes")
     backups("create")
     assert "all topics" in str(backups(*restore, code=INCOMPLETE)["lacks"])
+
+
+@case(**OWN)
+def the_advice_for_two_damaged_manifests_works(cx):
+    backups = Backups(cx, Directory(cx))
+    produce_lines(cx, cx.topic(), "value")
+    *damaged, whole = [backups("create")["backup"] for _ in range(3)]
+    for name in damaged:
+        backups.store.write(f"backups/manifests/{name}.manifest", b"")
+    advice = " ".join(backups.run("list", code=INCOMPLETE).error.split())
+    backups.run("delete", *advice.partition("run `backup delete ")[2].partition("`")[0].split(), "--yes")
+    equal([row["id"] for row in backups("list")], [whole])
+
+
+@case(**OWN)
+def a_renamed_topic_that_demands_a_schema_is_named(cx):
+    backups, topic = Backups(cx, Directory(cx)), cx.topic(configs={"chronik.schema.validate": "true"})
+    backups("create")
+    assert "`new` refuses records" in backups.run("restore", topic, "--rename", f"{topic}=new").error

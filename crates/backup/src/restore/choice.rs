@@ -16,7 +16,9 @@ use chronik_units::text::harmless;
 use chronik_units::time::{now_ms, rfc3339};
 
 use super::deletions::{self, Place};
+use super::expired_points;
 use super::gaps::Sources;
+use super::journal_end;
 use super::later::{self, Later};
 use super::newer;
 use super::omitted::{self, LastSeen};
@@ -34,6 +36,8 @@ const INCOMPLETE_MARK: &str = " incomplete";
 pub(super) enum Choice {
     /// The options choose among the backups.
     Backups,
+    /// The same for a topic that no kept point has.
+    Deleted,
     /// The ID of a base, for a time at which the journal has no point.
     Base(String),
     Point(Box<ChosenPoint>),
@@ -180,15 +184,18 @@ pub(super) async fn make(
             let live = is_present.then(|| (cluster, writer_ms.unwrap_or(head.time_ms).max(head.time_ms)));
             let place = Place { point_number: number, number: head.number, went_back, live, sources };
             Box::pin(deletions::name(&chain, place, (&mut point.manifest, &point.tail), options, observer)).await?;
+            if options.until_ms.is_none() {
+                let (journal, chosen) = ((summaries.as_slice(), &last), (&point.manifest, &point.tail));
+                Box::pin(expired_points::warn_of_namesakes(repository, journal, chosen, options, observer)).await?;
+            }
+            if is_owner && wanted == Wanted::End {
+                let (chosen, times) = ((&last, &point.manifest), (wanted_ms, interval_ms));
+                let lacks = Box::pin(journal_end::check(cluster, chosen, times, options, observer)).await?;
+                point.manifest.summary.lacks.extend(lacks);
+            }
             // The topics of an unfinished restore keep their label.
             if point.manifest.summary.lacks.len() > lacks_before && !point.is_begun {
                 point.label.push_str(INCOMPLETE_MARK);
-            }
-            if is_owner && wanted == Wanted::End {
-                let end = rfc3339(last.time_ms);
-                observer.remark(&format!(
-                    "warning: the journal ends at {end}, and this cluster does not report that it writes it"
-                ));
             }
             return Ok(Choice::Point(point));
         };
@@ -203,7 +210,7 @@ pub(super) async fn make(
         let earlier = deletions.max().unwrap_or(point.tail.history_number.saturating_sub(1));
         if !(last.first_point_number.max(1)..number).contains(&earlier) {
             observer.remark(&harmless(&format!("note: no point of the journal has `{absent}`; looking for a backup")));
-            return Ok(Choice::Backups);
+            return Ok(Choice::Deleted);
         }
         observer.remark(&harmless(&format!(
             "note: `{absent}` did not exist at {}; looking for the last point that has it",

@@ -8,9 +8,11 @@ mod choice;
 mod deleted_topics;
 mod deletions;
 mod earlier;
+mod expired_points;
 mod exposure;
 mod gaps;
 mod groups;
+mod journal_end;
 mod later;
 mod missing_offsets;
 mod moved;
@@ -27,7 +29,7 @@ mod retired;
 mod schema_ids;
 mod skipped;
 mod state;
-mod table_subjects;
+mod subjects;
 mod tail;
 mod topics;
 
@@ -87,6 +89,7 @@ pub async fn run(
     retention::warn(warned.into_iter(), "add --set retention.ms=-1", observer);
     let oversized = contents.topics.iter().filter(|topic| retention::is_oversized(topic));
     retention::warn(oversized, "add --set retention.bytes=-1", observer);
+    subjects::warn_of_validation(&contents.topics, observer);
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
     let copies = Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved, &live), observer)).await?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
@@ -124,7 +127,7 @@ pub async fn run(
             let restored = configs::restore_settings(cluster, &limits, observer).await;
             restored.map_err(|error| Error::InPart(Part::Settings, Box::new(error)))?;
         }
-        table_subjects::name_originals(cluster, &contents.topics, observer).await;
+        subjects::name_originals(cluster, &contents.topics, observer).await;
         observer.before_opening(&summary.lacks).await;
         // Denials come last, because they may apply to the user of the restore.
         Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await.map(|()| lacks)

@@ -18,7 +18,9 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use super::choice::{self, Choice};
 use super::earlier::{DISORDER_MS_MAX, Earlier, IN_FLIGHT_MS_MAX, Place, has_records, places};
 use super::tail::Tail;
-use super::{gaps, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state};
+use super::{
+    expired_points, gaps, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state,
+};
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
@@ -55,8 +57,16 @@ pub(super) async fn make(
     let (options, mut manifest, mut tail, label) =
         match Box::pin(choice::make(options, cluster, checks_acls, repository, observer)).await? {
             Choice::Backups => (options, choose(options, repository, observer).await?, Tail::default(), None),
+            Choice::Deleted => {
+                let mut backup = choose(options, repository, observer).await?;
+                backup.summary.lacks.push(expired_points::until_deletion(&backup.summary));
+                (options, backup, Tail::default(), None)
+            }
             Choice::Base(id) => {
-                let base = choose(&RestoreOptions { backup: Some(id), ..whole.clone() }, repository, observer).await?;
+                let mut base =
+                    choose(&RestoreOptions { backup: Some(id), ..whole.clone() }, repository, observer).await?;
+                let lacks = options.until_ms.and_then(|until_ms| expired_points::until_time(&base.summary, until_ms));
+                base.summary.lacks.extend(lacks);
                 (&whole, base, Tail::default(), None)
             }
             Choice::Point(point) => {

@@ -33,13 +33,16 @@ pub(super) async fn run(arguments: &ListArguments, repository: &Repository) -> R
     let columns = [left("BACKUP"), left("POINT"), left("CLUSTER"), right("TOPICS"), right("SIZE"), left("SCOPE")];
     print_rows(&columns, rows.collect(), output);
     let exit = if unreadable.is_empty() { Exit::Done } else { Exit::Incomplete };
-    for (id, error) in unreadable {
-        let is_damaged = matches!(error, chronik_tier::backup::BackupError::Damaged { .. });
+    let is_damage = |error: &_| matches!(error, chronik_tier::backup::BackupError::Damaged { .. });
+    // A deletion reads all other manifests.
+    let damaged = Vec::from_iter(unreadable.iter().filter(|(_, error)| is_damage(error)).map(|(id, _)| escaped(id)));
+    for (_, error) in unreadable {
+        let is_damaged = is_damage(&error);
         let mut failure = Failure::from(error);
         if is_damaged {
             failure.problem.fix += &format!(
                 "\nthen run `backup delete {}`: until then, `restore` and `delete` need the ID of a backup",
-                escaped(&id)
+                damaged.join(" ")
             );
         }
         failure.print();
