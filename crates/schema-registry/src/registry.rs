@@ -159,10 +159,12 @@ impl Registry {
         Some(((entry.version.id, self.cache.parse(&self.state, entry).ok()?.schema), relation))
     }
 
-    /// Returns the ids of the versions, also soft-deleted ones, of the subject that has the [closest](Registry::closest_schema) schema.
+    /// Returns the ids of the versions of the subject that has the [closest](Registry::closest_schema) schema. A soft-deleted
+    /// one counts only in Protobuf, where it shows the numbers that were dropped.
     pub fn closest_versions(&self, id: SchemaId, subjects: &TopicSubjects) -> Option<Vec<i32>> {
         let (entry, _) = subjects.closest(&self.state, id)?;
-        Some(self.state.versions(entry.subject).map(|entry| entry.version.id).collect())
+        let counts = |entry: &Entry<'_>| !entry.is_deleted || entry.version.content.format == Format::Protobuf;
+        Some(self.state.versions(entry.subject).filter(counts).map(|entry| entry.version.id).collect())
     }
 
     /// Returns the id and the schema of the latest version of a topic's first subject.

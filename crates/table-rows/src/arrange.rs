@@ -16,7 +16,7 @@ impl Mapping {
     #[must_use]
     pub fn arranged(&self, is_complete: bool) -> Mapping {
         let mut mapping = self.clone();
-        arrange(&mut mapping.fields, true, self);
+        arrange(&mut mapping.fields, "", self);
         if is_complete {
             mapping.origins.values_mut().for_each(|origin| origin.first = None);
         }
@@ -39,9 +39,15 @@ impl Mapping {
     }
 }
 
-fn arrange(columns: &mut [Column], is_top_level: bool, mapping: &Mapping) {
+/// `parent` is as for [`inherited::key`].
+fn arrange(columns: &mut [Column], parent: &str, mapping: &Mapping) {
     let origins = &mapping.origins;
-    columns.iter_mut().for_each(|column| arrange_within(&mut column.kind, mapping));
+    let key = |column: &Column| origins.get(&column.id).map(|origin| inherited::key(parent, column, origin));
+    for column in columns.iter_mut() {
+        if let Some(key) = key(column) {
+            arrange_within(&mut column.kind, &key, mapping);
+        }
+    }
     let first_use = |column: &Column| origins.get(&column.id)?.first;
     let places = Vec::from_iter((0..columns.len()).filter(|place| first_use(&columns[*place]).is_some()));
     if places.is_sorted_by_key(|place| first_use(&columns[*place])) {
@@ -51,20 +57,20 @@ fn arrange(columns: &mut [Column], is_top_level: bool, mapping: &Mapping) {
         Vec::from_iter(places.iter().map(|place| Column { name: String::new(), ..columns[*place].clone() }));
     unnamed.sort_by_key(first_use);
     places.iter().zip(unnamed).for_each(|(place, column)| columns[*place] = column);
-    let mut names = Names::of(columns, is_top_level);
+    let mut names = Names::of(columns, parent.is_empty());
     for place in places {
         let is_branch = first_use(&columns[place]).is_some_and(|first| first.is_branch);
         let named = columns.iter().filter(|other| !other.name.is_empty());
-        let former = mapping.inherited.get(&inherited::key(&columns[place], &origins[&columns[place].id])).cloned();
+        let former = key(&columns[place]).and_then(|key| mapping.inherited.get(&key).cloned());
         columns[place].name =
             names.take(&former.unwrap_or_else(|| wanted_name(&columns[place], is_branch, named, origins)));
     }
 }
 
-fn arrange_within(kind: &mut Type, mapping: &Mapping) {
+fn arrange_within(kind: &mut Type, parent: &str, mapping: &Mapping) {
     match kind {
-        Type::Struct(columns) => arrange(columns, false, mapping),
-        Type::List(inner) | Type::Map(_, inner) => arrange_within(&mut inner.kind, mapping),
+        Type::Struct(columns) => arrange(columns, parent, mapping),
+        Type::List(inner) | Type::Map(_, inner) => arrange_within(&mut inner.kind, parent, mapping),
         _ => {}
     }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Source<'a> {
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
 pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping, Step), RecordError> {
     let Mapping { mut fields, last_column_id, origins, schemas, inherited } = mapping.clone();
-    let mut evolver = Evolver { source, last_column_id, origins, inherited: &mapping.inherited };
+    let mut evolver = Evolver { source, last_column_id, origins, inherited: &mapping.inherited, parent: String::new() };
     let mut step = through_optional(source.tree, |tree| {
         if source.unwraps_debezium { evolver.envelope(&mut fields, tree) } else { evolver.row(&mut fields, tree) }
     })?;
@@ -68,6 +68,8 @@ struct Evolver<'a> {
     last_column_id: i32,
     origins: Origins,
     inherited: &'a BTreeMap<String, String>,
+    /// The [`inherited::key`] of the struct whose members are being filled.
+    parent: String,
 }
 
 /// A type, as far as its column depends on it.
@@ -147,13 +149,16 @@ impl Evolver<'_> {
             let needs_name = origin.with_spans(|origin| scope.adopt(field, &siblings, evidence, origin, &rivals));
             absences.into_iter().for_each(|id| origin.note_absence(message, id));
             let column = &mut columns[index];
+            let key = inherited::key(&self.parent, column, &origin);
             self.origins.insert(column.id, origin);
             filled.insert(column.id);
             if needs_name || column.id > last_used {
                 column.name.clear();
                 unnamed.push(column.id);
             }
+            let parent = std::mem::replace(&mut self.parent, key);
             steps[position] = self.fill(column, &field.kind, depth)?;
+            self.parent = parent;
         }
         self.remove_unneeded(columns, |id| id <= last_used || filled.contains(&id));
         for column in columns.iter().filter(|column| !filled.contains(&column.id)) {
@@ -167,7 +172,8 @@ impl Evolver<'_> {
         let mut names = Names::of(columns, depth == 1);
         for id in unnamed {
             let index = columns.iter().position(|column| column.id == id).expect("a filled column stays");
-            let former = self.inherited.get(&inherited::key(&columns[index], &self.origins[&id])).cloned();
+            let former =
+                self.inherited.get(&inherited::key(&self.parent, &columns[index], &self.origins[&id])).cloned();
             let wanted =
                 former.unwrap_or_else(|| wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
             columns[index].name = names.take(&wanted);

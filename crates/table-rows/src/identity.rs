@@ -326,7 +326,7 @@ fn is_numbered_by_position(message: &str) -> bool {
 }
 
 /// Returns the end of the name of a field's second column.
-pub(crate) fn suffix(kind: &ColumnType, is_json: bool) -> String {
+fn suffix(kind: &ColumnType, is_json: bool) -> String {
     match kind {
         ColumnType::String if is_json => "json".to_owned(),
         ColumnType::Decimal { .. } => "decimal".to_owned(),

@@ -3,37 +3,73 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_iceberg::Field as Column;
+use chronik_iceberg::{Field as Column, Type};
 
-use crate::identity::suffix;
-use crate::mapping::{Mapping, Origin};
+use crate::mapping::{Mapping, Origin, Origins};
+
+/// The paths of former names under which one struct is known.
+const PATHS_MAX: usize = 8;
 
 impl Mapping {
-    /// Returns the empty mapping for a table that replaces this one.
+    /// Returns the empty mapping for a table that replaces this one. Names that no record has claimed yet pass on.
     #[must_use]
     pub fn successor(&self) -> Mapping {
-        let (mut pending, mut columns) = (Vec::from_iter(&self.fields), Vec::new());
-        while let Some(column) = pending.pop() {
-            pending.extend(column.kind.children());
-            columns.extend(self.origins.get(&column.id).map(|origin| (column, origin)));
-        }
-        let renamed = columns.iter().filter(|(column, origin)| column.name != origin.name);
-        let disputed = BTreeSet::from_iter(renamed.map(|(_, origin)| origin.name.to_lowercase()));
-        let mut names = BTreeMap::<_, BTreeSet<_>>::new();
-        for (column, origin) in columns.iter().filter(|(_, origin)| disputed.contains(&origin.name.to_lowercase())) {
-            names.entry(key(column, origin)).or_default().insert(&column.name);
-        }
-        names.retain(|_, names| names.len() == 1);
-        let inherited = names.into_iter().filter_map(|(key, mut names)| Some((key, names.pop_first()?.clone())));
-        Mapping { inherited: inherited.collect(), ..Mapping::default() }
+        let (mut names, mut inherited) = (BTreeMap::new(), self.inherited.clone());
+        collect_disputed(&self.fields, &[String::new()], &self.origins, &mut names);
+        inherited.extend(names.into_iter().filter_map(|(key, name)| Some((key, name?))));
+        Mapping { inherited, ..Mapping::default() }
     }
 }
 
-/// Returns the key of [`Mapping::inherited`]: the name of the field, and a type that widening does not change.
-pub(crate) fn key(column: &Column, origin: &Origin) -> String {
-    format!(
-        "{} {}",
-        origin.name,
-        suffix(&column.kind, origin.is_json).replace("int", "long").replace("float", "double")
-    )
+/// Returns the key of [`Mapping::inherited`] for a column. `parent` is the key of the struct around it, or empty.
+pub(crate) fn key(parent: &str, column: &Column, origin: &Origin) -> String {
+    key_of(parent, &origin.name, column, origin)
+}
+
+fn key_of(parent: &str, name: &str, column: &Column, origin: &Origin) -> String {
+    format!("{parent}/{name} {}{}", family(&column.kind), if origin.is_json { " json" } else { "" })
+}
+
+/// A key that two columns have gets no name. `parents` are the keys of the struct under each name that it, or one around it, has
+/// had: its columns get their names with the first record, perhaps before a rename.
+fn collect_disputed(
+    columns: &[Column],
+    parents: &[String],
+    origins: &Origins,
+    names: &mut BTreeMap<String, Option<String>>,
+) {
+    let own = || columns.iter().filter_map(|column| Some((column, origins.get(&column.id)?)));
+    let renamed = own().filter(|(column, origin)| column.name != origin.name);
+    let disputed = BTreeSet::from_iter(renamed.map(|(_, origin)| origin.name.to_lowercase()));
+    for (column, origin) in own() {
+        let keys_of = |name: &String| Vec::from_iter(parents.iter().map(|parent| key_of(parent, name, column, origin)));
+        let keys = [&origin.name].into_iter().chain(origin.former.keys()).flat_map(keys_of);
+        collect_disputed(members(&column.kind), &Vec::from_iter(keys.take(PATHS_MAX)), origins, names);
+        if disputed.contains(&origin.name.to_lowercase()) {
+            for key in keys_of(&origin.name) {
+                names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
+            }
+        }
+    }
+}
+
+fn members(kind: &Type) -> &[Column] {
+    match kind {
+        Type::Struct(columns) => columns,
+        Type::List(inner) | Type::Map(_, inner) => members(&inner.kind),
+        _ => &[],
+    }
+}
+
+/// Describes a type by the properties that widening does not change.
+fn family(kind: &Type) -> String {
+    match kind {
+        Type::Int => family(&Type::Long),
+        Type::Float => family(&Type::Double),
+        Type::Decimal { scale, .. } => format!("decimal({scale})"),
+        Type::Struct(_) => "struct".to_owned(),
+        Type::List(item) => format!("list({})", family(&item.kind)),
+        Type::Map(key, value) => format!("map({}, {})", key.kind, family(&value.kind)),
+        primitive => primitive.to_string(),
+    }
 }

@@ -206,6 +206,15 @@ impl Mapping {
         ids
     }
 
+    /// Notes that the next records are those of another topic. Its schemas may use the Protobuf numbers for other fields.
+    pub fn end_numbers(&mut self) {
+        for origin in self.origins.values_mut() {
+            origin.with_spans(|origin| {
+                origin.spans.values_mut().for_each(|span| *span = span.ended());
+            });
+        }
+    }
+
     /// Returns the IDs that [`Mapping::had_other_schema`] can judge.
     pub fn noted_schema_ids(&self) -> impl Iterator<Item = i32> {
         self.schemas.keys().copied()

@@ -24,7 +24,16 @@ impl Span {
         self.before.is_none_or(|before| before < schema_id) && self.after.is_none_or(|after| schema_id < after)
     }
 
+    /// Returns the span that contains no other schema, whether its ID is higher or lower.
+    pub(crate) fn ended(self) -> Self {
+        self.without_field(self.last.saturating_sub(1)).without_field(self.last.saturating_add(1))
+    }
+
+    /// A field that returns after a gap begins a new span, because its number may have had other fields until then.
     pub(crate) fn with_field(self, schema_id: i32) -> Self {
+        if self.after.is_some_and(|after| after < schema_id) {
+            return Self::at(schema_id).without_field(schema_id - 1);
+        }
         self.before.into_iter().chain(self.after).fold(Self::at(self.last.max(schema_id)), Self::without_field)
     }
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::mem::discriminant;
 
-use chronik_schema::{Format, RecordError, Schema, SchemaId, Type};
+use chronik_schema::{Field, Format, RecordError, Schema, SchemaId, Type};
 
 use crate::evolve::{Source, evolve, optional};
 use crate::mapping::{Mapping, Origin};
@@ -13,6 +13,9 @@ use crate::step::Step;
 
 /// The newest ones count.
 const EARLIER_MAX: usize = 64;
+
+/// The name that a version has for each number of each Protobuf message.
+type Numbers = HashMap<(String, Option<u32>), String>;
 
 /// As [`evolve`] for a registered schema, after the earlier versions of its subject. Without a rename or a reused number they
 /// leave no trace. A version that the table has read counts again, because it may lack a column that came afterwards.
@@ -64,9 +67,16 @@ fn replay(mapping: &Mapping, versions: &[Registered], source: &Source<'_>) -> Op
     let counterparts =
         versions.iter().filter_map(|version| Some((version.id, counterpart(&version.schema, source.tree)?)));
     let mut trees = Vec::from_iter(counterparts);
+    let mut numbers = vec![Numbers::new(); trees.len()];
+    trees.iter().zip(&mut numbers).for_each(|((_, tree), numbers)| note_numbers(tree, numbers));
     let mut next = source.tree;
-    for (_, tree) in trees.iter_mut().rev() {
-        undo_withdrawn_renames(tree, next);
+    for (index, (_, tree)) in trees.iter_mut().enumerate().rev() {
+        // Before a version without the number, the name was that of another field.
+        let had_name = |message: &str, field: &Field| {
+            let key = (message.to_owned(), field.number);
+            numbers[..index].iter().rev().map_while(|earlier| earlier.get(&key)).any(|name| *name == field.name)
+        };
+        undo_withdrawn_renames(tree, next, &had_name);
         next = tree;
     }
     let mut replayed = None;
@@ -77,30 +87,47 @@ fn replay(mapping: &Mapping, versions: &[Registered], source: &Source<'_>) -> Op
     replayed
 }
 
-/// Undoes the renames that the `next` version takes back: it has the old name, and not the new one. A consumer with that
-/// version reads the earlier records by the old name.
-fn undo_withdrawn_renames(kind: &mut Type, next: &Type) {
-    let (fields, next_fields) = match (kind, next) {
-        (Type::Struct(own), Type::Struct(next)) => (&mut own.fields, &next.fields),
-        (Type::Union(own), Type::Union(next)) => (own, next),
+fn note_numbers(kind: &Type, numbers: &mut Numbers) {
+    match kind {
+        Type::Struct(message) => {
+            for field in message.fields.iter().filter(|field| field.number.is_some()) {
+                numbers.insert((message.name.clone(), field.number), field.name.clone());
+                note_numbers(&field.kind, numbers);
+            }
+        }
+        Type::Union(branches) => branches.iter().for_each(|branch| note_numbers(&branch.kind, numbers)),
+        Type::List(inner) | Type::Map(_, inner) => note_numbers(inner, numbers),
+        _ => {}
+    }
+}
+
+/// Undoes the renames that the `next` version takes back, because its consumers read the earlier records by the old name. In Avro
+/// it has that name and not the new one. In Protobuf it gives the number a name that this had in an earlier version.
+fn undo_withdrawn_renames(kind: &mut Type, next: &Type, had_name: &dyn Fn(&str, &Field) -> bool) {
+    let (message, fields, next_fields) = match (kind, next) {
+        (Type::Struct(own), Type::Struct(next)) => (own.name.as_str(), &mut own.fields, &next.fields),
+        (Type::Union(own), Type::Union(next)) => ("", own, next),
         (Type::List(own), Type::List(next)) | (Type::Map(_, own), Type::Map(_, next)) => {
-            return undo_withdrawn_renames(own, next);
+            return undo_withdrawn_renames(own, next, had_name);
         }
         _ => return,
     };
     let names = next_fields.iter().flat_map(|field| field.aliases.iter().map(move |alias| (alias, field)));
     let by_name = HashMap::<_, _>::from_iter(names.chain(next_fields.iter().map(|field| (&field.name, field))));
+    let by_number = HashMap::<_, _>::from_iter(next_fields.iter().filter_map(|field| Some((field.number?, field))));
     let own_names = BTreeSet::from_iter(fields.iter().map(|field| field.name.clone()));
     for field in fields {
-        match by_name.get(&field.name) {
-            Some(successor) => undo_withdrawn_renames(&mut field.kind, &successor.kind),
-            None => {
-                let returns = |alias: &String| by_name.get(alias).is_some_and(|other| other.name == *alias);
-                if let Some(index) = field.aliases.iter().position(|alias| returns(alias) && !own_names.contains(alias))
-                {
-                    field.name = field.aliases.remove(index);
-                }
-            }
+        let successor = field.number.map_or_else(|| by_name.get(&field.name), |number| by_number.get(&number));
+        let old = match successor {
+            Some(successor) => Some(successor).filter(|successor| had_name(message, successor)),
+            None => field.aliases.iter().find_map(|alias| by_name.get(alias).filter(|other| other.name == *alias)),
+        };
+        if let Some(old) = old.filter(|old| !own_names.contains(&old.name)) {
+            field.aliases.retain(|alias| *alias != old.name);
+            field.name.clone_from(&old.name);
+        }
+        if let Some(successor) = successor {
+            undo_withdrawn_renames(&mut field.kind, &successor.kind, had_name);
         }
     }
 }

@@ -83,6 +83,8 @@ impl<'a> OpenTable<'a> {
             || Trouble::invalid(format_args!("the table's property {} is missing or unreadable", progress::PROPERTY));
         let found = progress::find(metadata).ok_or_else(unreadable)?;
         let topic = context.tables.handles.metadata.image().topic_by_id(topic_id).cloned();
+        let saved_id = topic.as_ref().and_then(|topic| Lineage::of(&topic.configs)).map(|lineage| lineage.topic_id);
+        let has_new_topic = ![Some(topic_id), saved_id].contains(&Some(found.property.topic_id));
         let (mut progress, stop) = match topic.as_ref().filter(|topic| Lineage::of(&topic.configs).is_some()) {
             None => (restored::explained_continuation(found, &record, topic_id, false)?, None),
             Some(topic) => {
@@ -100,11 +102,14 @@ impl<'a> OpenTable<'a> {
                 mode.name()
             )));
         }
-        let mapping = match metadata.properties.get(MAPPING_PROPERTY).map(String::as_str) {
+        let mut mapping = match metadata.properties.get(MAPPING_PROPERTY).map(String::as_str) {
             None if progress.sequence == 0 => Mapping::default(),
             property => Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property)
                 .map_err(Trouble::invalid)?,
         };
+        if has_new_topic {
+            mapping.end_numbers();
+        }
         if progress.has_old_rows.is_none() {
             let restored_id = topic.as_ref().and_then(|topic| Lineage::of(&topic.configs)).map(|_| topic_id);
             let may_be_wrong = mode.is_upsert() || mapping.has_columns_that_0_13_changed();

@@ -6,6 +6,7 @@ use chronik_iceberg::TableMetadata;
 use chronik_runtime::blocking::on_another_thread;
 use chronik_schema::{Format, SchemaId};
 use chronik_schema_store::{Naming, Relation, ValueSchemas};
+use chronik_state::backup::Lineage;
 use chronik_state::metadata::Topic;
 use chronik_state::table::Command;
 use chronik_table_rows::{MAPPING_PROPERTY, Mapping};
@@ -51,6 +52,12 @@ impl Tables {
         }
         if let Ok(catalog) = self.catalog(&self.catalog_of_readers) {
             self.check_space(catalog).await?;
+        }
+        // The schemas of an earlier topic type none of these records.
+        if Lineage::of(&topic.configs).is_none()
+            && self.record(name).is_some_and(|table| table.head.topic_id != topic.id)
+        {
+            return Ok(());
         }
         // A rebuild is the remedy for a table that cannot be loaded.
         let Ok(Ok((_, json))) = timeout(LOAD_TIMEOUT, self.metadata_json(name)).await else { return Ok(()) };

@@ -49,6 +49,8 @@ pub struct TableStatus {
     /// The table has all records that are older than this; `None` until it has been complete once.
     pub behind_ms: Option<i64>,
     pub committed_ms: Option<i64>,
+    /// All rows are those of an earlier topic of this name, and the present one is no restore of it.
+    pub has_earlier_topic: bool,
     /// The beginning of the last check that has found all files whole; `None` until the present writer has completed one.
     pub checked_ms: Option<i64>,
 }
@@ -173,6 +175,9 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
             .map(|head| now_ms().saturating_sub(head.complete_ms).max(0)),
         committed_ms: head.map(|head| head.committed_ms),
         checked_ms: None,
+        has_earlier_topic: image
+            .topic(name)
+            .is_some_and(|topic| head.is_some() && topic.id != table.head.topic_id && !is_restored(topic)),
     })
 }
 

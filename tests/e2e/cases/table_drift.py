@@ -203,3 +203,26 @@ def a_rebuild_keeps_the_columns_of_a_reused_number_and_of_two_types(cx):
     assert until(cx.broker, topic, rows=2, behind_offsets=0)["location"] != location
     rows = sorted(Readers.of(cx.broker).duckdb(topic), key=lambda row: row["_offset"])
     equal([[row[name] for name in ("price", "email", "price_string", "phone")] for row in rows], [[3, "e", None, None], [None, None, "x", "p"]])
+
+
+@case(**OWN)
+def a_new_topic_neither_renames_the_old_rows_nor_needs_their_schemas(cx):
+    names, registry = ("resumed", "rebuilt"), Registry(cx.broker)
+
+    def create(name, field):
+        cx.topic(name=name, configs={"chronik.table": "append", "chronik.table.interval.ms": "50"})
+        schema_id = registry.register(f"{name}-value", f'syntax = "proto3"; package {name}; message M {{ string {field} = 1; }}', schemaType="PROTOBUF")
+        send(cx, name, [(None, framed(schema_id, b"\0\x0a\1" + field[:1].encode()))])
+
+    for name in names:
+        create(name, "customer")
+        until(cx.broker, name, rows=1)
+        commands.run(cx, "topic", "delete", name, "--yes")
+        for query in "", "?permanent=true":
+            registry("DELETE", f"/subjects/{name}-value{query}")
+        create(name, "sku")
+        until(cx.broker, name, state="stopped")
+    resume(cx.broker, "resumed")
+    until(cx.broker, "resumed", rows=2)
+    equal({(row["customer"], row["sku"]) for row in Readers.of(cx.broker).duckdb("resumed")}, {("c", None), (None, "s")})
+    assert "loses all 1 row" in commands.run(cx, "table", "rebuild", "rebuilt", "--yes", "--http", f"127.0.0.1:{cx.broker.http_port}").error

@@ -100,6 +100,9 @@ impl Change {
                 format!("give up table `{name}`, and keep its files")
             }
             Change::Delete => format!("delete table `{name}` with its {rows}"),
+            _ if table["has_earlier_topic"] == true => format!(
+                "replace table `{name}` by the records of the new topic (the table loses all {rows}, which are of the deleted one)"
+            ),
             _ => format!(
                 "replace the {rows} of table `{name}` by the records that its topic still has ({})",
                 loss(count, counts)

@@ -465,3 +465,72 @@ fn a_rebuilt_table_keeps_the_names_of_two_columns_for_one_field() {
         assert_eq!(table.values(), json!([{"price_string": "x"}, {"price": 1}]));
     }
 }
+
+#[test]
+fn a_protobuf_name_that_was_corrected_without_records_moves_no_value() {
+    let schemas =
+        ["string email = 2;", "string phone = 2;", "string phone = 2;", "string email = 2; string phone = 3;"];
+    let mut table =
+        Table::of(Format::Protobuf, &schemas.map(|fields| format!("syntax = 'proto3'; message M {{ {fields} }}")));
+    table.registry.is_one_subject = true;
+    let sent = [(1, json!({"email": "a"})), (4, json!({"email": "b", "phone": "5"}))];
+    sent.iter().for_each(|(id, value)| _ = table.send(*id, value.clone()));
+    assert_eq!(table.values(), json!(sent.map(|(_, value)| value)));
+}
+
+#[test]
+fn an_inherited_name_goes_by_the_struct_and_the_scale() {
+    let decimal = |scale| format!("{{'type':'bytes','logicalType':'decimal','precision':9,'scale':{scale}}}");
+    let nested = avro(&format!("price: {}", decimal(4))).replace("'R'", "'N'");
+    let schemas = [format!("price: {}", decimal(2)), format!("price: {}; n: ['null',{nested}]", decimal(4))];
+    let mut table = Table::of(Format::Avro, &schemas.map(|fields| avro(&fields)));
+    table.send(1, json!({"price": 1}));
+    table.send(2, json!({"price": 1, "n": null}));
+    table.writer = RowWriter::new(table.writer.mapping().successor(), APPEND);
+    table.send(2, json!({"price": 1, "n": null}));
+    assert_eq!(table.columns(), "price_decimal decimal(9,4), n (price decimal(9,4))");
+}
+
+#[test]
+fn a_number_that_returns_to_its_first_name_keeps_the_field_in_between_apart() {
+    let schemas = ["string email = 2;", "", "string phone = 2;", "string email = 2;"];
+    let mut table = Table::of(
+        Format::Protobuf,
+        &schemas.map(|field| format!("syntax = 'proto3'; message M {{ optional int32 id = 1; {field} }}")),
+    );
+    table.registry.is_one_subject = true;
+    let sent = [(1, json!({"email": "a"})), (4, json!({"email": "b"})), (3, json!({"phone": "5"}))];
+    sent.iter().for_each(|(id, value)| _ = table.send(*id, value.clone()));
+    assert_eq!(table.values(), json!(sent.map(|(_, value)| value)));
+}
+
+#[test]
+fn the_numbers_of_a_new_topic_rename_no_column() {
+    let schemas = ["sku", "customer"].map(|name| format!("syntax = 'proto3'; message M {{ string {name} = 1; }}"));
+    for order in [[1, 2], [2, 1]] {
+        let mut table = Table::of(Format::Protobuf, &schemas);
+        let value = |id| if id == 1 { json!({"sku": "s"}) } else { json!({"customer": "c"}) };
+        for id in order {
+            table.send(id, value(id));
+            table.commit();
+            let mut mapping = table.writer.mapping().clone();
+            mapping.end_numbers();
+            table.writer = RowWriter::new(mapping, APPEND);
+        }
+        assert_eq!(table.values(), json!(order.map(value)));
+    }
+}
+
+#[test]
+fn inherited_names_outlast_a_renamed_struct_and_a_rebuild_without_records() {
+    let outer = |name: &str, kind: &str, aliases: &str| {
+        avro(&format!("{name}: {},'aliases':[{aliases}]", avro(&format!("n: '{kind}'")).replace("'R'", "'N'")))
+    };
+    let schemas = [outer("pay", "int", ""), outer("pay", "string", ""), outer("payment", "int", "'pay'")];
+    let sent = [json!({"pay": {"n": 1}}), json!({"pay": {"n": "x"}}), json!({"payment": {"n": 3}})];
+    let mut table = Table::of(Format::Avro, &schemas);
+    (1..).zip(&sent).for_each(|(id, value)| _ = table.send(id, value.clone()));
+    table.writer = RowWriter::new(table.writer.mapping().successor().successor(), APPEND);
+    (1..).zip(&sent).skip(1).for_each(|(id, value)| _ = table.send(id, value.clone()));
+    assert_eq!(table.columns(), "payment (n_string string, n int)");
+}

@@ -51,6 +51,7 @@ async fn describe(request: Request) -> Result<Answer, Problem> {
     let mut document = document(&status);
     document["deletion_keeps_files"] = keeps_files.ok().flatten().into();
     document["warnings"] = columns.as_ref().err().iter().map(|why| format!("the columns are unknown: {why}")).collect();
+    document["has_earlier_topic"] = status.has_earlier_topic.into();
     document["columns"] = columns.ok().into();
     document["readers"] = Readers::of(&request, topic).to_json();
     Ok(response::json(&document))
