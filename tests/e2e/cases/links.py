@@ -189,3 +189,14 @@ def failover_and_the_way_back(cx):
     equal(west.values(topic), list("abcdef"))
     east.wait_for_state(topic, "PROMOTED")
     west.wait_for_state(topic, "COPYING")
+
+
+@case({"log.retention.check.interval.ms": "3600000"}, **OWN)
+def a_failover_names_the_mirrors_whose_records_have_expired(cx):
+    east, west = linked(cx)
+    topics = expired, young = [east.topic(configs={"retention.ms": value}) for value in ("1", "3600000")]
+    for topic in topics:
+        east.write(topic, "a")
+        wait_until_equal(east, west, topic)
+    warned = " ".join(west.link("failover", *topics, "--dry-run").error.split())
+    assert f"topic `{expired}`: all records" in warned and f"`{young}`: all records" not in warned, warned

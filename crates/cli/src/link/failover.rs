@@ -8,7 +8,7 @@ use chronik_operations::links::{MirrorStatus, gather, is_mirror};
 
 use super::arguments::ChangeArguments;
 use super::change::{self, Words};
-use super::{full_teams, loss, remarks};
+use super::{expiry, full_teams, loss, remarks};
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
@@ -33,7 +33,8 @@ pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Resul
             print::remark(&format!("  {}: {}", trouble.cause().name(), escaped(&trouble.detail)));
         }
     }
-    for sentence in full_teams::find(cluster, &closed).await {
+    let (sentences, ()) = tokio::join!(full_teams::find(cluster, &closed), expiry::warn(cluster, &closed));
+    for sentence in sentences {
         print::remark(&format!("warning: {sentence}"));
     }
     remarks::print_all(&closed, "warning", |remarks| &remarks.group_conflicts);

@@ -3,6 +3,7 @@
 pub(crate) mod arguments;
 mod change;
 mod check;
+mod expiry;
 mod failover;
 mod full_teams;
 mod loss;
