@@ -158,7 +158,18 @@ impl Stores {
 
     /// Returns the space of each file system that has an online store that takes replicas.
     pub fn spaces(&self) -> impl Iterator<Item = DiskSpace> {
-        let taking = move || self.online().filter(move |store| self.directories.takes_replicas(store.index));
+        self.spaces_of(|_| true)
+    }
+
+    /// The same without the cordoned stores, unless all are cordoned.
+    pub fn uncordoned_spaces(&self) -> impl Iterator<Item = DiskSpace> {
+        let are_all_cordoned = self.room() == Room::Cordoned;
+        self.spaces_of(move |store| are_all_cordoned || !self.directories.is_cordoned(store.index))
+    }
+
+    fn spaces_of(&self, counts: impl Fn(&Store) -> bool + Copy) -> impl Iterator<Item = DiskSpace> {
+        let taking =
+            move || self.online().filter(move |store| self.directories.takes_replicas(store.index) && counts(store));
         taking().filter(move |store| !self.follows_any(store, taking())).filter_map(move |store| self.space_of(store))
     }
 

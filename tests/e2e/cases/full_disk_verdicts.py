@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 from harness import commands, http
+from harness.backups import fill
 from harness.broker import Chronik
 from harness.cluster import ChronikNode, Cluster
 from harness.context import equal, eventually
@@ -119,3 +120,18 @@ def a_disk_is_emptied_beside_a_full_target(cx):
     # The metadata stay on its disk.
     assert "has no replicas" in commands.run(cx, "cluster", "empty-disk", "--node", 1, source, code=8).out
     equal(layout(node, topic)["roomy"], [0])
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def a_removal_counts_no_cordoned_disk(cx):
+    cluster = cx.use_cluster(SmallDiskCluster("chronik", cx.directory, {}, 3, storage=STORAGE))
+    for node in cluster.nodes:
+        give(node, "small", "data")
+    cluster.start()
+    fill(cx, placed_topic(cx, [[3]]), 8)
+    for number in 1, 2:
+        commands.run(cx, "setting", "set", "--broker", number, f"cordoned.log.dirs={cluster[number].data_dir}")
+        cluster[number].leave_free(42)
+    removal = ("cluster", "remove-node", 3, "--fewer-copies", "--dry-run")
+    eventually(lambda: "space" in commands.run(cx, *removal, code=None).error, "the removal is refused")

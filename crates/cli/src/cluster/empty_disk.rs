@@ -148,7 +148,13 @@ impl Emptying<'_> {
             return Ok(true);
         }
         if targets.is_empty() {
-            let text = format!("no other directory can take the replicas in {}", self.name);
+            let mut text = format!("no other directory can take the replicas in {}", self.name);
+            if let Some(offline) = directories.iter().find(|other| other.error_code != 0) {
+                text += &format!(
+                    ": {} is offline, and returns by itself if it has only stalled",
+                    escaped(&offline.log_dir)
+                );
+            }
             let problem = Problem::error(Code::Refused, text)
                 .fix("add a disk to data_dirs, take one out of cordoned.log.dirs, or use chronik-server cluster move");
             return Err(Failure::new(problem, Exit::Refused));
@@ -171,7 +177,7 @@ impl Emptying<'_> {
                     Problem::error(Code::Disk, text).fix("free space on the other disks of the node, or add one");
                 return Err(Failure::new(problem, Exit::Refused));
             }
-            self.show(&left).await;
+            self.show(&left, directories.iter().find(|other| other.error_code != 0)).await;
         } else if !self.has_cordoned {
             cordon(cluster, node, &source.log_dir).await?;
             self.has_cordoned = true;
@@ -260,7 +266,7 @@ impl Emptying<'_> {
     }
 
     /// Prints the number of replicas that are left when it changes, and otherwise from time to time why it does not.
-    async fn show(&mut self, left: &Replicas) {
+    async fn show(&mut self, left: &Replicas, offline: Option<&DescribeLogDirsResult>) {
         if std::mem::replace(&mut self.shown, left.len()) != left.len() {
             print::remark(&format!("replicas left in {}: {}", self.name, left.len()));
         } else if left.is_empty() || Instant::now() < self.explain_at {
@@ -268,7 +274,12 @@ impl Emptying<'_> {
         } else if let Ok(found) = partitions::refresh(self.cluster, left.keys()).await {
             let lagging = found.values().flat_map(|one| one.replicas.iter().filter(move |id| !one.isr.contains(id)));
             let lagging = Vec::from_iter(BTreeSet::from_iter(lagging).into_iter().map(i32::to_string)).join(", ");
-            let reason = if lagging.is_empty() {
+            let reason = if let Some(offline) = offline.filter(|_| lagging.is_empty()) {
+                format!(
+                    "{} is offline. A replica that was moving there waits until that disk answers, or the node restarts",
+                    escaped(&offline.log_dir)
+                )
+            } else if lagging.is_empty() {
                 "still copying. If a partition grows faster than replica.alter.log.dirs.io.max.bytes.per.second, \
                  its move never ends, and the node's log names it"
                     .to_owned()

@@ -647,6 +647,9 @@ pub(crate) struct ReplicaSizesResponse {
     /// The nodes to which it cannot send records.
     #[prost(message, repeated, tag = "20")]
     pub unreachable: Vec<chronik_wire::members::UnreachableNode>,
+    /// The largest part of `free_bytes` that lies on one disk.
+    #[prost(uint64, optional, tag = "21")]
+    pub(crate) replica_bytes_max: Option<u64>,
 }
 
 /// The replicas of one topic on one node.

@@ -200,7 +200,9 @@ fn own(text: &mut Text, exporter: &Exporter) {
     let times_s = disks.chain(wal_space.map(|space| (&exporter.metrics.wal_disk, space))).map(|(trend, space)| {
         trend.full_in_s(Instant::now(), space.usable_bytes.saturating_sub(exporter.config.disk_reserve_bytes))
     });
-    times_s.reduce(f64::min).into_iter().for_each(|time_s| text.one(&DISK_FULL_ETA, time_s));
+    // A disk without inodes is full with any free space.
+    let full = exporter.stores.online().any(|store| store.storage.is_full()).then_some(0.0);
+    times_s.chain(full).reduce(f64::min).into_iter().for_each(|time_s| text.one(&DISK_FULL_ETA, time_s));
     for (metric, bytes) in [
         (&WAL_DISK_FREE, wal_space.map(|space| space.usable_bytes)),
         (&WAL_DISK_TOTAL, wal_space.map(|space| space.total_bytes)),

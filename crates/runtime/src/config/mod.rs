@@ -366,6 +366,11 @@ pub enum SyncPolicy {
 }
 
 impl Config {
+    /// Returns the space that a moving replica leaves free on its new disk, whose write-ahead log may need a further file.
+    pub fn reserve_for_moves_bytes(&self) -> u64 {
+        self.disk_reserve_bytes.saturating_add(self.wal_file_bytes)
+    }
+
     /// Returns the levels of `chronik.version` that this node accepts, and reports to other nodes.
     pub fn levels(&self) -> LevelRange {
         LevelRange { max: LevelRange::OURS.max.min(self.max_level.unwrap_or(i16::MAX)), ..LevelRange::OURS }

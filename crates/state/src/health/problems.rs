@@ -273,9 +273,9 @@ fn damaged(examination: &Examination) -> Option<Problem> {
         code: "DAMAGED_REPLICAS",
         title: format!("{partitions} ({first}{more}): records are damaged on the disk of {nodes}"),
         fix: format!(
-            "no action needed at first: the damaged records are fetched from other replicas, and all other records \
-             stay available. If the problem persists, start the other replicas; if no replica has the records, the \
-             log of {nodes} says so, and names the way out. Check the disk there before it damages more records"
+            "other replicas supply the damaged records: start those that are down. A partition with one replica, or without \
+             an intact one, needs you: the log of {nodes} names the file to put back, and the command that gives its \
+             records up. All other records stay available. Check the disk there before it damages more records"
         ),
         count: examination.damaged.len(),
         examples: examination.damaged.keys().take(EXAMPLES_MAX).cloned().collect(),

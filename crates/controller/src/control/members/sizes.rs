@@ -35,13 +35,14 @@ pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesRespons
         }
         turns.step().await;
     }
-    let reserve_bytes = control.node_config.disk_reserve_bytes;
-    let spaces = control.reactor.stores().spaces();
-    let free_bytes = spaces
-        .map(|space| bytes_for_moves(space.total_bytes, space.usable_bytes, reserve_bytes))
-        .reduce(u64::saturating_add);
+    let (reserve_bytes, spaces) =
+        (control.node_config.reserve_for_moves_bytes(), control.reactor.stores().uncordoned_spaces());
+    let of_disks =
+        Vec::from_iter(spaces.map(|space| bytes_for_moves(space.total_bytes, space.usable_bytes, reserve_bytes)));
+    let (free_bytes, replica_bytes_max) =
+        (of_disks.iter().copied().reduce(u64::saturating_add), of_disks.into_iter().max());
     let unreachable = control.replicas.unreachable(&control.metadata.image());
-    ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes, unreachable }
+    ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes, unreachable, replica_bytes_max }
 }
 
 /// Returns the bytes that one plan may move to a disk. The margin is at most half of the free space, because a large
@@ -109,7 +110,9 @@ impl Answers {
     /// Returns the input of a plan.
     pub(super) fn sizes(&self) -> Sizes {
         let free_bytes = self.0.iter().filter_map(|(id, answer)| Some((*id, answer.free_bytes?))).collect();
-        let mut sizes = Sizes { partition_bytes: BTreeMap::new(), free_bytes };
+        let replica_bytes_max =
+            self.0.iter().filter_map(|(id, answer)| Some((*id, answer.replica_bytes_max?))).collect();
+        let mut sizes = Sizes { partition_bytes: BTreeMap::new(), free_bytes, replica_bytes_max };
         for ((log, _), bytes) in self.replicas() {
             let largest = sizes.partition_bytes.entry(log).or_default();
             *largest = bytes.max(*largest);

@@ -47,6 +47,7 @@ pub(super) struct Node<'a> {
     pub(super) bytes: u64,
     /// Does not grow when a replica leaves, since that may happen last.
     free_bytes: u64,
+    replica_bytes_max: u64,
 }
 
 pub(super) struct Placed<'a> {
@@ -76,6 +77,7 @@ impl<'a> Layout<'a> {
             of_large_topics: BTreeMap::new(),
             bytes: 0,
             free_bytes: sizes.free_bytes.get(&record.id).copied().unwrap_or(u64::MAX),
+            replica_bytes_max: sizes.replica_bytes_max.get(&record.id).copied().unwrap_or(u64::MAX),
         });
         let partitions = Vec::with_capacity(image.partition_count());
         let mut layout = Layout {
@@ -147,8 +149,8 @@ impl<'a> Layout<'a> {
 
     /// Returns whether the node can get a replica of the partition.
     pub(super) fn accepts(&self, node: usize, partition: usize) -> bool {
-        let has_room =
-            self.nodes[node].free_bytes > self.partitions[partition].bytes || self.is_stored(node, partition);
+        let room_bytes = self.nodes[node].free_bytes.min(self.nodes[node].replica_bytes_max);
+        let has_room = room_bytes > self.partitions[partition].bytes || self.is_stored(node, partition);
         self.nodes[node].receives && has_room && !self.partitions[partition].replicas.contains(&node)
     }
 

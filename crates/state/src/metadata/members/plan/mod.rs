@@ -21,6 +21,8 @@ pub struct Sizes {
     pub partition_bytes: BTreeMap<LogId, u64>,
     /// The disk space that replicas may still take.
     pub free_bytes: BTreeMap<BrokerId, u64>,
+    /// The most of it on one disk. A replica spans no disks.
+    pub replica_bytes_max: BTreeMap<BrokerId, u64>,
 }
 
 /// The moves that take an image to its goal.
