@@ -5,7 +5,7 @@ import re
 import time
 
 from harness import commands
-from harness.commands import INCOMPLETE
+from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, restored_values, set_variables, start_with_base, topic_values
 from harness.registry import Skipped, breadth, case
@@ -48,18 +48,20 @@ def deleted_topics_are_named_after_their_points_have_expired(cx):
 
     for name in "busy", "deleted", "recreated":
         produce_lines(cx, cx.topic(name=name, configs={"retention.ms": "-1"}), "old")
+    journal.wait()
     next_base(2)
-    produce_lines(cx, "deleted", "late")
     commands.run(cx, "topic", "delete", "deleted", "recreated", "--yes")
     produce_lines(cx, cx.topic(name="recreated", configs={"retention.ms": "-1"}), "new")
     for hours in 4, 30, 60:
         next_base(hours)
     eventually(lambda: "looking for a backup" in journal.backups.run("restore", "deleted", "--dry-run", code=None).error, "the points expire", 90)
+    eventually(lambda: "`deleted`" in journal.backups.run("restore", "*e*", "--prefix", "a.", "--dry-run", code=None).error, "a pattern names it")
+    assert "`busy`" in journal.backups.run("restore", "deleted", "busy", "--prefix", "b.", code=REFUSED).error
     assert "to the deletion" in journal.backups("restore", "deleted", code=INCOMPLETE)["lacks"][0]
     equal(topic_values(cx, "deleted"), ["old"])
 
     def advice():
         warnings = journal.backups.run("restore", "recreated", "--prefix", "copy.", "--dry-run", code=None).error
-        return re.search(r"created again .* add --backup (\S+)", " ".join(warnings.split()))
+        return re.search(r"deleted after .* add --backup (\S+)", " ".join(warnings.split()))
 
     equal(restored_values(cx, journal, "recreated", "--backup", eventually(advice, "the restore names the base")[1]), ["old"])

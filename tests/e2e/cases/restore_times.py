@@ -1,15 +1,16 @@
 """The timestamps of records keep a restore from giving what was asked, and it says so."""
 
+import os
 import time
 
 from confluent_kafka import TopicPartition
 from harness import commands
-from harness.backups import Backups, records
+from harness.backups import Backups, fill, records
 from harness.commands import INCOMPLETE
 from harness.context import equal, eventually
 from harness.journal import start_with_base
 from harness.registry import case
-from harness.store import Directory
+from harness.store import S3, Directory
 from harness.topics import delete_before
 
 own_node = case({"log.retention.check.interval.ms": "3600000"}, fresh=True, only_chronik=True, timeout_s=200)
@@ -86,3 +87,40 @@ def a_log_that_starts_above_zero_rolls_by_the_times_of_its_records(cx):
     equal(found.offset, 1)
     commands.run(cx, "topic", "set", f"old.{topic}", f"retention.ms={10 * HOUR_MS}")
     eventually(lambda: [record.offset for record in records(cx, f"old.{topic}")] == [3], "the old records expire", 90)
+
+
+@case({"log.retention.check.interval.ms": "200"}, fresh=True, only_chronik=True, timeout_s=200)
+def retention_waits_for_the_end_of_a_restore(cx):
+    backups, configs = Backups(cx, S3(cx)), {"retention.ms": "-1"}
+    topic, producer = cx.topic(configs=configs), cx.producer(batch_num_messages=1)
+    # The first chunk has only expired records, and the segment has younger ones too.
+    for hours in [30] * 40 + [1]:
+        producer.produce(topic, os.urandom(1 << 18), timestamp=now_ms() - hours * HOUR_MS)
+    equal(producer.flush(60), 0)
+    backups("create")
+    restore = ("restore", topic, "--prefix", "old.", "--set", f"retention.ms={10 * HOUR_MS}")
+    held = backups.start_held("GET", *restore)
+    witness = write_at(cx, cx.topic(configs={"retention.ms": "1"}), now_ms() - HOUR_MS)
+    eventually(lambda: not records(cx, witness), "retention has run", 90)
+    held.kill()
+    backups.store.heal()
+    backups(*restore)
+    equal(len(records(cx, f"old.{topic}")), 41)
+
+
+@own_node
+def a_restore_judges_expiry_by_the_records_that_it_brings(cx):
+    backups, topic = Backups(cx, Directory(cx)), cx.topic(configs={"retention.ms": str(10 * HOUR_MS)})
+    write_at(cx, topic, now_ms() - 20 * HOUR_MS, now_ms() - HOUR_MS)
+    saved = backups("create")["backup"]
+    for prefix, options in ("until.", ("--until", now_ms() - 5 * HOUR_MS)), ("set.", ("--set", "retention.ms=60000")):
+        lacks = backups("restore", topic, "--prefix", prefix, *options, code=INCOMPLETE)["lacks"][-1]
+        assert "have expired" in lacks and f"--backup {saved}" in lacks, lacks
+
+
+@case({"log.retention.check.interval.ms": "3600000", "log.segment.bytes": "1048576"}, fresh=True, only_chronik=True, timeout_s=200)
+def a_restore_warns_of_a_size_that_the_journal_has_exceeded(cx):
+    journal = start_with_base(cx)
+    fill(cx, "orders", 3)
+    journal.wait()
+    assert "retention.bytes=-1" in journal.backups.run("restore", "orders", "--prefix", "old.", "--set", "retention.bytes=1000").error

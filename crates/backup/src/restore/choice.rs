@@ -186,7 +186,7 @@ pub(super) async fn make(
             Box::pin(deletions::name(&chain, place, (&mut point.manifest, &point.tail), options, observer)).await?;
             if options.until_ms.is_none() {
                 let (journal, chosen) = ((summaries.as_slice(), &last), (&point.manifest, &point.tail));
-                Box::pin(expired_points::warn_of_namesakes(repository, journal, chosen, options, observer)).await?;
+                Box::pin(expired_points::warn_of_deleted(repository, journal, chosen, options, observer)).await?;
             }
             if is_owner && wanted == Wanted::End {
                 let (chosen, times) = ((&last, &point.manifest), (wanted_ms, interval_ms));
@@ -210,7 +210,9 @@ pub(super) async fn make(
         let earlier = deletions.max().unwrap_or(point.tail.history_number.saturating_sub(1));
         if !(last.first_point_number.max(1)..number).contains(&earlier) {
             observer.remark(&harmless(&format!("note: no point of the journal has `{absent}`; looking for a backup")));
-            return Ok(Choice::Deleted);
+            let (journal, chosen) = ((summaries.as_slice(), &last), (&point.manifest, &point.tail));
+            Box::pin(expired_points::warn_of_deleted(repository, journal, chosen, options, observer)).await?;
+            return expired_points::check_all_deleted(absent, &point.manifest, options).map(|()| Choice::Deleted);
         }
         observer.remark(&harmless(&format!(
             "note: `{absent}` did not exist at {}; looking for the last point that has it",

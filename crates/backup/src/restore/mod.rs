@@ -110,10 +110,17 @@ pub async fn run(
         let ages = records::restore(cluster, repository, &contents.topics, &tail, &created, &budget, observer).await?;
         let found = others.into_iter().filter(|topic| ages.expiring.contains(&topic.id));
         retention::warn(found, "set retention.ms=-1 on the topic now, or restore it again with --set", observer);
+        let found = Box::pin(retention::found_oversized(cluster, &contents.topics, &ages)).await?;
+        retention::warn(
+            found.into_iter(),
+            "set retention.bytes=-1 on the topic now, or restore it again with --set",
+            observer,
+        );
         let mut lacks = groups::restore(cluster, &contents.groups, options.is_whole()).await?;
-        if retention::reports_expiry(options, options.until_ms.is_some()) && tail.adoption_number.is_some() {
+        if retention::reports_expiry(options, options.until_ms.is_some()) {
+            let until_ms = options.until_ms.filter(|_| tail.adoption_number.is_none());
             let expired =
-                retention::expired(contents.topics.iter(), None, |topic| ages.newest_ms.get(&topic.id).copied());
+                retention::expired(contents.topics.iter(), until_ms, |topic| ages.newest_ms.get(&topic.id).copied());
             lacks.extend(expired.filter(|line| !summary.lacks.contains(line)));
         }
         let filled = (contents.topics.as_slice(), created.as_slice());

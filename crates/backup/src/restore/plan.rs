@@ -132,7 +132,9 @@ pub(super) async fn make(
     if retention::reports_expiry(options, has_until) {
         // Only the copy finds the timestamps of the journal's records.
         let in_tail = |topic: &Topic| tail.first_ms.contains_key(&topic.id).then_some(manifest.summary.point_ms);
-        let expired = retention::expired(manifest.contents.topics.iter(), options.until_ms, in_tail);
+        let newest_ms =
+            |topic: &Topic| topic.chunks().map(|(_, chunk)| chunk.max_timestamp_ms).chain(in_tail(topic)).max();
+        let expired = retention::expired(manifest.contents.topics.iter(), options.until_ms, newest_ms);
         manifest.summary.lacks.extend(expired);
     }
     let shares = manifest.contents.groups.iter().filter(|group| group.is_share_group);

@@ -11,7 +11,7 @@ use chronik_operations::offsets;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::retention::{Ages, oldest_batch_ms};
+use super::retention::{Ages, newest_batch_ms, oldest_batch_ms};
 use super::tail::Tail;
 use crate::budget::Budget;
 use crate::chain::Chain;
@@ -101,27 +101,31 @@ impl Target<'_> {
         self.saved.chunks.iter().filter(|chunk| chunk.end_offset.min(self.saved.end_offset) > self.first_offset)
     }
 
-    /// Downloads each chunk while the one before it is written. Also returns the timestamp of the oldest batch.
+    /// Downloads each chunk while the one before it is written. Also returns the timestamps of the oldest and the newest batch.
     async fn fill(
         &self,
         repository: &Repository,
         tail: &Tail,
         budget: &Budget,
         progress: &Progress,
-    ) -> Result<(&Self, Replay, i64), Error> {
+    ) -> Result<(&Self, Replay, i64, Option<i64>), Error> {
         let _memory = budget.for_copy(self.chunks().map(|chunk| chunk.size_bytes).sum()).await;
         let mut replay = Replay::new(self.saved, self.saved.end_offset, self.first_offset);
         tail.logs.get(&self.key()).into_iter().for_each(|log| replay.add_markers(&log.markers));
         let (mut requests, mut oldest_ms) = (Vec::new(), i64::MAX);
+        let earlier =
+            self.saved.chunks.iter().filter(|chunk| chunk.end_offset.min(self.saved.end_offset) <= self.first_offset);
+        let mut newest_ms = earlier.map(|chunk| chunk.max_timestamp_ms).max();
         for chunk in self.chunks() {
             let key = chunk.key(tail.chunk_id(self.topic), self.index);
             let download = async { Ok(repository.read_chunk(&key, chunk).await?) };
             let (bytes, ()) = tokio::try_join!(download, self.produce(requests))?;
             requests = replay.requests(&bytes).map_err(|error| BackupError::damaged(&key, error))?;
             oldest_ms = oldest_ms.min(oldest_batch_ms(&bytes, self.saved));
+            newest_ms = newest_ms.max(newest_batch_ms(&bytes, self.saved));
             progress.advance(chunk.size_bytes);
         }
-        self.produce(requests).await.map(|()| (self, replay, oldest_ms))
+        self.produce(requests).await.map(|()| (self, replay, oldest_ms, newest_ms))
     }
 
     async fn produce(&self, requests: Vec<Bytes>) -> Result<(), Error> {

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, OffsetQuery};
 use chronik_log::batch::batches;
+use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::offsets;
+use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::backup::sources::ENTRY_MARK;
 use chronik_tier::backup::{Partition, Topic};
 use chronik_units::text::listed;
 use chronik_units::time::now_ms;
@@ -20,13 +23,15 @@ use crate::requests::patiently;
 const SOON_MS: i64 = 3_600_000;
 const DEFAULT_SEGMENT_BYTES: u64 = 1 << 30;
 
-/// The times that the copy has found, by the IDs of the topics.
+/// The times and sizes that the copy has found, by the IDs of the topics.
 #[derive(Default)]
 pub(super) struct Ages {
     /// They have batches that expire soon.
     pub(super) expiring: BTreeSet<String>,
-    /// The newest timestamp of their batches in the journal.
+    /// The newest timestamp of their restored batches.
     pub(super) newest_ms: BTreeMap<String, i64>,
+    /// The size of their largest partition.
+    pub(super) bytes_max: BTreeMap<String, u64>,
 }
 
 /// Returns whether retention deletes a record with this timestamp now or soon.
@@ -40,42 +45,73 @@ fn expires_by(topic: &Topic, timestamp_ms: i64, time_ms: i64) -> bool {
     (1..limit_ms).contains(&timestamp_ms)
 }
 
-/// Without `--until`, the lost original of a whole cluster would have deleted expired records too. With `--set`, the operator has
-/// chosen their retention.
+/// Without `--until`, the lost original of a whole cluster would have deleted expired records too.
 pub(super) fn reports_expiry(options: &RestoreOptions, has_until: bool) -> bool {
-    (!options.is_whole() || has_until) && options.set.iter().all(|(name, _)| name != "retention.ms")
+    !options.is_whole() || has_until
 }
 
-/// Returns a line for the topics that the next check of retention empties. `in_tail` has their newest time in the journal.
+/// Returns a line for the topics that the next check of retention empties. No record of a topic is newer than its `newest_ms`.
 pub(super) fn expired<'a>(
     topics: impl Iterator<Item = &'a Topic>,
     until_ms: Option<i64>,
-    in_tail: impl Fn(&Topic) -> Option<i64>,
+    newest_ms: impl Fn(&Topic) -> Option<i64>,
 ) -> Option<String> {
     let is_expired = |topic: &&Topic| {
-        let newest_ms = topic.chunks().map(|(_, chunk)| chunk.max_timestamp_ms).chain(in_tail(topic)).max();
+        let newest_ms = newest_ms(topic);
         let newest_ms = newest_ms.map(|time_ms| time_ms.min(until_ms.unwrap_or(i64::MAX)));
         has_records(topic) && newest_ms.is_some_and(|time_ms| expires_by(topic, time_ms, now_ms()))
     };
-    let names = Vec::from_iter(topics.filter(is_expired).map(|topic| topic.name.as_str()));
-    (!names.is_empty()).then(|| {
+    let expired = Vec::from_iter(topics.filter(is_expired));
+    let names = Vec::from_iter(expired.iter().map(|topic| topic.name.as_str()));
+    expired.first().map(|first| {
         format!(
             "all records of {} from the next check of retention on, because they have expired: to keep them, restore into a \
-             new topic with --set retention.ms=-1",
-            listed("topic", &names)
+             new topic with {} --set retention.ms=-1",
+            listed("topic", &names),
+            source_options(first)
         )
     })
 }
 
+/// Returns the options that choose the same point again. The restored topic may itself be in a later one.
+fn source_options(topic: &Topic) -> &str {
+    let label = topic.configs.get(RESTORE_CONFIG).and_then(|label| label.split_once(' ')).map_or("", |(_, rest)| rest);
+    label.split(ENTRY_MARK).next().unwrap_or_default()
+}
+
 /// Returns whether the chunks of a partition exceed `retention.bytes` by a segment, which retention then deletes.
 pub(super) fn is_oversized(topic: &Topic) -> bool {
-    let bytes = |name: &str| topic.retention.get(name).or(topic.configs.get(name))?.parse::<u64>().ok();
-    let Some(kept_bytes) = bytes("retention.bytes").filter(|_| deletes(topic)) else { return false };
-    let bytes_max = kept_bytes.saturating_add(bytes("segment.bytes").unwrap_or(DEFAULT_SEGMENT_BYTES));
-    topic.partitions.iter().any(|saved| {
-        let whole = saved.chunks.iter().filter(|chunk| chunk.start_offset >= saved.start_offset);
-        whole.map(|chunk| chunk.size_bytes).sum::<u64>() >= bytes_max
-    })
+    let segment_bytes = topic.configs.get("segment.bytes").and_then(|bytes| bytes.parse().ok());
+    let bytes = topic.partitions.iter().map(chunk_bytes).max().unwrap_or(0);
+    exceeds_size(topic, bytes, segment_bytes.unwrap_or(DEFAULT_SEGMENT_BYTES))
+}
+
+/// Returns the other topics that do so with their records from the journal, or with the cluster's size of segments.
+pub(super) async fn found_oversized<'a>(
+    cluster: &Cluster,
+    topics: &'a [Topic],
+    ages: &Ages,
+) -> Result<Vec<&'a Topic>, Error> {
+    let bytes = |topic: &Topic| ages.bytes_max.get(&topic.id).copied().unwrap_or(0);
+    let large =
+        Vec::from_iter(topics.iter().filter(|topic| exceeds_size(topic, bytes(topic), 0) && !is_oversized(topic)));
+    let names = Vec::from_iter(large.iter().map(|topic| topic.name.as_str()));
+    let described = patiently(cluster, async || Ok(configs::describe(cluster, TOPIC, &names).await?)).await?;
+    let sizes = described.into_iter().map(|found| found.ok()?.effective.get("segment.bytes")?.parse().ok());
+    let is_found =
+        |(topic, size): &(&Topic, Option<u64>)| size.is_some_and(|size| exceeds_size(topic, bytes(topic), size));
+    Ok(large.into_iter().zip(sizes).filter(is_found).map(|(topic, _)| topic).collect())
+}
+
+fn exceeds_size(topic: &Topic, bytes: u64, segment_bytes: u64) -> bool {
+    let kept_bytes = topic.retention.get("retention.bytes").or(topic.configs.get("retention.bytes"));
+    let kept_bytes = kept_bytes.and_then(|bytes| bytes.parse::<u64>().ok()).filter(|_| deletes(topic));
+    kept_bytes.is_some_and(|kept_bytes| bytes >= kept_bytes.saturating_add(segment_bytes))
+}
+
+/// Returns the size of the chunks that lie above the start of a partition.
+pub(super) fn chunk_bytes(saved: &Partition) -> u64 {
+    saved.chunks.iter().filter(|chunk| chunk.start_offset >= saved.start_offset).map(|chunk| chunk.size_bytes).sum()
 }
 
 fn deletes(topic: &Topic) -> bool {
@@ -90,6 +126,12 @@ pub(super) fn oldest_batch_ms(chunk: &[u8], partition: &Partition) -> i64 {
             && batch.base_offset() < partition.end_offset
     });
     restored.map(|batch| batch.max_timestamp()).filter(|time_ms| *time_ms > 0).min().unwrap_or(i64::MAX)
+}
+
+/// Returns the timestamp of the newest one, markers included.
+pub(super) fn newest_batch_ms(chunk: &[u8], partition: &Partition) -> Option<i64> {
+    let restored = batches(chunk).map_while(Result::ok).filter(|batch| batch.base_offset() < partition.end_offset);
+    restored.map(|batch| batch.max_timestamp()).max()
 }
 
 /// `remedy` completes "to keep them,".

@@ -93,7 +93,9 @@ async fn delete_expired(worker: &Worker, partition: &Partition, settings: TierSe
 fn plan_uploads(worker: &Worker, partition: &Arc<Partition>, settings: TierSettings, files: &[Span], is_check: bool) {
     let (board, from) = (&worker.tier.board, partition.first_untiered_offset());
     let due_until = partition.log.sealed_end_offset().max(board.due_until(partition.id));
-    // The active segment only at a check: records with old timestamps would otherwise be uploaded one by one.
+    // The active segment only at a check: records with old timestamps would otherwise be uploaded one by one. One that is half
+    // restored would become a segment of old records alone, which expires before its original.
+    let is_check = is_check && !partition.settings().is_restoring;
     let is_due = |span: &Span| span.base_offset.max(from) < due_until || (is_check && settings.is_due(span, now_ms()));
     let untiered = files.iter().filter(|file| from < file.end_offset);
     board.set_due(partition.id, untiered.take_while(|file| is_due(file)).filter_map(|file| file.rest_from(from)));

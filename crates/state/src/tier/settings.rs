@@ -93,6 +93,7 @@ impl Controller {
         let TierSettings { uploads, local, .. } = self.topic_settings(configs).tier?;
         let mut untiered = configs.clone();
         untiered.remove(ENABLE);
+        untiered.remove(crate::backup::RESTORE_CONFIG);
         let topic = self.topic_settings(&untiered);
         if topic.compact {
             return Some("A compacted topic cannot use remote storage: set cleanup.policy=delete.".into());

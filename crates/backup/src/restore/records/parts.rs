@@ -18,7 +18,7 @@ use crate::chain::Chain;
 use crate::error::Error;
 use crate::point::LogKey;
 use crate::progress::Progress;
-use crate::restore::retention::{Ages, expires_soon};
+use crate::restore::retention::{Ages, chunk_bytes, expires_soon};
 use crate::restore::tail::Tail;
 
 /// The records of all partitions are collected up to this size, and then written.
@@ -35,8 +35,10 @@ struct Log<'a> {
     collected: Vec<u8>,
     /// The timestamp of the oldest batch, in the chunks or collected.
     oldest_ms: i64,
-    /// That of the newest batch in the parts, also if an earlier run has written it.
+    /// That of the newest batch, also if an earlier run has written it.
     newest_ms: Option<i64>,
+    /// The size of the chunks and of the collected batches, above the start offset.
+    bytes: u64,
 }
 
 /// The records of one partition in a request.
@@ -46,16 +48,24 @@ type Piece<'a> = (&'a Target<'a>, Bytes);
 pub(super) async fn write<'a>(
     chain: &Chain<'_>,
     tail: &Tail,
-    replays: Vec<(&'a Target<'a>, Replay, i64)>,
+    replays: Vec<(&'a Target<'a>, Replay, i64, Option<i64>)>,
     budget: &Budget,
     progress: &Progress,
 ) -> Result<Ages, Error> {
     let mut logs = BTreeMap::new();
-    for (target, replay, oldest_ms) in replays {
+    for (target, replay, oldest_ms, newest_ms) in replays {
         let next_offset = tail.logs.get(&target.key()).map_or(0, |log| log.first_offset).max(target.first_offset);
         logs.insert(
             target.key(),
-            Log { target, replay, next_offset, collected: Vec::new(), oldest_ms, newest_ms: None },
+            Log {
+                target,
+                replay,
+                next_offset,
+                collected: Vec::new(),
+                oldest_ms,
+                newest_ms,
+                bytes: chunk_bytes(target.saved),
+            },
         );
     }
     let (sender, mut downloaded) = mpsc::unbounded_channel();
@@ -92,6 +102,8 @@ pub(super) async fn write<'a>(
     for log in logs.values() {
         let topic = log.target.topic;
         ages.expiring.extend(expires_soon(topic, log.oldest_ms).then(|| topic.id.clone()));
+        let bytes_max = ages.bytes_max.entry(topic.id.clone()).or_default();
+        *bytes_max = log.bytes.max(*bytes_max);
         let newest_ms = log.newest_ms.max(ages.newest_ms.get(&topic.id).copied());
         ages.newest_ms.extend(newest_ms.map(|time_ms| (topic.id.clone(), time_ms)));
     }
@@ -116,6 +128,9 @@ fn collect(
                 log.next_offset = batch.last_offset().saturating_add(1);
                 if batch.max_timestamp() > 0 {
                     log.oldest_ms = log.oldest_ms.min(batch.max_timestamp());
+                }
+                if batch.base_offset() >= log.target.saved.start_offset {
+                    log.bytes += batch.bytes().len() as u64;
                 }
                 log.collected.extend_from_slice(batch.bytes());
                 bytes += batch.bytes().len();

@@ -151,12 +151,15 @@ impl TopicSettings {
         let named = |policy| policies.split(',').any(|item| item.trim() == policy);
         // A mirror follows the log start of its source. Its own retention could delete records that the source keeps.
         let delete = named("delete") && !topic.contains_key(crate::link::MIRROR_CONFIG);
-        let tier = TierSettings::resolve(topic, delete, number);
+        // A segment that is half restored looks older than it was, so the age of records counts only afterwards.
+        let is_restoring = topic.contains_key(crate::backup::RESTORE_CONFIG);
+        let mut tier = TierSettings::resolve(topic, delete, number);
+        tier.iter_mut().for_each(|tier| _ = tier.total.ms.take_if(|_| is_restoring));
         let validated = topic.get(VALIDATE_CONFIG).map_or("false", |parts| parts.trim());
         TopicSettings {
             tier,
             delete,
-            is_restoring: topic.contains_key(crate::backup::RESTORE_CONFIG),
+            is_restoring,
             mirror_link: topic.get(crate::link::MIRROR_CONFIG).cloned(),
             was_mirror: topic.contains_key(crate::link::ORIGIN_CONFIG),
             is_read_only: super::is_true(topic, crate::link::READ_ONLY_CONFIG),
@@ -172,7 +175,7 @@ impl TopicSettings {
                 lag_ms_max: number("max.compaction.lag.ms"),
                 dirty_ratio_min: value("min.cleanable.dirty.ratio").trim().parse().unwrap_or(0.5),
             },
-            retention_ms: u64::try_from(number("retention.ms")).ok(),
+            retention_ms: u64::try_from(number("retention.ms")).ok().filter(|_| !is_restoring),
             retention_bytes: u64::try_from(number("retention.bytes")).ok(),
             segment_bytes: segment_bytes(topic, number("segment.bytes")),
             segment_ms: number("segment.ms").unsigned_abs(),
