@@ -69,12 +69,14 @@ impl Replay {
                 continue;
             }
             if batch.is_control() || batch.is_filler() || (batch.is_transactional() && !is_committed()) {
-                self.skipped_ms = self.skipped_ms.max(Some(batch.max_timestamp()));
+                let time_ms = (batch.base_offset() >= self.offsets.start).then(|| batch.max_timestamp());
+                self.skipped_ms = self.skipped_ms.max(time_ms);
             } else if let Some(restored) = restored_batch(&batch, &self.offsets)? {
-                if self.next_offset == 0 {
+                let leading_end = self.offsets.start.min(batch.base_offset());
+                if self.next_offset < leading_end {
                     let skipped_ms = self.skipped_ms.replace(leading_filler_ms(restored.as_valid().max_timestamp()));
-                    self.fill_to(self.offsets.start.min(batch.base_offset()));
-                    self.skipped_ms = skipped_ms.filter(|_| self.next_offset < batch.base_offset());
+                    self.fill_to(leading_end);
+                    self.skipped_ms = skipped_ms;
                 }
                 self.fill_to(batch.base_offset());
                 self.push(&restored);
