@@ -138,7 +138,7 @@ def a_point_in_time_is_restored_beside_the_topic(cx):
     backups("create")
 
     restore = ("restore", "ord*", "--until", base_ms + 5, "--prefix", "old.")
-    assert "retention will delete" in backups.run(*restore, "--dry-run", "--set", f"retention.ms={DAY_MS}").error
+    assert "retention will delete" in backups.run(*restore, "--dry-run", "--set", f"retention.ms={DAY_MS}", code=commands.INCOMPLETE).error
     assert "old.orders" not in cx.admin().list_topics(timeout=30).topics
     backups(*restore)
     equal(records(cx, "old.orders"), written[:6])
