@@ -3,9 +3,7 @@
 use std::ops::Range;
 
 use chronik_log::batch::{self, BatchError, BatchView, ValidBatch};
-use chronik_log::records::{
-    OwnedBatch, check_restored, dated_filler, leading_filler_ms, marker_of, restored_from, restored_in_epoch,
-};
+use chronik_log::records::{OwnedBatch, check_restored, dated_filler, marker_of, restored_from, restored_in_epoch};
 use chronik_state::ids::{LeaderEpoch, Offset, ProducerId};
 use chronik_state::link::{AbortedFilter, BatchKind, SourceBatch};
 use chronik_state::partition::compaction::Expiry;
@@ -92,27 +90,15 @@ impl<'a> Batches<'a> {
     }
 
     /// Returns the batches that cover offsets without records, with the time of the markers and aborted batches there.
-    /// `start_offset` is that of the source's log.
-    pub(crate) fn fillers(
-        &self,
-        offsets: Range<Offset>,
-        start_offset: Offset,
-        epoch: LeaderEpoch,
-    ) -> impl Iterator<Item = OwnedBatch> {
+    pub(crate) fn fillers(&self, offsets: Range<Offset>, epoch: LeaderEpoch) -> impl Iterator<Item = OwnedBatch> {
         let later = &self.valid[self.valid.partition_point(|batch| batch.last_offset() < offsets.start)..];
         let covered = later.iter().take_while(|batch| batch.base_offset() < offsets.end);
         let time_ms = covered.map(|batch| batch.max_timestamp()).max().unwrap_or(-1);
-        let leading_ms = later.first().map_or(-1, |first| leading_filler_ms(first.max_timestamp()));
-        let split = if offsets.start == 0 { start_offset.clamp(0, offsets.end) } else { offsets.start };
-        cover(offsets.start..split, epoch, leading_ms).chain(cover(split..offsets.end, epoch, time_ms))
+        offsets.clone().step_by(FILLER_OFFSETS_MAX as usize).map(move |base_offset| {
+            let last_offset = offsets.end.min(base_offset + FILLER_OFFSETS_MAX) - 1;
+            dated_filler(BatchBounds { base_offset, last_offset, epoch }, time_ms)
+        })
     }
-}
-
-fn cover(offsets: Range<Offset>, epoch: LeaderEpoch, time_ms: i64) -> impl Iterator<Item = OwnedBatch> {
-    offsets.clone().step_by(FILLER_OFFSETS_MAX as usize).map(move |base_offset| {
-        let last_offset = offsets.end.min(base_offset + FILLER_OFFSETS_MAX) - 1;
-        dated_filler(BatchBounds { base_offset, last_offset, epoch }, time_ms)
-    })
 }
 
 fn describe(
@@ -188,20 +174,14 @@ mod tests {
             |offset| dated_filler(BatchBounds { base_offset: offset, last_offset: offset, epoch: 0 }, 70 - offset);
         let bytes = [0, 1, 2].map(|offset| batch(offset).bytes().to_vec()).concat();
         let batches = Batches::read(&bytes, 0, Vec::new(), 100);
-        let time_of = |offsets| batches.fillers(offsets, 0, 0).next().unwrap().as_valid().max_timestamp();
+        let time_of = |offsets| batches.fillers(offsets, 0).next().unwrap().as_valid().max_timestamp();
         assert_eq!([1..3, 3..4].map(time_of), [69, -1]);
-        let last = batch(5);
-        let first = Batches::read(last.bytes(), 0, Vec::new(), 100);
-        let leading = first
-            .fillers(0..5, 3, 0)
-            .map(|filler| (filler.as_valid().last_offset(), filler.as_valid().max_timestamp()));
-        assert_eq!(Vec::from_iter(leading), [(2, 64), (4, -1)], "the next batch dates the part below the start");
     }
 
     #[test]
     fn fillers_cover_more_offsets_than_one_batch_can() {
         let ends: Vec<_> =
-            Batches::default().fillers(5..5 + (1 << 31), 0, 0).map(|batch| batch.as_valid().last_offset()).collect();
+            Batches::default().fillers(5..5 + (1 << 31), 0).map(|batch| batch.as_valid().last_offset()).collect();
         assert_eq!(ends, [3 + (1 << 31), 4 + (1 << 31)]);
     }
 }

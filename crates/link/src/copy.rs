@@ -235,9 +235,7 @@ impl PartitionCopy {
             Ok(())
         };
         let result = writes.iter().try_for_each(|write| match write {
-            Write::Filler(covered) => {
-                batches.fillers(covered.clone(), offsets.log_start_offset, epoch).try_for_each(&mut append)
-            }
+            Write::Filler(offsets) => batches.fillers(offsets.clone(), epoch).try_for_each(&mut append),
             Write::Batch { index, start_offset } => {
                 let stored = batches.stored(*index, *start_offset, epoch, unpacked_bytes_max);
                 append(stored.map_err(|why| trouble(Cause::Unreadable, why))?)

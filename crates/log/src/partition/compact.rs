@@ -225,7 +225,8 @@ impl PartitionLog {
     fn facts_of(&self, view: &SegmentView, is_active: bool) -> SegmentFacts {
         let disk = self.shared.disk.as_ref();
         let newest_ms = view.segment.newest_ms(view.bounds, disk);
-        let first_ms = view.segment.first_timestamp(disk).ok().filter(|first_ms| *first_ms >= 0).unwrap_or(newest_ms);
+        let first_ms =
+            view.segment.first_timestamp(disk).ok().flatten().filter(|first_ms| *first_ms >= 0).unwrap_or(newest_ms);
         SegmentFacts { end_offset: view.bounds.end, bytes: view.bounds.length, first_ms, newest_ms, is_active }
     }
 }

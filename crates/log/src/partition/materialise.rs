@@ -195,8 +195,7 @@ impl PartitionLog {
         let active = state.active.expect("a segment was rolled to");
         let opened = state.opened.as_ref().expect("opened above");
         let segment = Arc::clone(opened.active.as_ref().expect("a segment was rolled to"));
-        let first_timestamp =
-            state.first_timestamp.or(state.tail.front().map(|first| first.max_timestamp)).unwrap_or(-1);
+        let first_timestamp = state.first_timestamp.or_else(|| first_time_of(&state.tail)).unwrap_or(-1);
         let room = state.segment_bytes_max().saturating_sub(active.length);
         let (mut batches, mut taken) = (Vec::new(), 0);
         for batch in state.tail.iter().take(WRITE_BATCHES).take_while(|batch| batch.base_offset < until) {
@@ -307,8 +306,8 @@ impl PartitionLog {
         for batch in &step.batches {
             active.max_timestamp = active.max_timestamp.max(batch.max_timestamp);
         }
-        if step.active.length == 0 {
-            state.first_timestamp = step.batches.first().map(|first| first.max_timestamp);
+        if step.active.length == 0 || state.first_timestamp.is_none() {
+            state.first_timestamp = first_time_of(&step.batches);
         }
         state.index = Some(step.index);
         if step.batches.iter().any(|batch| batch.bytes.len() == crate::batch::HEADER_BYTES) {
@@ -340,18 +339,18 @@ impl PartitionLog {
         let is_unknown = state.first_timestamp.is_none() && state.active.is_some_and(|active| active.length > 0);
         if let Some(segment) = state.active_segment().filter(|_| is_unknown).cloned() {
             let first = MutexGuard::unlocked(state, || unscheduled(|| self.first_timestamp_of(&segment)))?;
-            state.first_timestamp = Some(first);
+            state.first_timestamp = first;
         }
         Ok(())
     }
 
-    /// Returns the producer's time of the segment's first batch.
-    fn first_timestamp_of(&self, segment: &Segment) -> Result<TimestampMs, ReadError> {
+    /// Returns the producer's time of the segment's first batch, fillers without a time apart.
+    fn first_timestamp_of(&self, segment: &Segment) -> Result<Option<TimestampMs>, ReadError> {
         match segment.first_timestamp(self.shared.disk.as_ref()).map_err(|error| segment.io(error)) {
             // New records do not depend on old ones that cannot be read: the time at which they were written counts.
             Err(error) if is_damage(&error) => {
                 self.note_damage(&error);
-                Ok(-1)
+                Ok(Some(-1))
             }
             first => first,
         }
@@ -384,12 +383,12 @@ impl State {
         let Some((first, last)) = self.tail.front().zip(self.tail.back()) else { return false };
         let (length, began_ms) =
             self.active.map_or((0, first.appended_ms), |active| (active.length, active.first_append_ms));
-        let config = &self.config;
+        let (config, first_ms) = (&self.config, first_time_of(&self.tail).unwrap_or(-1));
         let ends_segment = self.roll_next
             || length + self.tail_bytes > self.segment_bytes_max()
             || now_ms.saturating_sub(began_ms) > config.segment_ms
-            || last.is_late(self.first_timestamp.unwrap_or(first.max_timestamp), began_ms, config.segment_ms);
-        let oldest_ms = if first.max_timestamp < 0 { first.appended_ms } else { first.max_timestamp };
+            || last.is_late(self.first_timestamp.unwrap_or(first_ms), began_ms, config.segment_ms);
+        let oldest_ms = if first_ms < 0 { first.appended_ms } else { first_ms };
         let is_too_large = u64::try_from(config.retention_bytes).is_ok_and(|bytes| self.tail_bytes > bytes);
         ends_segment || config.delete && (is_too_large || config.is_expired(oldest_ms, now_ms))
     }
@@ -413,6 +412,12 @@ impl TailBatch {
     fn is_late(&self, first_timestamp: TimestampMs, first_append_ms: TimestampMs, segment_ms: i64) -> bool {
         is_late((self.max_timestamp, self.appended_ms), (first_timestamp, first_append_ms), segment_ms)
     }
+}
+
+/// Returns the time that a segment would take from these batches.
+fn first_time_of<'a>(batches: impl IntoIterator<Item = &'a TailBatch>) -> Option<TimestampMs> {
+    let dates = |batch: &&TailBatch| super::segment::can_date_segment(batch.bytes.len(), batch.max_timestamp);
+    batches.into_iter().find(dates).map(|batch| batch.max_timestamp)
 }
 
 /// Whether a batch comes too late for the segment that began with `first`. Each is given by its newest timestamp and the time of

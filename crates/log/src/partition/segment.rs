@@ -22,6 +22,15 @@ use crate::chunk::{ChunkPool, ChunkSlice};
 use crate::disk::{Disk, FileHandle, cannot_be_opened, is_bad_sector, is_cache_only, is_full};
 use crate::errors::ReadError;
 
+/// A segment that begins with so many fillers without a time counts as having none.
+const LEADING_FILLERS_MAX: usize = 64;
+
+/// Returns false for a batch without records and time. A segment that rolled by the time of its append would keep the old
+/// records of a restore, a mirror or a new replica together with new ones.
+pub(super) fn can_date_segment(batch_bytes: usize, max_timestamp: TimestampMs) -> bool {
+    batch_bytes != HEADER_BYTES || max_timestamp >= 0
+}
+
 /// Bytes are verified in stretches of this size.
 const VERIFY_BYTES: u64 = 1 << 20;
 /// What was verified this long ago is verified again.
@@ -228,13 +237,20 @@ impl Segment {
         self.files.write(disk)
     }
 
-    /// The newest time of its first batch.
-    pub(crate) fn first_timestamp(&self, disk: &dyn Disk) -> io::Result<TimestampMs> {
-        let mut header = [0; HEADER_BYTES];
-        match self.data(disk)?.read_at(&mut header, 0)? {
-            HEADER_BYTES => Ok(i64::from_be_bytes(header[35..43].try_into().expect("8 bytes"))),
-            _ => Err(io::ErrorKind::UnexpectedEof.into()),
+    /// Returns the newest time of its first batch that [can date it](can_date_segment), if it has one.
+    pub(crate) fn first_timestamp(&self, disk: &dyn Disk) -> io::Result<Option<TimestampMs>> {
+        let mut headers = [0; LEADING_FILLERS_MAX * HEADER_BYTES];
+        let read = self.data(disk)?.read_at(&mut headers, 0)?;
+        let (headers, _) = headers[..read].as_chunks::<HEADER_BYTES>();
+        if headers.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
         }
+        let dated = headers.iter().find_map(|header| {
+            let bytes = 12 + u32::from_be_bytes(header[8..12].try_into().expect("4 bytes")) as usize;
+            let max_timestamp = i64::from_be_bytes(header[35..43].try_into().expect("8 bytes"));
+            can_date_segment(bytes, max_timestamp).then_some(max_timestamp)
+        });
+        Ok(dated.or((headers.len() == LEADING_FILLERS_MAX).then_some(-1)))
     }
 
     /// When its newest record was written: by the producer's time, or by the file's if no record has one.

@@ -22,12 +22,6 @@ pub fn dated_filler(bounds: BatchBounds, max_timestamp: TimestampMs) -> OwnedBat
     OwnedBatch::finish(vec![0; HEADER_BYTES], &HeaderFields { max_timestamp, ..empty_header(bounds) })
 }
 
-/// Returns the time of the filler below the start of a copied log, which no lookup finds. A segment whose first batch has no
-/// time rolls by that of its appends, so it would keep old records with new ones. The filler is never the newest batch.
-pub fn leading_filler_ms(first_batch_ms: TimestampMs) -> TimestampMs {
-    first_batch_ms.max(0) - 1
-}
-
 /// Makes a filler at the start of `batches` begin at `offset`, where the log of a follower ends.
 pub fn trim_filler(batches: &mut [u8], offset: Offset) {
     let Ok(first) = BatchView::parse(batches) else { return };

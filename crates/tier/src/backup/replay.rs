@@ -9,7 +9,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use chronik_log::batch;
 use chronik_log::records::{
-    OwnedBatch, RESTORE_PREFIX, dated_filler, first_since, first_within, leading_filler_ms, marker_of, restored_batch,
+    OwnedBatch, RESTORE_PREFIX, dated_filler, first_since, first_within, marker_of, restored_batch,
 };
 use chronik_state::backup::{Markers, REQUEST_BATCHES_MAX, REQUEST_OFFSETS_MAX};
 use chronik_state::partition::stream::BatchBounds;
@@ -69,15 +69,8 @@ impl Replay {
                 continue;
             }
             if batch.is_control() || batch.is_filler() || (batch.is_transactional() && !is_committed()) {
-                let time_ms = (batch.base_offset() >= self.offsets.start).then(|| batch.max_timestamp());
-                self.skipped_ms = self.skipped_ms.max(time_ms);
+                self.skipped_ms = self.skipped_ms.max(Some(batch.max_timestamp()));
             } else if let Some(restored) = restored_batch(&batch, &self.offsets)? {
-                let leading_end = self.offsets.start.min(batch.base_offset());
-                if self.next_offset < leading_end {
-                    let skipped_ms = self.skipped_ms.replace(leading_filler_ms(restored.as_valid().max_timestamp()));
-                    self.fill_to(leading_end);
-                    self.skipped_ms = skipped_ms;
-                }
                 self.fill_to(batch.base_offset());
                 self.push(&restored);
             }
