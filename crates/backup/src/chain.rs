@@ -92,6 +92,15 @@ impl<'a> Chain<'a> {
         Ok(found)
     }
 
+    /// Returns the cluster at an entry, unless that has expired or is damaged.
+    pub(crate) async fn try_snapshot(&self, number: u64) -> Result<Option<Snapshot>, Error> {
+        let Some(stored) = self.try_read(number).await? else { return Ok(None) };
+        match self.walk(stored.entry.full_number.max(1), &stored, &mut |_| ()).await {
+            Err(Error::BrokenJournal { .. }) => Ok(None),
+            walked => walked.map(Some),
+        }
+    }
+
     /// Shows the entries from `first_number` up to `last` to `visit`, and returns the cluster at the last one.
     ///
     /// After the adoption of the base, it skips the entries that a digest covers. Only then `visit` sees that digest.

@@ -62,9 +62,11 @@ impl Described {
             let moving = moves.get(&(topic.name.clone(), partition.index));
             moving.map_or(partition.replicas.len(), |moving| moving.origin().len()) as i16
         });
+        let id = id_or_derived(topic.id.to_bytes(), cluster_id, &topic.name);
         Topic {
             name: topic.name.clone(),
-            id: id_or_derived(topic.id.to_bytes(), cluster_id, &topic.name).to_string(),
+            id: id.to_string(),
+            origin_id: Some(self.lineage.map_or_else(|| id.to_string(), |lineage| lineage.topic_id.to_string())),
             replication_factor: factors.max().unwrap_or(1),
             configs: self.own,
             retention: self.saved,

@@ -200,3 +200,4 @@ def a_failover_names_the_mirrors_whose_records_have_expired(cx):
         wait_until_equal(east, west, topic)
     warned = " ".join(west.link("failover", *topics, "--dry-run").error.split())
     assert f"topic `{expired}`: all records" in warned and f"`{young}`: all records" not in warned, warned
+    assert f"topic `{expired}`: all records" in " ".join(west.link("promote", *topics, "--dry-run").error.split())

@@ -189,3 +189,20 @@ def three_nodes_come_back_with_a_mirror_and_its_table(cx):
     wait_until_equal(east, west, topic)
     tables.until(west.members[0], topic, rows=4, state="running")
     equal(west.offer(topic), POLICY_VIOLATION)
+
+
+@breadth
+@case({"log.retention.check.interval.ms": "3600000"}, fresh=True, only_chronik=True, timeout_s=300)
+def a_restore_expects_no_expiry_in_a_mirror(cx):
+    east, west = linked(cx)
+    backups = Backups(west, Directory(west))
+    east.write(east.topic(name="orders", configs={"retention.ms": "1"}), "old")
+    wait_until_equal(east, west, "orders")
+    backups("create")
+    assert "have expired" in str(backups("restore", "--prefix", "copy.", "--dry-run", code=11)["lacks"])
+    lose(west)
+    links = [name for name in west.broker.tables if name.startswith("cluster.datacenters")]
+    west.broker.tables = {name: table for name, table in west.broker.tables.items() if name not in links}
+    west.start()
+    assert "the link will delete" in backups.run("restore", "orders", "--include", "links", "--dry-run").error
+    assert "retention will delete" not in backups.run("restore").error

@@ -124,3 +124,36 @@ def a_restore_warns_of_a_size_that_the_journal_has_exceeded(cx):
     fill(cx, "orders", 3)
     journal.wait()
     assert "retention.bytes=-1" in journal.backups.run("restore", "orders", "--prefix", "old.", "--set", "retention.bytes=1000").error
+
+
+@case({"log.retention.check.interval.ms": "200", "log.cleaner.backoff.ms": "200"}, fresh=True, only_chronik=True, timeout_s=200)
+def a_log_whose_first_offsets_were_compacted_rolls_by_the_times_of_its_records(cx):
+    configs = {"cleanup.policy": "compact,delete", "retention.ms": "-1", "segment.ms": str(HOUR_MS), "min.cleanable.dirty.ratio": "0.01"}
+    backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs=configs), cx.producer()
+    for key, hours in ("a", 100), ("a", 90), ("b", 80), ("c", 0):
+        producer.produce(topic, "value", key, timestamp=now_ms() - hours * HOUR_MS)
+        equal(producer.flush(60), 0)
+    eventually(lambda: [record.offset for record in records(cx, topic)] == [1, 2, 3], "the first record is compacted", 90)
+    backups("create")
+    backups("restore", "--prefix", "old.")
+    commands.run(cx, "topic", "set", f"old.{topic}", f"retention.ms={10 * HOUR_MS}")
+    eventually(lambda: [record.offset for record in records(cx, f"old.{topic}")] == [3], "the old records expire", 90)
+
+
+@own_node
+def a_repeated_restore_judges_expiry_by_the_records_before_until(cx):
+    backups, topic = Backups(cx, S3(cx)), cx.topic(configs={"retention.ms": str(10 * HOUR_MS)})
+    write_at(cx, topic, now_ms() - 20 * HOUR_MS, now_ms() - HOUR_MS)
+    producer, other = cx.producer(batch_num_messages=1), cx.topic(name=f"{topic}.large")
+    for _ in range(40):
+        producer.produce(other, os.urandom(1 << 18), timestamp=now_ms() - 6 * HOUR_MS)
+    equal(producer.flush(60), 0)
+    backups("create")
+    restore = ("restore", topic, other, "--prefix", "old.", "--until", str(now_ms() - 5 * HOUR_MS))
+    large = next(key for key in backups.chunks() if len(backups.store.read(key)) > 1 << 18)
+    held = backups.store.fail("slow", methods=("GET",), path=large, delay_s=100)
+    first = backups.start(*restore, "--parallel", "1")
+    eventually(lambda: held.hits, "the restore has filled the small topic", timeout_s=60)
+    first.kill()
+    backups.store.heal()
+    assert f"`old.{topic}` from the next check" in str(backups(*restore, code=INCOMPLETE)["lacks"])

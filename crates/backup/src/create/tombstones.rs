@@ -88,6 +88,7 @@ mod tests {
             replication_factor: 1,
             configs: kept("1000"),
             retention: Configs::new(),
+            origin_id: None,
             link_configs: Configs::new(),
             partitions: Vec::new(),
         };

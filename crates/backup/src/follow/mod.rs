@@ -10,6 +10,7 @@ mod definitions;
 mod deletions;
 mod drain;
 mod fetch;
+mod left_behind;
 mod log_copy;
 mod notes;
 mod origin;

@@ -207,6 +207,8 @@ impl<'a> Rounds<'a> {
             }
             Some(_) => Restored::new(),
         };
+        let topics = &self.definitions.contents.topics;
+        entry.deleted = Box::pin(super::left_behind::after_seal(&self.context.chain, &self.last.entry, topics)).await?;
         let mut copies = self.plan(&point, &entry, early, &restored);
         fetch::run(&self.context.quick, &mut copies, &mut parts).await?;
         let (has_backlog, bytes) = (parts.is_full(), parts.bytes);

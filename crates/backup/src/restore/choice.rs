@@ -36,8 +36,11 @@ const INCOMPLETE_MARK: &str = " incomplete";
 pub(super) enum Choice {
     /// The options choose among the backups.
     Backups,
-    /// The same for a topic that no kept point has.
-    Deleted,
+    /// The same for a topic that no kept point of this journal has. The backup takes the `present` topics back too.
+    Deleted {
+        journal: Box<Head>,
+        present: Vec<String>,
+    },
     /// The ID of a base, for a time at which the journal has no point.
     Base(String),
     Point(Box<ChosenPoint>),
@@ -212,7 +215,8 @@ pub(super) async fn make(
             observer.remark(&harmless(&format!("note: no point of the journal has `{absent}`; looking for a backup")));
             let (journal, chosen) = ((summaries.as_slice(), &last), (&point.manifest, &point.tail));
             Box::pin(expired_points::warn_of_deleted(repository, journal, chosen, options, observer)).await?;
-            return expired_points::check_all_deleted(absent, &point.manifest, options).map(|()| Choice::Deleted);
+            let present = expired_points::check_all_deleted(absent, &point.manifest, options)?;
+            return Ok(Choice::Deleted { journal: Box::new(last), present });
         }
         observer.remark(&harmless(&format!(
             "note: `{absent}` did not exist at {}; looking for the last point that has it",
@@ -233,12 +237,11 @@ pub(super) async fn make(
         .rfind(|base| base.point_ms <= until_ms)
         .filter(|_| options.until_ms.is_some() || options.transfer.topics.is_empty());
     let Some(base) = base else { return Ok(Choice::Backups) };
-    reach::check_backup(
-        base,
-        bases().find(|base| base.point_ms > until_ms),
-        options.until_ms.unwrap_or(base.point_ms),
-    )?;
-    Ok(Choice::Base(base.id.clone()))
+    let after = bases().find(|base| base.point_ms > until_ms);
+    match Box::pin(expired_points::check_base(repository, (base, after), options)).await? {
+        true => Ok(Choice::Base(base.id.clone())),
+        false => Ok(Choice::Backups),
+    }
 }
 
 /// Names what the point of an interrupted restore lacks. `went_back` of the place says that its first run was incomplete.

@@ -86,6 +86,7 @@ mod tests {
             replication_factor: 1,
             configs: Configs::new(),
             retention: Configs::new(),
+            origin_id: None,
             link_configs: Configs::new(),
             partitions: vec![Partition { end_offset, ..Partition::default() }],
         };

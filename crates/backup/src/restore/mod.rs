@@ -13,6 +13,7 @@ mod exposure;
 mod gaps;
 mod groups;
 mod journal_end;
+mod known_topics;
 mod later;
 mod missing_offsets;
 mod moved;
@@ -86,9 +87,16 @@ pub async fn run(
         times.chain(tail.first_ms.get(&topic.id).copied()).any(|time_ms| retention::expires_soon(topic, time_ms))
     };
     let (warned, others): (Vec<_>, Vec<_>) = contents.topics.iter().partition(is_expiring);
-    retention::warn(warned.into_iter(), "add --set retention.ms=-1", observer);
-    let oversized = contents.topics.iter().filter(|topic| retention::is_oversized(topic));
-    retention::warn(oversized, "add --set retention.bytes=-1", observer);
+    let oversized = Vec::from_iter(contents.topics.iter().filter(|topic| retention::is_oversized(topic)));
+    for (topics, config) in [(warned, "retention.ms"), (oversized, "retention.bytes")] {
+        match options.automatic_number {
+            Some(_) => retention::warn_after_copy(&topics, config, observer),
+            None => retention::warn(topics.into_iter(), &format!("add --set {config}=-1"), observer),
+        }
+    }
+    if retention::reports_expiry(options, options.until_ms.is_some()) {
+        retention::warn_of_mirrors(&contents.topics, observer);
+    }
     subjects::warn_of_validation(&contents.topics, observer);
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
     let copies = Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved, &live), observer)).await?;
@@ -108,14 +116,10 @@ pub async fn run(
         let created = topics::prepare(cluster, &contents.topics).await?;
         let budget = Budget::new(repository, &options.transfer);
         let ages = records::restore(cluster, repository, &contents.topics, &tail, &created, &budget, observer).await?;
-        let found = others.into_iter().filter(|topic| ages.expiring.contains(&topic.id));
-        retention::warn(found, "set retention.ms=-1 on the topic now, or restore it again with --set", observer);
+        let found = Vec::from_iter(others.into_iter().filter(|topic| ages.expiring.contains(&topic.id)));
+        retention::warn_after_copy(&found, "retention.ms", observer);
         let found = Box::pin(retention::found_oversized(cluster, &contents.topics, &ages)).await?;
-        retention::warn(
-            found.into_iter(),
-            "set retention.bytes=-1 on the topic now, or restore it again with --set",
-            observer,
-        );
+        retention::warn_after_copy(&found, "retention.bytes", observer);
         let mut lacks = groups::restore(cluster, &contents.groups, options.is_whole()).await?;
         if retention::reports_expiry(options, options.until_ms.is_some()) {
             let until_ms = options.until_ms.filter(|_| tail.adoption_number.is_none());

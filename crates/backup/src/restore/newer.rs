@@ -12,6 +12,7 @@ use chronik_units::time::rfc3339;
 
 use super::changes::Changes;
 use super::earlier::{has_records, places};
+use super::known_topics::KnownTopics;
 use super::retention::expires_soon;
 use super::tail::{self, Tail};
 use crate::catalogue::{Catalogue, id_at};
@@ -191,11 +192,12 @@ pub(super) async fn warn_of_earlier(
 ) {
     let warn = |text: String| observer.remark(&harmless(&format!("warning: {text}")));
     let restored = BTreeSet::from_iter(chosen.contents.topics.iter().map(|topic| topic.name.as_str()));
-    let mut known_ids = BTreeSet::from_iter(chosen.contents.topics.iter().map(|topic| topic.id.clone()));
+    let mut known = KnownTopics::default();
+    known.extend(&chosen.summary.cluster_id, &chosen.contents.topics);
     let (has_pattern, mut has_longer) = (wanted.iter().any(|name| is_pattern(name)), false);
     let empty = chosen.contents.topics.iter().filter(|topic| !wanted.is_empty() && !has_records(topic));
     let mut empty_ids = BTreeSet::from_iter(empty.map(|topic| topic.id.clone()));
-    for Summary { id, .. } in earlier.take(EARLIER_BACKUPS_MAX) {
+    for Summary { id, cluster_id, .. } in earlier.take(EARLIER_BACKUPS_MAX) {
         let Ok(backup) = repository.manifest(id).await else { continue };
         let emptied = backup.contents.topics.iter().filter(|topic| has_records(topic) && empty_ids.remove(&topic.id));
         if let Some(topics) = list("topic", &Vec::from_iter(emptied.map(|topic| topic.name.clone()))) {
@@ -209,8 +211,7 @@ pub(super) async fn warn_of_earlier(
                 chosen.summary.id
             ));
         }
-        let gone =
-            backup.contents.topics.iter().filter(|topic| !is_registry(topic) && known_ids.insert(topic.id.clone()));
+        let gone = backup.contents.topics.iter().filter(|topic| !is_registry(topic) && known.insert(cluster_id, topic));
         let gone = Patterns::new(wanted).choose(gone.map(|topic| topic.name.clone()), |_| false).names;
         let (recreated, deleted): (Vec<_>, Vec<_>) =
             gone.into_iter().partition(|name| restored.contains(name.as_str()));

@@ -6,6 +6,7 @@ use chronik_client::{Cluster, Topics};
 use chronik_operations::configs::GROUP;
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::backup::exposure::Protection;
+use chronik_state::backup::journal::Head;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::{
@@ -56,15 +57,16 @@ pub(super) async fn make(
     let whole = RestoreOptions { until_ms: None, ..options.clone() };
     let (options, mut manifest, mut tail, label) =
         match Box::pin(choice::make(options, cluster, checks_acls, repository, observer)).await? {
-            Choice::Backups => (options, choose(options, repository, observer).await?, Tail::default(), None),
-            Choice::Deleted => {
-                let mut backup = choose(options, repository, observer).await?;
+            Choice::Backups => (options, choose(options, None, repository, observer).await?, Tail::default(), None),
+            Choice::Deleted { journal, present } => {
+                let mut backup = choose(options, Some(&journal), repository, observer).await?;
+                backup.summary.lacks.extend(expired_points::taken_back(&backup.summary, &present));
                 backup.summary.lacks.push(expired_points::until_deletion(&backup.summary));
                 (options, backup, Tail::default(), None)
             }
             Choice::Base(id) => {
                 let mut base =
-                    choose(&RestoreOptions { backup: Some(id), ..whole.clone() }, repository, observer).await?;
+                    choose(&RestoreOptions { backup: Some(id), ..whole.clone() }, None, repository, observer).await?;
                 let lacks = options.until_ms.and_then(|until_ms| expired_points::until_time(&base.summary, until_ms));
                 base.summary.lacks.extend(lacks);
                 (&whole, base, Tail::default(), None)
@@ -275,8 +277,13 @@ async fn reduce(
     Ok(Manifest { summary, contents })
 }
 
-/// Returns the best backup that has all wanted topics, without its other topics.
-async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dyn Observer) -> Result<Manifest, Error> {
+/// Returns the best backup that has all wanted topics, without its other topics. No kept point of `journal` has them.
+async fn choose(
+    options: &RestoreOptions,
+    journal: Option<&Head>,
+    repository: &Repository,
+    observer: &dyn Observer,
+) -> Result<Manifest, Error> {
     let wanted = &options.transfer.topics;
     let with_topics = if wanted.is_empty() { String::new() } else { format!("with `{}`", wanted.join("` and `")) };
     if let Some(id) = &options.backup {
@@ -284,7 +291,11 @@ async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dy
         return select(wanted, manifest).ok_or_else(|| no_backup(repository, &format!("{id} {with_topics}")));
     }
     let mut summaries = Catalogue::load(repository).await?.complete()?;
-    if summaries.windows(2).any(|pair| pair[0].cluster_id != pair[1].cluster_id) {
+    // The last of a journal's clusters that had a deleted topic has its last state.
+    let bases = summaries.iter().filter(|base| journal.is_some_and(|last| last.owns_base(base.journal_id)));
+    let writers = BTreeSet::from_iter(bases.map(|base| &base.cluster_id));
+    let is_one_history = summaries.iter().all(|summary| writers.contains(&summary.cluster_id));
+    if !is_one_history && summaries.windows(2).any(|pair| pair[0].cluster_id != pair[1].cluster_id) {
         // The newest may be the scheduled backup of the new, empty cluster.
         return Err(Error::SeveralClusters);
     }
@@ -297,7 +308,7 @@ async fn choose(options: &RestoreOptions, repository: &Repository, observer: &dy
     });
     for summary in &summaries {
         if let Some(manifest) = select(wanted, repository.manifest(&summary.id).await?) {
-            reach::check_backup(summary, None, options.until_ms.unwrap_or(summary.point_ms))?;
+            reach::check_backup(summary, options.until_ms.unwrap_or(summary.point_ms))?;
             if options.until_ms.is_none() {
                 let earlier = summaries.iter().filter(|other| other.point_ms < summary.point_ms);
                 Box::pin(newer::warn_of_earlier(wanted, &manifest, earlier, repository, observer)).await;

@@ -86,20 +86,24 @@ pub(super) async fn await_writer(cluster: &Cluster, repository: &Repository, wan
     }
 }
 
-/// Fails if the backup `before` is too old for `until_ms`. `after` is the first one after that time.
-pub(super) fn check_backup(before: &Summary, after: Option<&Summary>, until_ms: i64) -> Result<(), Error> {
-    if Shortfall::of(until_ms, before.point_ms, 0) != Shortfall::Long {
-        return Ok(());
+/// Fails if the backup `before` is too old for `until_ms`.
+pub(super) fn check_backup(before: &Summary, until_ms: i64) -> Result<(), Error> {
+    match Shortfall::of(until_ms, before.point_ms, 0) {
+        Shortfall::Long => Err(no_point(before, (Some(before), None), until_ms)),
+        _ => Ok(()),
     }
-    let mut fix = format!("restore that state with --backup {} and without --until", before.id);
-    fix.extend(
-        after.map(|after| format!("\nor add --backup {}, to end each partition by the times of its records", after.id)),
-    );
-    let (until, point) = (rfc3339(until_ms), rfc3339(before.point_ms));
-    Err(Error::NeedsChoice {
+}
+
+/// Returns the error for a time long after the `last` backup before it. It offers an `earlier` and a `later` backup.
+pub(super) fn no_point(last: &Summary, (earlier, later): (Option<&Summary>, Option<&Summary>), until_ms: i64) -> Error {
+    let earlier = earlier.map(|backup| format!("restore that state with --backup {} and without --until", backup.id));
+    let later =
+        later.map(|backup| format!("add --backup {}, to end each partition by the times of its records", backup.id));
+    let (until, point) = (rfc3339(until_ms), rfc3339(last.point_ms));
+    Error::NeedsChoice {
         what: format!("the store has no point at {until}: the last one before it is {point}"),
-        fix,
-    })
+        fix: Vec::from_iter(earlier.into_iter().chain(later)).join("\nor "),
+    }
 }
 
 impl Candidate<'_> {

@@ -109,13 +109,24 @@ impl Target<'_> {
         budget: &Budget,
         progress: &Progress,
     ) -> Result<(&Self, Replay, i64, Option<i64>), Error> {
-        let _memory = budget.for_copy(self.chunks().map(|chunk| chunk.size_bytes).sum()).await;
         let mut replay = Replay::new(self.saved, self.saved.end_offset, self.first_offset);
         tail.logs.get(&self.key()).into_iter().for_each(|log| replay.add_markers(&log.markers));
         let (mut requests, mut oldest_ms) = (Vec::new(), i64::MAX);
         let earlier =
             self.saved.chunks.iter().filter(|chunk| chunk.end_offset.min(self.saved.end_offset) <= self.first_offset);
-        let mut newest_ms = earlier.map(|chunk| chunk.max_timestamp_ms).max();
+        let mut newest_ms = None;
+        for chunk in earlier {
+            // The manifest has the time of the whole chunk, also of its part after `--until`.
+            newest_ms = newest_ms.max(match chunk.end_offset > self.saved.end_offset {
+                true => {
+                    let _memory = budget.for_chunk(chunk.size_bytes).await;
+                    let key = chunk.key(tail.chunk_id(self.topic), self.index);
+                    newest_batch_ms(&repository.read_chunk(&key, chunk).await?, self.saved)
+                }
+                false => Some(chunk.max_timestamp_ms),
+            });
+        }
+        let _memory = budget.for_copy(self.chunks().map(|chunk| chunk.size_bytes).sum()).await;
         for chunk in self.chunks() {
             let key = chunk.key(tail.chunk_id(self.topic), self.index);
             let download = async { Ok(repository.read_chunk(&key, chunk).await?) };

@@ -8,6 +8,7 @@ use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::offsets;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::backup::sources::ENTRY_MARK;
+use chronik_state::link::MIRROR_CONFIG;
 use chronik_tier::backup::{Partition, Topic};
 use chronik_units::text::listed;
 use chronik_units::time::now_ms;
@@ -114,8 +115,11 @@ pub(super) fn chunk_bytes(saved: &Partition) -> u64 {
     saved.chunks.iter().filter(|chunk| chunk.start_offset >= saved.start_offset).map(|chunk| chunk.size_bytes).sum()
 }
 
+/// A restored mirror has no retention of its own. In a backup, a mirror follows that of its source.
 fn deletes(topic: &Topic) -> bool {
-    topic.retention.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
+    let is_restored_mirror =
+        topic.configs.contains_key(RESTORE_CONFIG) && topic.link_configs.contains_key(MIRROR_CONFIG);
+    !is_restored_mirror && topic.retention.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"))
 }
 
 /// Returns the timestamp of the oldest batch that `partition` gets from `chunk`, or `i64::MAX`.
@@ -141,6 +145,28 @@ pub(super) fn warn<'a>(topics: impl Iterator<Item = &'a Topic>, remedy: &str, ob
         observer.remark(&format!(
             "warning: {}: retention will delete restored records within an hour; to keep them, {remedy}",
             listed("topic", &names)
+        ));
+    }
+}
+
+/// The same for a restore that has filled the topics already, or takes no options. `config` is the retention that applies.
+pub(super) fn warn_after_copy(topics: &[&Topic], config: &str, observer: &dyn Observer) {
+    let Some(first) = topics.first() else { return };
+    let source = source_options(first);
+    let remedy =
+        format!("set {config}=-1 on the topic now, or restore into a new topic with {source} --set {config}=-1");
+    warn(topics.iter().copied(), &remedy, observer);
+}
+
+/// Warns that a mirror starts where its source does, which undoes a restore from before a deletion there.
+pub(super) fn warn_of_mirrors(topics: &[Topic], observer: &dyn Observer) {
+    let mirrors = topics.iter().filter(|topic| topic.link_configs.contains_key(MIRROR_CONFIG) && has_records(topic));
+    let names = Vec::from_iter(mirrors.map(|topic| topic.name.as_str()));
+    if !names.is_empty() {
+        observer.remark(&format!(
+            "warning: {}: the link will delete the restored records that its source has deleted; to keep them, restore with \
+             --prefix",
+            listed("mirror", &names)
         ));
     }
 }
@@ -171,13 +197,12 @@ pub(super) async fn check_starts(
         (0..).zip(&topic.partitions).any(|(index, saved)| starts[&(topic.name.clone(), index)] > saved.start_offset)
     };
     let names = Vec::from_iter(topics.iter().filter(is_shortened).map(|topic| topic.name.as_str()));
-    if names.is_empty() {
-        return Ok(None);
-    }
+    let Some(first) = topics.first().filter(|_| !names.is_empty()) else { return Ok(None) };
     let line = format!(
         "the first records of {}, which retention has deleted during the restore: to keep them, restore into a new topic with \
-         --set retention.ms=-1 --set retention.bytes=-1",
-        listed("topic", &names)
+         {} --set retention.ms=-1 --set retention.bytes=-1",
+        listed("topic", &names),
+        source_options(first)
     );
     if options.set.iter().any(|(name, _)| RETENTION.contains(&name.as_str())) {
         return Ok(Some(line));

@@ -85,7 +85,18 @@ pub(super) async fn plan(
     leave_out_present_tables(contents, &target, options, cluster, observer).await?;
     choose_tables(contents, &target, is_successor, options, observer)?;
     contents.state.records.retain(|_| target.can_restore);
+    mark_mirrors(contents);
     Ok(())
+}
+
+/// Leaves `link_configs` only to the topics that come back as mirrors.
+fn mark_mirrors(contents: &mut Contents) {
+    let mirrors = contents.state.records.iter().filter(|record| record.kind == SavedRecord::MIRROR);
+    let mirrors = BTreeSet::from_iter(mirrors.map(|record| &record.topic));
+    for topic in &mut contents.topics {
+        let mark = mirrors.contains(&topic.name).then(|| (MIRROR_CONFIG.to_owned(), String::new()));
+        topic.link_configs = mark.into_iter().collect();
+    }
 }
 
 /// Commits the records while the topics are still closed. A dry run checks the right to do so.

@@ -48,8 +48,14 @@ async fn expired(cluster: &Cluster, mirrors: &[&MirrorStatus]) -> Result<BTreeSe
             limits_ms.insert(&topic.name, now_ms() - retention_ms);
             // The question to a partition without a leader would wait for one.
             let all = known.get(&topic.name).into_iter().flat_map(|topic| &topic.partitions);
-            let led = all.filter(|partition| partition.leader.is_some());
-            let partitions = led.map(|partition| (topic.name.clone(), partition.index));
+            let (led, leaderless): (Vec<_>, Vec<_>) = all.partition(|partition| partition.leader.is_some());
+            if !leaderless.is_empty() {
+                let name = escaped(&topic.name);
+                print::remark(&format!(
+                    "warning: topic `{name}`: the age of the records is not checked in partitions without a leader"
+                ));
+            }
+            let partitions = led.into_iter().map(|partition| (topic.name.clone(), partition.index));
             wanted.extend(partitions.map(|partition| (partition, OffsetQuery::MAX_TIMESTAMP)));
         }
     }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::arguments::PromoteArguments;
 use super::change::{self, Words};
-use super::{full_teams, remarks};
+use super::{expiry, full_teams, remarks};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::follow::until_done;
@@ -48,6 +48,7 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
     if !arguments.keep_group_offsets {
         refuse_group_conflicts(&topics)?;
     }
+    expiry::warn(cluster, &Vec::from_iter(topics.iter().filter(|mirror| is_mirror(mirror.topic.phase())))).await;
     let mut changed = change::send(cluster, (Action::Promote, &WORDS), &topics, |_| None, change.dry_run).await;
     let mut pending = Vec::new();
     for (before, row) in topics.iter().zip(&mut changed).filter(|(_, (_, result))| result.is_ok()) {

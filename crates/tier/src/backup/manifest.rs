@@ -103,6 +103,9 @@ pub struct Topic {
     pub name: String,
     /// In hexadecimal.
     pub id: String,
+    /// The ID of the saved topic that it was restored from, or else its own. Earlier versions leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin_id: Option<String>,
     pub replication_factor: i16,
     /// Those that are set on the topic.
     pub configs: Configs,

@@ -43,7 +43,7 @@ pub(super) fn enter(
     let is_full = entry.is_full();
     entry.acl_mode = definitions.acl_mode;
     if is_full {
-        entry.deleted = stored.deleted.clone();
+        entry.deleted.extend(stored.deleted.clone());
         entry.deleted.retain(|_, number| *number >= entry.head.first_point_number);
     }
     if is_full || stored.definitions != *definitions {
