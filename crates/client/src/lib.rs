@@ -48,10 +48,10 @@ mod settings;
 mod stream;
 
 pub use chronik_wire::{
-    Activity, ActivityQuery, ApiKey, ErrorCode, LossAcceptance, QueueFigures, Uuid, Versions, backup, clients,
-    consumer_assignment, decode_response, disk_silence, has_offline_coordinators, leader_silence, links, lost_records,
-    members, message, messages, no_space, offline_reason, old_copies, repeated_space, stored_users, thread_silence,
-    tier_status, transaction_age,
+    Activity, ActivityQuery, ApiKey, ErrorCode, LossAcceptance, QueueFigures, Uuid, Versions, backup, catch_up_space,
+    clients, consumer_assignment, decode_response, disk_silence, has_offline_coordinators, leader_silence, links,
+    lost_records, members, message, messages, no_space, offline_reason, old_copies, repeated_space, stored_users,
+    thread_silence, tier_status, transaction_age,
 };
 pub use cluster::{Broker, Cluster, ListedOffset, Metadata, OffsetQuery, Partition, To, Topic, Topics};
 pub use connection::Connection;

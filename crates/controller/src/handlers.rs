@@ -51,6 +51,8 @@ pub struct ReplicaSize {
     /// The leader epoch of its last record, or −1.
     pub last_epoch: LeaderEpoch,
     pub end_offset: Offset,
+    /// It does not catch up, because its disk is nearly full.
+    pub is_paused: bool,
 }
 
 /// The replicas on this node, as far as heartbeats and the requests of other nodes need them.

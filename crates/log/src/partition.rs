@@ -354,6 +354,11 @@ impl PartitionLog {
         }
     }
 
+    /// Returns whether a replica that is out of sync has to pause. Takes no lock.
+    pub fn lacks_catch_up_space(&self, catch_up: chronik_state::stores::CatchUp) -> bool {
+        self.shared.lacks_catch_up_space(catch_up)
+    }
+
     /// See [`Storage::is_scarce`](crate::Storage::is_scarce).
     pub fn space_is_scarce(&self) -> bool {
         self.shared.is_scarce()

@@ -35,6 +35,7 @@ mod overwritten;
 mod references;
 mod remove;
 mod replay;
+mod space;
 mod standby;
 mod upkeep;
 

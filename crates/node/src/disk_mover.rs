@@ -14,7 +14,7 @@ use chronik_runtime::task::spawn_local;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Partition as AgreedPartition;
 use chronik_state::partition::leader::Drained;
-use chronik_state::stores::{has_caught_up, may_close, may_reopen};
+use chronik_state::stores::{has_caught_up, may_close, may_close_on_full_disk, may_reopen};
 use thiserror::Error;
 use tokio::time::{Duration, Instant, sleep};
 use tracing::{error, info, warn};
@@ -102,8 +102,8 @@ impl DiskMover {
         let (mut paused, mut was_waiting) = (Vec::new(), false);
         loop {
             let (moves, mut turns) = (self.stores.moves.all(), Vec::new());
-            let is_needed = |agreed: AgreedPartition| !may_close(&agreed, self.publisher.config.node_id);
-            let waiting = moves.iter().filter(|(id, _)| self.agreed(*id).is_some_and(is_needed)).count();
+            let is_needed = |id: LogId| self.agreed(id).is_some_and(|agreed| !self.may_close(id, &agreed));
+            let waiting = moves.iter().filter(|(id, _)| is_needed(*id)).count();
             if !std::mem::replace(&mut was_waiting, waiting > 0) && waiting > 0 {
                 warn!(
                     replicas = waiting,
@@ -143,7 +143,7 @@ impl DiskMover {
         let (replica, target) = (replica?, self.stores.at(target));
         // The target may have a spare copy or the original of the last move, and a thread may still have an earlier copy.
         let is_free = target.storage.log(id).is_none() && !replica.log.is_departing();
-        let may_begin = may_close(&agreed, self.publisher.config.node_id);
+        let may_begin = self.may_close(id, &agreed);
         let source = self.stores.at(replica.store);
         (is_free && (may_begin || target.is_offline())).then(|| {
             let image = self.publisher.metadata.image();
@@ -151,6 +151,12 @@ impl DiskMover {
                 image.topic_by_id(id.topic).map_or_else(|| id.topic.to_string(), |topic| topic.name.to_string());
             Move { mover: self, replica, source, target, topic }
         })
+    }
+
+    fn may_close(&self, id: LogId, agreed: &AgreedPartition) -> bool {
+        let is_full = self.partitions.partition(id).is_some_and(|replica| replica.log.space_is_scarce());
+        let own = self.publisher.config.node_id;
+        if is_full { may_close_on_full_disk(agreed, own) } else { may_close(agreed, own) }
     }
 
     /// Returns the partition, if this node has a replica of it.
@@ -256,7 +262,7 @@ impl Move<'_> {
         while began.elapsed() < DRAIN_WITHIN {
             let no_change = publisher.metadata.lock_raft().await;
             self.check()?;
-            if !self.mover.agreed(id).is_some_and(|agreed| may_close(&agreed, publisher.config.node_id)) {
+            if !self.mover.agreed(id).is_some_and(|agreed| self.mover.may_close(id, &agreed)) {
                 return Ok(false);
             }
             if self.replica.drain(None) == Drained::Done {

@@ -13,6 +13,7 @@
 //! - `harness`, `run`
 
 mod broker_configs;
+mod catch_up_watch;
 mod control_socket;
 mod directory;
 mod discovery;

@@ -238,7 +238,11 @@ fn add_directories(examination: &mut Examination, reporter: &ClusterReporter, im
         Ok(store) => reporter.stores.old_copies(store).map(|(count, example)| (state.name, DirectoryFault::OldCopies { count, example })),
     });
     let fault = |lost| (reporter.stores.first().path.display().to_string(), DirectoryFault::LostRecords(lost));
-    for (path, fault) in Vec::from_iter(faults.chain(reporter.stores.lost_records().map(fault))) {
+    let paused = reporter.stores.online().filter(|store| !store.storage.is_full()).filter_map(|store| {
+        let (count, example) = reporter.partitions.paused_in(store, image)?;
+        Some((store.path.display().to_string(), DirectoryFault::PausedReplicas { count, example }))
+    });
+    for (path, fault) in Vec::from_iter(faults.chain(paused).chain(reporter.stores.lost_records().map(fault))) {
         examination.directory(reporter.config.node_id, &path, &fault);
     }
 }

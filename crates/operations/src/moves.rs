@@ -1,5 +1,6 @@
 //! Starts, cancels and lists moves (KIP-455), and measures their progress.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -7,6 +8,7 @@ use chronik_client::messages::{
     AlterPartitionReassignmentsRequest, DescribeClusterRequest, ListPartitionReassignmentsRequest,
 };
 use chronik_client::{Cluster, ClusterError, To, Versions, message};
+use chronik_state::metadata::members::FreeDisks;
 use futures_util::future::join_all;
 
 use crate::partitions::{self, PartitionId};
@@ -21,6 +23,7 @@ const DESCRIBE_CLUSTER: Versions = Versions::new(2, 2);
 pub type Moves = BTreeMap<PartitionId, Move>;
 
 /// A move that is under way. `replicas` has those from before and after.
+#[derive(Clone)]
 pub struct Move {
     pub replicas: Vec<i32>,
     pub adding: Vec<i32>,
@@ -122,19 +125,70 @@ pub async fn bytes_left(cluster: &Cluster, moves: &Moves) -> BTreeMap<PartitionI
 
 /// Returns the progress of each move. A node that does not answer counts as empty.
 pub async fn progress(cluster: &Cluster, moves: &Moves) -> BTreeMap<PartitionId, Progress> {
-    let nodes: BTreeSet<i32> = moves.values().flat_map(|moving| moving.replicas.iter().copied()).collect();
-    let sizes = join_all(nodes.iter().map(|node| sizes(cluster, *node, moves))).await;
-    let sizes: BTreeMap<i32, _> = nodes.into_iter().zip(sizes).collect();
-    let left = moves.iter().map(|(id, moving)| {
-        let size = |node: &i32| sizes.get(node).and_then(|sizes| sizes.of(&id.0, id.1)).unwrap_or_default();
-        let whole = moving.replicas.iter().map(size).max().unwrap_or_default();
-        let left_bytes = moving.adding.iter().map(|node| whole.saturating_sub(size(node))).sum();
-        (id.clone(), Progress { total_bytes: whole.saturating_mul(moving.adding.len() as u64), left_bytes })
-    });
-    left.collect()
+    let sizes = MoveSizes::ask(cluster, moves).await;
+    moves.iter().map(|(id, moving)| (id.clone(), sizes.progress(id, moving))).collect()
 }
 
-async fn sizes(cluster: &Cluster, node: i32, moves: &Moves) -> Sizes {
-    let held = moves.iter().filter(|(_, moving)| moving.replicas.contains(&node)).map(|(id, _)| id);
-    Sizes::on_node(cluster, node, partitions::by_topic(held)).await.unwrap_or_default()
+/// The answers of the nodes that take part in some moves.
+pub struct MoveSizes(BTreeMap<i32, Sizes>);
+
+/// A new replica for which its node has no space.
+pub struct Misfit {
+    pub partition: PartitionId,
+    pub node: i32,
+    pub needed_bytes: u64,
+    /// The space on the node's emptiest disk, after the larger replicas.
+    pub free_bytes: u64,
+}
+
+impl MoveSizes {
+    pub async fn ask(cluster: &Cluster, moves: &Moves) -> Self {
+        let nodes: BTreeSet<i32> = moves.values().flat_map(|moving| moving.replicas.iter().copied()).collect();
+        let of_node = async |node: &i32| {
+            let held = moves.iter().filter(|(_, moving)| moving.replicas.contains(node)).map(|(id, _)| id);
+            (*node, Sizes::on_node(cluster, *node, partitions::by_topic(held)).await.unwrap_or_default())
+        };
+        MoveSizes(join_all(nodes.iter().map(of_node)).await.into_iter().collect())
+    }
+
+    pub fn progress(&self, id: &PartitionId, moving: &Move) -> Progress {
+        let left_bytes = moving.adding.iter().map(|node| self.left_bytes(id, moving, *node)).sum();
+        Progress { total_bytes: self.whole_bytes(id, moving).saturating_mul(moving.adding.len() as u64), left_bytes }
+    }
+
+    /// Returns the nodes that get a replica by these moves, and have replicas that wait for space.
+    pub fn paused_nodes(&self, moves: &Moves) -> BTreeSet<i32> {
+        let adding = moves.values().flat_map(|moving| moving.adding.iter().copied());
+        adding.filter(|node| self.0.get(node).is_some_and(|sizes| sizes.has_paused_replicas)).collect()
+    }
+
+    /// Puts the new replicas of all `moves` on the disks of their nodes, and returns the first that does not fit and `is_new`.
+    /// Those that are under way come first, and then the largest.
+    pub fn misfit(&self, moves: &Moves, is_new: impl Fn(&PartitionId, i32) -> bool) -> Option<Misfit> {
+        let mut replicas = Vec::from_iter(moves.iter().flat_map(|(id, moving)| {
+            let replica = |node: &i32| (is_new(id, *node), Reverse(self.left_bytes(id, moving, *node)), id, *node);
+            Vec::from_iter(moving.adding.iter().map(replica))
+        }));
+        replicas.sort_unstable();
+        let mut disks =
+            BTreeMap::from_iter(self.0.iter().map(|(node, sizes)| (*node, FreeDisks::new(&sizes.disk_free_bytes))));
+        replicas.into_iter().find_map(|(is_new, Reverse(needed_bytes), id, node)| {
+            let disks = disks.get_mut(&node)?;
+            let (fits, free_bytes) = (disks.fits(needed_bytes), disks.replica_bytes_max());
+            disks.take(needed_bytes);
+            (is_new && !fits).then(|| Misfit { partition: id.clone(), node, needed_bytes, free_bytes })
+        })
+    }
+
+    fn left_bytes(&self, id: &PartitionId, moving: &Move, node: i32) -> u64 {
+        self.whole_bytes(id, moving).saturating_sub(self.bytes(id, node))
+    }
+
+    fn whole_bytes(&self, id: &PartitionId, moving: &Move) -> u64 {
+        moving.replicas.iter().map(|node| self.bytes(id, *node)).max().unwrap_or_default()
+    }
+
+    fn bytes(&self, (topic, index): &PartitionId, node: i32) -> u64 {
+        self.0.get(&node).and_then(|sizes| sizes.of(topic, *index)).unwrap_or_default()
+    }
 }

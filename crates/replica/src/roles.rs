@@ -322,8 +322,9 @@ impl ReplicaManager {
         }
         // Below the minimum, producers wait for the new replica.
         let is_throttled =
-            || image.move_origin(id).is_some() && partition.in_sync.len() >= partition.required_in_sync();
+            || image.move_origin(id).is_some() && partition.counted_in_sync() >= partition.required_in_sync();
         held.set_move(partition.moving.clone());
+        held.set_catch_up(chronik_state::stores::CatchUp::of(partition, broker_id).filter(|_| !self.config.follows()));
         held.set_throttled_move(partition.moving.clone().filter(|_| is_throttled()));
         if held.is_replicated() && !was_replicated {
             // How long a follower may lag is known only now.

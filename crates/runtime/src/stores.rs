@@ -167,6 +167,11 @@ impl Stores {
         self.spaces_of(move |store| are_all_cordoned || !self.directories.is_cordoned(store.index))
     }
 
+    /// Returns the space that moving replicas may take on each of these file systems.
+    pub fn bytes_for_moves(&self, reserve_bytes: u64) -> Vec<u64> {
+        self.uncordoned_spaces().map(|space| space.usable_bytes.saturating_sub(reserve_bytes)).collect()
+    }
+
     fn spaces_of(&self, counts: impl Fn(&Store) -> bool + Copy) -> impl Iterator<Item = DiskSpace> {
         let taking =
             move || self.online().filter(move |store| self.directories.takes_replicas(store.index) && counts(store));
@@ -257,6 +262,12 @@ impl Store {
         if !self.storage.is_full() && spaces.any(|space| self.storage.is_too_little(&space)) {
             self.commit.maintenance.ask_for_room();
         }
+    }
+
+    /// Has upkeep look at the free space.
+    pub fn check_space_soon(&self) {
+        self.storage.ask_for_space_check();
+        self.maintenance.wake();
     }
 
     /// Returns whether the store has failed or stalls, and the node runs without it.

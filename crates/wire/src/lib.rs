@@ -8,7 +8,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `add_field`
-//! - `activity`, `api`, `backup`, `build`, `disk_silence`, `error_code`, `lost_records`, `members`, `no_space`, `offline_reason`, `old_copies`, `queue`, `reader`, `repeated_space`, `tier_status`, `writer`
+//! - `activity`, `api`, `backup`, `build`, `catch_up_space`, `disk_silence`, `error_code`, `lost_records`, `members`, `no_space`, `offline_reason`, `old_copies`, `queue`, `reader`, `repeated_space`, `tier_status`, `writer`
 //! - `clients`, `telemetry`, `unregister_controller`
 //! - `messages`
 //! - `decode`, `leader_silence`, `links`, `offline_coordinators`, `stored_users`, `transaction_age`
@@ -24,6 +24,7 @@ mod build;
 mod api;
 mod assignment;
 pub mod backup;
+pub mod catch_up_space;
 pub mod clients;
 pub mod consumer_protocol;
 mod decode;

@@ -650,6 +650,12 @@ pub(crate) struct ReplicaSizesResponse {
     /// The largest part of `free_bytes` that lies on one disk.
     #[prost(uint64, optional, tag = "21")]
     pub(crate) replica_bytes_max: Option<u64>,
+    /// The part on each disk. Earlier versions leave it empty.
+    #[prost(uint64, repeated, tag = "22")]
+    pub(crate) disk_free_bytes: Vec<u64>,
+    /// The replicas that do not catch up, because their disk is nearly full.
+    #[prost(uint64, tag = "23")]
+    pub(crate) paused_replicas: u64,
 }
 
 /// The replicas of one topic on one node.

@@ -165,6 +165,9 @@ impl PartitionLog {
         assert!(follows, "offsets {base_offset} to {last_offset} do not follow a log from {start} to {end}");
         self.refuse_if_full(replicate.privileged)?;
         let Replicate { now_ms, sync, privileged, catches_up } = replicate;
+        if catches_up {
+            self.shared.count_catch_up(batch.bytes().len() as u64);
+        }
         let leader_epoch = batch.leader_epoch();
         let append = Append { leader_epoch, now_ms, sync, privileged };
         if base_offset > end {

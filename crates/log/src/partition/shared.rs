@@ -2,6 +2,7 @@
 //!
 //! The logs add to it, and `storage` works it off.
 
+mod catch_up_space;
 pub(crate) mod checkpointer;
 mod detour;
 pub(crate) mod ease;
@@ -95,6 +96,7 @@ pub(crate) struct Shared {
     pub(crate) full: AtomicBool,
     /// Half of what is kept free is taken, too.
     pub(crate) scarce: AtomicBool,
+    pub(crate) catch_up_space: catch_up_space::CatchUpSpace,
     /// See `PartitionLog::disk_is_filling`.
     pub(crate) filling: AtomicBool,
     /// See `PartitionLog::has_open_loss`.

@@ -126,6 +126,7 @@ impl Storage {
             unsettled: AtomicUsize::new(0),
             full: AtomicBool::new(false),
             scarce: AtomicBool::new(false),
+            catch_up_space: Default::default(),
             filling: AtomicBool::new(false),
             has_open_loss: AtomicBool::new(false),
             damages: Damages::default(),

@@ -9,11 +9,7 @@ use chronik_state::partition::producers::ProducerMemory;
 use super::Storage;
 use crate::disk::{IoClass, as_class, as_class_unless_commit};
 use crate::errors::{Fatal, ReserveError, UpkeepError};
-use crate::mutation::Mutation;
 use crate::wal::{Lsn, SyncClass};
-
-/// With fewer free inodes the disk counts as full. They are left for the files of acknowledged records, and for a start.
-const RESERVE_INODES: u64 = 32;
 
 /// A tail is urgent, and a checkpoint, when it is so many times as large as when it is due.
 const URGENT_TAIL: u64 = 3;
@@ -115,7 +111,8 @@ impl Storage {
             || distance >= due_distance
             || shared.wants_spare(false)
             || shared.has_removable()
-            || shared.removed.any();
+            || shared.removed.any()
+            || shared.wants_space_check();
         Pressure {
             urgent,
             due,
@@ -262,44 +259,6 @@ impl Storage {
         }
         self.shared.wal.trim_spares(0)?;
         if needs_new_files() { Err(UpkeepError::Full) } else { Ok(()) }
-    }
-
-    /// Looks whether both disks have room, and refuses or takes appends accordingly.
-    pub(super) fn check_space(&self) {
-        let shared = &self.shared;
-        let wal_space = || self.wal_disk_space().filter(|_| !shared.options.lacks(Mutation::WalSpaceUnchecked));
-        let note_filling = |space: &chronik_disk::DiskSpace| {
-            let wanted = shared.options.disk_reserve_bytes.saturating_mul(2).max(space.total_bytes / 20);
-            shared.filling.store(space.usable_bytes < wanted, Ordering::Relaxed);
-        };
-        let spaces = || self.disk_space().ok().inspect(note_filling).into_iter().chain(wal_space());
-        let look = || {
-            spaces().fold((u64::MAX, false), |(free, lacks_inodes), space| {
-                let is_short = space.usable_inodes.is_some_and(|count| count < RESERVE_INODES);
-                (free.min(space.usable_bytes), lacks_inodes || is_short)
-            })
-        };
-        let reserve = shared.options.disk_reserve_bytes;
-        let (mut free, mut lacks_inodes) = look();
-        if (free < reserve || lacks_inodes) && shared.removed.any() {
-            shared.removed.release_all();
-            (free, lacks_inodes) = look();
-        }
-        shared.free_bytes.store(free.saturating_sub(reserve), Ordering::Relaxed);
-        shared.full.store(free < reserve || lacks_inodes, Ordering::Relaxed);
-        shared.scarce.store(free < reserve / 2, Ordering::Relaxed);
-    }
-
-    /// Returns whether upkeep would refuse appends if it found this `space`. It looks only when it has work.
-    pub fn is_too_little(&self, space: &chronik_disk::DiskSpace) -> bool {
-        space.usable_bytes < self.shared.options.disk_reserve_bytes
-            || space.usable_inodes.is_some_and(|count| count < RESERVE_INODES)
-    }
-
-    /// Whether half of what is kept free is taken, too. The rest is for what a node has to write to go on and to start again, and for what
-    /// makes room; whoever else may append when the disk is full does not now. Takes no lock.
-    pub fn is_scarce(&self) -> bool {
-        self.shared.is_scarce()
     }
 
     fn do_upkeep(&self, now_ms: TimestampMs, force: bool) -> Result<(), UpkeepError> {

@@ -24,6 +24,7 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 
 use super::Node;
+use crate::catch_up_watch::CatchUpWatch;
 use crate::control_socket::ControlSocket;
 use crate::disk_mover::DiskMover;
 use crate::store_watch::{StoreWatch, needs_all_stores};
@@ -160,6 +161,14 @@ impl Node {
                 publisher: Arc::clone(&self.observed.publisher),
             };
             main.spawn_local(boxed(mover.run()));
+        }
+        if self.observed.publisher.config.cluster.is_some() {
+            let watch = CatchUpWatch {
+                stores: Arc::clone(&self.runtime.stores),
+                partitions: Arc::clone(&self.replica.partitions),
+                publisher: Arc::clone(&self.observed.publisher),
+            };
+            main.spawn_local(boxed(watch.run()));
         }
         Ok(watch)
     }

@@ -39,7 +39,8 @@ impl LocalReplicas for Replicas {
     fn size(&self, log: LogId) -> Option<ReplicaSize> {
         let partition = self.partitions.partition(log)?;
         let (bytes, end_offset) = (partition.log.size_bytes(), partition.log.log_end_offset());
-        Some(ReplicaSize { bytes, last_epoch: partition.log.epoch_at(end_offset - 1).unwrap_or(-1), end_offset })
+        let last_epoch = partition.log.epoch_at(end_offset - 1).unwrap_or(-1);
+        Some(ReplicaSize { bytes, last_epoch, end_offset, is_paused: partition.is_paused() })
     }
 
     fn lag(&self, log: LogId, offset: Offset) -> LocalBoxFuture<'_, OffsetLag> {

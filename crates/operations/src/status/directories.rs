@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_client::catch_up_space::paused_replicas;
 use chronik_client::disk_silence;
 use chronik_client::lost_records::lost_records;
 use chronik_client::messages::DescribeLogDirsResponse;
@@ -28,6 +29,7 @@ pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led:
             .ok()
             .map(|free_bytes| Shortage::of_fuller_disk(free_bytes, wal_free_bytes, reserve_bytes))
             .filter(|found| (has_several && found.free_bytes < reserve_bytes) || has_no_space(fields));
+        let is_full = u64::try_from(result.usable_bytes).is_ok_and(|free_bytes| free_bytes < reserve_bytes);
         if result.error_code != 0 {
             let reason = offline_reason(fields).unwrap_or_else(|| "see the log of the node".to_owned());
             own.directory_faults.push((path, DirectoryFault::Offline { reason }));
@@ -44,6 +46,8 @@ pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led:
             }
             let leaders = result.topics.iter().map(leaders).sum();
             own.directory_faults.push(DirectoryFault::full(path, shortage, leaders, is_data_dir));
+        } else if let Some((count, example)) = paused_replicas(fields).filter(|_| !is_full) {
+            own.directory_faults.push((path, DirectoryFault::PausedReplicas { count, example }));
         } else if let Some((count, example)) = old_copies(fields) {
             own.directory_faults.push((path, DirectoryFault::OldCopies { count, example }));
         }

@@ -7,7 +7,7 @@ use chronik_log::{AppendError, CutError, Fatal, Replicate as AppendReplica, Sync
 use chronik_runtime::reactor::Position;
 use chronik_state::ids::{BrokerId, Offset};
 use chronik_state::metadata::configs::SyncPolicy;
-use chronik_state::partition::stream::Frame;
+use chronik_state::partition::stream::{Ack, Frame};
 
 use super::copy_source::append_error;
 use super::follow::{FollowError, Followed, Following};
@@ -71,20 +71,24 @@ impl Partition {
         let batches = &batches[..effects.append];
         // The high watermark never passes a replica that producers wait for.
         let catches_up = frame.high_watermark > self.log.log_end_offset();
-        followed.appended = match self
-            .note_copy_source(following, frame, batches)
-            .and_then(|()| self.append_all(batches, catches_up, now_ms))
-        {
-            Ok(appended) => appended,
-            Err(AppendError::Fatal(fatal)) => return Err(fatal.into()),
-            Err(error) => {
-                tracing::warn!(partition = %self.id, "records from the leader could not be appended: {error}");
-                following.follower.on_refused(self.log.log_end_offset());
-                followed.retries = true;
-                ready = false;
-                None
+        followed.is_paused = catches_up && !batches.is_empty() && self.is_paused();
+        if !followed.is_paused {
+            let noted = self.note_copy_source(following, frame, batches);
+            match noted.and_then(|()| self.append_all(batches, catches_up, now_ms)) {
+                Ok(appended) => followed.appended = appended,
+                Err(AppendError::Fatal(fatal)) => return Err(fatal.into()),
+                Err(error) => {
+                    tracing::warn!(partition = %self.id, "records from the leader could not be appended: {error}");
+                    followed.retries = true;
+                }
             }
-        };
+        }
+        if followed.is_paused || followed.retries {
+            // The leader frees its window, and DeleteRecords waits for no follower without a session.
+            following.last_ack = followed.is_paused.then(|| Ack::leaving(frame.session)).or(following.last_ack);
+            following.follower.on_refused(self.log.log_end_offset());
+            ready = followed.is_paused;
+        }
         assert_eq!(
             following.follower.log_end_offset(),
             self.log.log_end_offset(),
@@ -92,8 +96,9 @@ impl Partition {
             self.id
         );
         let wake = effects.high_watermark.is_some();
-        if let Some(log_start_offset) = effects.log_start_offset.filter(|_| !followed.retries) {
-            self.advance_log_start(log_start_offset)?;
+        // Also after a refusal: retention is what makes space on a full disk.
+        if let Some(log_start_offset) = effects.log_start_offset {
+            self.advance_log_start(log_start_offset.min(self.log.log_end_offset()))?;
         }
         if wake {
             self.show(&role);

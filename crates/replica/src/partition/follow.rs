@@ -63,6 +63,8 @@ pub(crate) struct Followed {
     pub retries: bool,
     /// The same after a long pause: a retry is costly, and fails until an operator has acted.
     pub(crate) retries_late: bool,
+    /// The same when it is [paused](Partition::is_paused) no more.
+    pub(crate) is_paused: bool,
 }
 
 /// The log cannot follow the leader's message.

@@ -61,7 +61,7 @@ impl Partition {
         let Role::Leader(leader) = &mut *role else { return false };
         let Some(ack) = ack(leader) else { return false };
         let effects = leader.on_ack(ack, now_ms);
-        if !effects.ended.is_empty() {
+        if !effects.ended.is_empty() && ack != Ack::leaving(ack.session) {
             tracing::warn!(partition = %self.id, ?ack, "a follower confirmed records that were not sent to \
                 it, or an older offset than before: restarting its replication session");
         }

@@ -22,6 +22,7 @@ pub mod lead;
 mod leader_events;
 pub(crate) mod load_frame;
 mod mirror;
+mod paused;
 pub mod pending;
 pub mod probe;
 mod purged;
@@ -56,6 +57,7 @@ use chronik_state::metadata::configs::{SyncPolicy, TopicSettings};
 use chronik_state::metadata::{Image, Move};
 use chronik_state::partition::leader::{Confirmation, Drain, Effects, Proposal, Rules};
 use chronik_state::partition::stream::BatchBounds;
+use chronik_state::stores::CatchUp;
 use parking_lot::{Condvar, Mutex};
 
 use crate::tier_cache::Tiered;
@@ -124,6 +126,8 @@ struct Link {
     throttled_move: ArcSwapOption<Move>,
     /// The reassignment that is under way, throttled or not.
     moving: ArcSwapOption<Move>,
+    /// Of a follower that is out of sync.
+    catch_up: Mutex<Option<CatchUp>>,
     /// Locked after the role, where both are.
     drain: Mutex<Drain>,
     /// The end offset and the leader epoch of the last batch whose producer was sent to another node.

@@ -396,6 +396,7 @@ impl Link {
             has_redirected: AtomicBool::new(false),
             throttled_move: Default::default(),
             moving: Default::default(),
+            catch_up: Default::default(),
             drain: Default::default(),
             stalled_batch: Default::default(),
             cut_lsn: AtomicU64::new(0),

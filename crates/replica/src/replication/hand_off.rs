@@ -70,6 +70,9 @@ impl ReplicationThread {
         if followed.retries_late {
             self.retry_late(partition);
         }
+        if followed.is_paused {
+            self.retry_with_space(partition);
+        }
         if followed.retries {
             self.retry(partition);
         }

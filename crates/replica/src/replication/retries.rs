@@ -26,6 +26,8 @@ pub(super) struct Retries {
     soon_at: Cell<Option<Instant>>,
     /// The replicas that cannot truncate, each with the time of its next request.
     late: RefCell<Vec<(Instant, Arc<Partition>)>>,
+    /// The same for those that wait for space. They ask meanwhile too, to learn where the leader's log starts.
+    paused: RefCell<FxHashMap<LogId, (Instant, Arc<Partition>)>>,
     throttled: RefCell<HeldBack>,
     throttled_until: Cell<Option<Instant>>,
     timer_set: Notify,
@@ -58,8 +60,20 @@ impl ReplicationThread {
         self.retries.late.borrow_mut().push((Instant::now() + self.times.damage_pause(), Arc::clone(partition)));
     }
 
+    /// The same as soon as the replica may catch up again.
+    pub(super) fn retry_with_space(&self, partition: &Arc<Partition>) {
+        let retry_at = Instant::now() + self.times.damage_pause();
+        self.retries.paused.borrow_mut().insert(partition.id, (retry_at, Arc::clone(partition)));
+        self.stores.at(partition.store).check_space_soon();
+    }
+
     pub(super) fn check_late_retries(&self) {
         let now = Instant::now();
+        let is_due = |_: &LogId, (retry_at, partition): &mut (Instant, Arc<Partition>)| {
+            *retry_at <= now || !partition.is_paused()
+        };
+        let resumed = Vec::from_iter(self.retries.paused.borrow_mut().extract_if(is_due));
+        resumed.iter().for_each(|(_, (_, partition))| self.retry(partition));
         let due: Vec<_> = self.retries.late.borrow_mut().extract_if(.., |(retry_at, _)| *retry_at <= now).collect();
         due.iter().for_each(|(_, partition)| self.retry(partition));
     }

@@ -1,5 +1,6 @@
 //! Copies tiered records from the store to followers that lack them. If the store fails, they ask their leaders.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use chronik_runtime::readers::on_reader_thread;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_state::tier::CatchUp;
 use chronik_tier::segment::read_producers;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tracing::{info, warn};
 
 use super::thread::{Worker, within};
@@ -25,15 +26,29 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// How long a follower waits for room in the memory of the log.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(30);
+/// Between two looks at the copies that wait for disk space.
+const PAUSED_EVERY: Duration = Duration::from_secs(1);
 const STEP_BYTES: usize = 4 << 20;
+
+enum Copied {
+    All,
+    /// The disk is nearly full. Other copies run meanwhile.
+    UntilPause,
+}
 
 pub(super) async fn run(worker: Rc<Worker>) {
     let partitions = &worker.manager.partitions;
     let awaiting =
         |log| partitions.partition(log).and_then(|partition| partition.awaits_store_in().zip(Some(partition)));
-    let mut queue = WorkQueue::new(worker.tier.concurrency);
+    let is_paused = |log: &LogId| awaiting(*log).is_some_and(|(_, partition)| partition.is_paused());
+    let (mut queue, mut paused) = (WorkQueue::new(worker.tier.concurrency), BTreeSet::new());
+    let mut looks = interval(PAUSED_EVERY);
+    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
+            _ = looks.tick(), if !paused.is_empty() => {
+                paused.extract_if(.., |log| !is_paused(log)).for_each(|log| queue.add(log));
+            }
             // Not by the image, which is published after the roles.
             () = worker.tier.cache.catch_up_wanted.notified() => {
                 partitions.ids().into_iter().filter(|log| awaiting(*log).is_some()).for_each(|log| queue.add(log));
@@ -43,7 +58,9 @@ pub(super) async fn run(worker: Rc<Worker>) {
                 let spared = if is_outage { queue.take_waiting() } else { Default::default() };
                 spared.into_iter().filter_map(awaiting).for_each(|(epoch, partition)| end(&partition, epoch, true));
                 // It may follow another leader by now.
-                if awaiting(log).is_some() {
+                if is_paused(&log) {
+                    paused.insert(log);
+                } else if awaiting(log).is_some() {
                     queue.add(log);
                 }
             }
@@ -56,8 +73,11 @@ async fn copy_and_end(worker: &Worker, log: LogId) -> bool {
     let Some(partition) = worker.manager.partitions.partition(log) else { return false };
     let Some(leader_epoch) = partition.awaits_store_in() else { return false };
     let successes = worker.tier.cache.successes.value();
-    let has_failed = copy(worker, &partition, leader_epoch).await.is_err();
-    end(&partition, leader_epoch, has_failed);
+    let copied = copy(worker, &partition, leader_epoch).await;
+    let has_failed = copied.is_err();
+    if !matches!(copied, Ok(Copied::UntilPause)) {
+        end(&partition, leader_epoch, has_failed);
+    }
     has_failed && worker.tier.cache.successes.value() == successes
 }
 
@@ -71,8 +91,8 @@ fn end(partition: &Arc<Partition>, leader_epoch: LeaderEpoch, has_failed: bool) 
 }
 
 /// Returns `Ok` also if the role has changed: a new follower decides for itself.
-async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> Result<(), Unavailable> {
-    let Some((tiered, settings)) = partition.tiered().zip(partition.settings().tier) else { return Ok(()) };
+async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> Result<Copied, Unavailable> {
+    let Some((tiered, settings)) = partition.tiered().zip(partition.settings().tier) else { return Ok(Copied::All) };
     let plan = partition.with_local(|local| tiered.log.catch_up(settings.local, local, now_ms()));
     if let Some(CatchUp::RestartAt(offset)) = plan {
         let store = worker.store.with_patience(PATIENCE);
@@ -86,11 +106,15 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         // This thread also loads tiered records for consumers.
         on_reader_thread(IoClass::Commit, move || shared.restart_from_store(leader_epoch, offset, producers)).await?;
     }
-    let mut unconfirmed = None;
+    let (mut unconfirmed, mut copied) = (None, Copied::All);
     while plan.is_some() && partition.awaits_store_in() == Some(leader_epoch) {
         // Also the segments that were uploaded meanwhile.
         let offset = partition.log.log_end_offset();
         let Some(tiered) = partition.tiered().filter(|tiered| offset < tiered.log.end_offset()) else { break };
+        if partition.is_paused() {
+            copied = Copied::UntilPause;
+            break;
+        }
         let pieces = next_batches(worker, &tiered, offset).await?.pieces;
         let bytes = pieces.iter().map(|piece| piece.length()).sum();
         timeout(ROOM_TIMEOUT, worker.manager.stores.at(partition.store).wait_for_room(partition.id, bytes))
@@ -114,8 +138,8 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         }
     }
     match unconfirmed {
-        Some(position) => worker.appender.until(position).await.map_err(|_| Unavailable),
-        None => Ok(()),
+        Some(position) => worker.appender.until(position).await.map(|()| copied).map_err(|_| Unavailable),
+        None => Ok(copied),
     }
 }
 

@@ -366,9 +366,14 @@ pub enum SyncPolicy {
 }
 
 impl Config {
-    /// Returns the space that a moving replica leaves free on its new disk, whose write-ahead log may need a further file.
+    /// Returns the space that a moving replica leaves free on its new disk.
     pub fn reserve_for_moves_bytes(&self) -> u64 {
-        self.disk_reserve_bytes.saturating_add(self.wal_file_bytes)
+        chronik_state::stores::reserve_for_catch_up_bytes(self.disk_reserve_bytes, self.wal_file_bytes)
+    }
+
+    /// Returns whether replicas can move between the disks. With read-only followers, no node could be told that one is closed.
+    pub fn moves_between_disks(&self, image: &chronik_state::metadata::Image) -> bool {
+        image.is_level_13() && !self.follows() && self.followers().is_empty()
     }
 
     /// Returns the levels of `chronik.version` that this node accepts, and reports to other nodes.

@@ -26,6 +26,11 @@ pub enum DirectoryFault {
         /// It has the metadata of the node, and its space [is scarce](Shortage::is_scarce).
         stops_metadata: bool,
     },
+    /// So many replicas do not catch up, because it is nearly full. `example` names one.
+    PausedReplicas {
+        count: usize,
+        example: String,
+    },
     /// It keeps so many old copies of moved or rebuilt replicas, one of them at the path `example`.
     OldCopies {
         count: usize,
@@ -82,6 +87,14 @@ impl Examination {
                         .into(),
                 )
             }
+            DirectoryFault::PausedReplicas { count, example } => (
+                Severity::Degraded,
+                "CATCH_UP_PAUSED",
+                format!("is nearly full, so replicas do not catch up there: {count}, such as {example}"),
+                "free space on that disk, shorten the retention of its topics, or give these replicas to another node \
+                 with chronik-server cluster move; they go on by themselves"
+                    .into(),
+            ),
             DirectoryFault::OldCopies { count, example } => (
                 Severity::Note,
                 "OLD_COPIES_KEPT",

@@ -48,6 +48,7 @@ pub const CODES: &[&str] = &[
     "UNDER_REPLICATED",
     "DISK_FULL",
     "DISK_OFFLINE",
+    "CATCH_UP_PAUSED",
     "NODE_CORDONED",
     "OLD_COPIES_KEPT",
     "RECORDS_LOST",

@@ -261,6 +261,7 @@ impl Follower {
     /// The disk took less than it was told to: the log ends at `log_end_offset`. What is missing is asked for again, after a while.
     pub fn on_refused(&mut self, log_end_offset: Offset) {
         self.log_end_offset = log_end_offset;
+        self.log_start_offset = self.log_start_offset.min(log_end_offset);
         self.durable_end_offset = self.durable_end_offset.min(log_end_offset);
         self.high_watermark = self.high_watermark.min(log_end_offset);
         self.phase = Phase::Waits;

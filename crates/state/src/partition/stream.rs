@@ -125,3 +125,10 @@ pub struct Ack {
     /// How much of that is on its disk: taken before the sync was issued.
     pub durable_end_offset: Offset,
 }
+
+impl Ack {
+    /// Returns the ack by which a follower ends its session. No log has these offsets, so a leader of any version counts none.
+    pub fn leaving(session: SessionId) -> Ack {
+        Ack { session, written_end_offset: 0, durable_end_offset: 1 }
+    }
+}

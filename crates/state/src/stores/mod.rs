@@ -3,6 +3,7 @@
 //! The node keeps both in a [`Ledger`] beside its metadata, so a disk that is missing, empty or old never passes for
 //! the logs that it had. The cluster learns only that a replica is offline (`metadata/offline.rs`).
 
+mod catch_up;
 mod claims;
 mod identify;
 mod mount;
@@ -16,10 +17,11 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub use catch_up::{CatchUp, next_relocation, reserve_for_catch_up_bytes};
 pub use claims::{Claim, StartId};
 pub use identify::{Contents, Label, Rejection, Verdict};
 pub use mount::{DataDisk, DiskFacts, MountEvidence, Unmounted, UnmountedUse};
-pub use moves::{HeldCopy, has_caught_up, may_close, may_reopen};
+pub use moves::{HeldCopy, has_caught_up, may_close, may_close_on_full_disk, may_reopen};
 pub use place::{OnlineStore, Step};
 pub use stall::{Stall, may_return};
 

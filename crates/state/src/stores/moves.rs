@@ -31,8 +31,12 @@ pub fn may_close(partition: &Partition, own: BrokerId) -> bool {
     let others = partition.in_sync.iter().filter(|id| **id != own).count();
     let is_complete = partition.in_sync.len() == partition.replicas.len();
     let is_spared = !partition.relies_on(own) || others >= partition.required_in_sync().max(1) || is_complete;
-    let is_open = partition.leader != NO_LEADER && !partition.offline.contains(&own);
-    is_open && (is_spared || !upheld(Rule::SwitchesWaitForReplicas))
+    may_close_on_full_disk(partition, own) && (is_spared || !upheld(Rule::SwitchesWaitForReplicas))
+}
+
+/// The same for a replica whose disk takes no records from a leader. The writes that a wait would protect fail already.
+pub fn may_close_on_full_disk(partition: &Partition, own: BrokerId) -> bool {
+    partition.leader != NO_LEADER && !partition.offline.contains(&own)
 }
 
 /// Returns whether a closed replica may open again, in either store.

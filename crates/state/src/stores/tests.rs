@@ -354,7 +354,24 @@ fn a_switch_waits_while_its_partition_would_needlessly_fall_below_its_minimum() 
     assert!(may_close(&of(&[1, 2, 3], &[1], 2), 3));
     assert!(!may_close(&Partition { leader: NO_LEADER, ..of(&[1], &[1], 1) }, 1));
     for short in [of(&[1, 2], &[1], 1), of(&[1, 2, 3], &[1, 2], 2)] {
-        assert!(!may_close(&short, 1));
+        assert!(!may_close(&short, 1) && may_close_on_full_disk(&short, 1));
         assert!(without(Rule::SwitchesWaitForReplicas, || may_close(&short, 1)));
     }
+}
+
+#[test]
+fn a_replica_is_spare_only_while_its_partition_commits_without_it() {
+    let base = Partition { leader: 3, min_in_sync_replicas: 2, ..partition(&cluster(&[1, 2, 3], 13)).clone() };
+    let with = |in_sync: &[i32]| Partition { in_sync: in_sync.into(), ..base.clone() };
+    let found = [with(&[1, 3]), with(&[3]), with(&[1, 2, 3]), Partition { leader: NO_LEADER, ..with(&[1, 3]) }];
+    assert_eq!(
+        found.map(|partition| CatchUp::of(&partition, 2)),
+        [Some(CatchUp::Spare), Some(CatchUp::Needed), None, None]
+    );
+
+    let moving = crate::metadata::Move { adding: [4].into(), removing: [3].into() };
+    let mut moved = Partition { replicas: [1, 2, 4, 3].into(), moving: Some(moving.into()), ..with(&[3, 4]) };
+    assert_eq!(CatchUp::of(&moved, 2), Some(CatchUp::Spare));
+    moved.quorum.is_wanted = true;
+    assert_eq!(CatchUp::of(&moved, 2), Some(CatchUp::Needed), "neither side of the move has a majority");
 }

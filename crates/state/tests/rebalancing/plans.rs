@@ -112,14 +112,24 @@ fn disks_are_evened_out_where_the_counts_are_even_already() {
 }
 
 #[test]
+fn a_plan_does_not_add_up_the_disks_of_a_node() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(12, 3, |_| 2 * GIB);
+    cluster.sizes.free_bytes.insert(4, vec![3 * GIB, 3 * GIB, 5 * GIB]);
+    cluster.add(4);
+    cluster.settle();
+    assert_eq!(cluster.replicas()[3], 4);
+}
+
+#[test]
 fn a_full_disk_gets_nothing_and_a_removal_without_room_is_refused() {
     let mut cluster = Cluster::new(3, 0);
     cluster.create(12, 3, |_| GIB);
-    cluster.sizes.free_bytes.insert(4, 2 * GIB + 1);
+    cluster.sizes.free_bytes.insert(4, vec![2 * GIB + 1]);
     cluster.add(4);
     cluster.settle();
     assert_eq!(cluster.replicas()[3], 2);
-    cluster.sizes.free_bytes.insert(4, 1);
+    cluster.sizes.free_bytes.insert(4, vec![1]);
     let refusal = cluster.command(remove(1)).unwrap_err();
     assert!(refusal.why.starts_with("10 replicas with 10 GiB"), "{refusal}");
     assert!(cluster.is_at_rest());

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use chronik_client::members::MemberReport;
 use chronik_client::{Cluster, Topics};
+use chronik_operations::moves::MoveSizes;
+use chronik_state::metadata::members::lack_of_space;
 use tokio::time::Instant;
 
 use super::plan::Plan;
@@ -54,11 +56,13 @@ pub(super) async fn follow(
         let running = cluster.metadata(Topics::None).await?.brokers;
         let targets = moves.values().flat_map(|moving| moving.target());
         let down: BTreeSet<i32> = targets.filter(|id| !running.contains_key(id)).collect();
+        let sizes = MoveSizes::ask(cluster, &moves).await;
+        let paused = sizes.paused_nodes(&moves).into_iter().map(lack_of_space);
         let report = MemberReport {
             partitions_done: ended.len() as u64,
             partitions_left: (plan.len() - ended.len()) as u64,
-            bytes_left: requests::bytes_left(cluster, &moves).await.values().sum(),
-            obstacles: down.iter().map(|id| format!("node {id} is down")).collect(),
+            bytes_left: moves.iter().map(|(id, moving)| sizes.progress(id, moving).left_bytes).sum(),
+            obstacles: down.iter().map(|id| format!("node {id} is down")).chain(paused).collect(),
             ..MemberReport::default()
         };
         progress.show("moving", &report);

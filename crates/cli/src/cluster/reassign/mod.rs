@@ -8,6 +8,7 @@
 pub(crate) mod arguments;
 mod follow;
 mod plan;
+mod space;
 mod throttle;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,6 +106,7 @@ async fn start(arguments: &MoveArguments, file: Option<&Plan>, cluster: &Cluster
     let origin = |id: &PartitionId| moves.get(id).map_or_else(|| present[id].clone(), requests::Move::origin);
     let mut moving = plan.clone();
     moving.retain(|id, target| moves.contains_key(id) || present[id] != *target);
+    space::check(cluster, &moving, &present, &moves).await?;
     let (mut exit, mut refused, mut ended) = (Exit::Done, BTreeMap::new(), BTreeMap::new());
     if !arguments.dry_run {
         refused = begin(arguments, cluster, &moving, &present, &moves).await?;

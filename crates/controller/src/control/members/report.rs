@@ -74,6 +74,7 @@ pub(super) fn add_progress(report: &mut MemberReport, image: &Image, plan: Optio
     report.bytes_left = progress.bytes_left;
     report.obstacles.extend(progress.obstacles);
     report.obstacles.extend(answers.unreachable());
+    report.obstacles.extend(answers.paused().filter(|_| progress.partitions_left > 0));
 }
 
 pub(super) fn add_moves(report: &mut MemberReport, image: &Image, plan: &Plan) {

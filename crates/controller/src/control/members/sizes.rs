@@ -7,7 +7,7 @@ use chronik_runtime::task::spawn_local;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::metadata::Image;
-use chronik_state::metadata::members::{LogEnds, Sizes};
+use chronik_state::metadata::members::{LogEnds, Sizes, lack_of_space};
 use tokio::time::timeout;
 
 use crate::control::Control;
@@ -24,11 +24,13 @@ pub(super) struct Answers(Vec<(BrokerId, ReplicaSizesResponse)>);
 /// Returns the sizes on this node.
 pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesResponse {
     let (mut topics, mut turns) = (BTreeMap::<TopicId, TopicSizes>::new(), Turns::default());
+    let mut paused_replicas = 0;
     for log in control.replicas.ids() {
         if let Some(size) = control.replicas.size(log) {
             let new = || TopicSizes { topic_id: log.topic.0.to_vec(), ..TopicSizes::default() };
             let topic = topics.entry(log.topic).or_insert_with(new);
             topic.partitions.push(log.partition);
+            paused_replicas += u64::from(size.is_paused);
             topic.bytes.push(size.bytes);
             topic.last_epochs.push(size.last_epoch);
             topic.end_offsets.push(size.end_offset);
@@ -37,12 +39,19 @@ pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesRespons
     }
     let (reserve_bytes, spaces) =
         (control.node_config.reserve_for_moves_bytes(), control.reactor.stores().uncordoned_spaces());
-    let of_disks =
+    let disk_free_bytes =
         Vec::from_iter(spaces.map(|space| bytes_for_moves(space.total_bytes, space.usable_bytes, reserve_bytes)));
-    let (free_bytes, replica_bytes_max) =
-        (of_disks.iter().copied().reduce(u64::saturating_add), of_disks.into_iter().max());
+    let free_bytes = disk_free_bytes.iter().copied().reduce(u64::saturating_add);
+    let replica_bytes_max = disk_free_bytes.iter().copied().max();
     let unreachable = control.replicas.unreachable(&control.metadata.image());
-    ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes, unreachable, replica_bytes_max }
+    ReplicaSizesResponse {
+        topics: topics.into_values().collect(),
+        free_bytes,
+        unreachable,
+        replica_bytes_max,
+        disk_free_bytes,
+        paused_replicas,
+    }
 }
 
 /// Returns the bytes that one plan may move to a disk. The margin is at most half of the free space, because a large
@@ -50,6 +59,17 @@ pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesRespons
 fn bytes_for_moves(total_bytes: u64, usable_bytes: u64, reserve_bytes: u64) -> u64 {
     let free_bytes = usable_bytes.saturating_sub(reserve_bytes);
     free_bytes - (total_bytes / FREE_SHARE_DIVISOR).min(free_bytes / 2)
+}
+
+/// An earlier version reports only the sum and the emptiest disk, so the rest counts as disks of at most that size.
+fn of_disks(answer: &ReplicaSizesResponse) -> Vec<u64> {
+    let Some(sum_bytes) = answer.free_bytes.filter(|_| answer.disk_free_bytes.is_empty()) else {
+        return answer.disk_free_bytes.clone();
+    };
+    let disk_bytes = answer.replica_bytes_max.unwrap_or(sum_bytes);
+    let rest = |left_bytes: &u64| left_bytes.checked_sub(disk_bytes).filter(|bytes| *bytes > 0);
+    let disks = std::iter::successors(Some(sum_bytes), rest).take(usize::from(u8::MAX));
+    disks.map(|left_bytes| left_bytes.min(disk_bytes)).collect()
 }
 
 /// Asks all running nodes at once. A node that does not answer is left out.
@@ -102,6 +122,11 @@ impl Answers {
         addresses.into_iter().map(obstacle).collect()
     }
 
+    /// Returns an obstacle for each node with replicas that lack the space to catch up.
+    pub(super) fn paused(&self) -> impl Iterator<Item = String> {
+        self.0.iter().filter(|(_, answer)| answer.paused_replicas > 0).map(|(id, _)| lack_of_space(*id))
+    }
+
     /// Returns a running node that has not answered.
     pub(super) fn missing(&self, image: &Image) -> Option<BrokerId> {
         image.active_brokers().map(|broker| broker.id).find(|id| self.0.iter().all(|(answered, _)| answered != id))
@@ -109,10 +134,8 @@ impl Answers {
 
     /// Returns the input of a plan.
     pub(super) fn sizes(&self) -> Sizes {
-        let free_bytes = self.0.iter().filter_map(|(id, answer)| Some((*id, answer.free_bytes?))).collect();
-        let replica_bytes_max =
-            self.0.iter().filter_map(|(id, answer)| Some((*id, answer.replica_bytes_max?))).collect();
-        let mut sizes = Sizes { partition_bytes: BTreeMap::new(), free_bytes, replica_bytes_max };
+        let free_bytes = self.0.iter().map(|(id, answer)| (*id, of_disks(answer))).collect();
+        let mut sizes = Sizes { partition_bytes: BTreeMap::new(), free_bytes };
         for ((log, _), bytes) in self.replicas() {
             let largest = sizes.partition_bytes.entry(log).or_default();
             *largest = bytes.max(*largest);
@@ -123,7 +146,7 @@ impl Answers {
 
 #[cfg(test)]
 mod tests {
-    use super::bytes_for_moves;
+    use super::{ReplicaSizesResponse, bytes_for_moves, of_disks};
 
     const GIB: u64 = 1 << 30;
 
@@ -135,6 +158,13 @@ mod tests {
     #[test]
     fn a_large_disk_that_is_nearly_full_takes_half_of_its_free_space() {
         assert_eq!(bytes_for_moves(1000 * GIB, 11 * GIB, GIB), 5 * GIB);
+    }
+
+    #[test]
+    fn the_disks_of_an_earlier_version_are_not_added_up() {
+        let answer =
+            |replica_bytes_max| ReplicaSizesResponse { free_bytes: Some(130), replica_bytes_max, ..Default::default() };
+        assert_eq!([Some(60), None].map(|bytes| of_disks(&answer(bytes))), [vec![60, 60, 10], vec![130]]);
     }
 
     #[test]

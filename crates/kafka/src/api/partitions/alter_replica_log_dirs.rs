@@ -105,8 +105,7 @@ fn request_move(
     let is_requested = stores.moves.of(replica.id).is_some_and(|known| known.target == target.index);
     let space = stores.directories.open[usize::from(target.index)].space();
     let needed_bytes = replica.log.size_bytes().saturating_add(apis.config.reserve_for_moves_bytes());
-    // With read-only followers, no node could be told that the replica is closed.
-    if !image.is_level_13() || apis.config.follows() || !apis.config.followers().is_empty() {
+    if !apis.config.moves_between_disks(image) {
         ErrorCode::PolicyViolation
     } else if !is_requested && space.is_some_and(|space| space.usable_bytes < needed_bytes) {
         ErrorCode::KafkaStorageError

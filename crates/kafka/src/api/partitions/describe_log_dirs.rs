@@ -16,6 +16,7 @@ use chronik_runtime::stores::{DirectoryState, StoreIndex, Stores};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Topic;
+use chronik_wire::catch_up_space::{bytes_for_moves, with_bytes_for_moves, with_paused_replicas};
 use chronik_wire::lost_records::of_lost_records;
 use chronik_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -49,6 +50,10 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
                 if let Some((count, example)) = stores.old_copies(store).filter(|_| request.version() >= 2) {
                     result.unknown_tagged_fields = with_old_copies(&result.unknown_tagged_fields, count, &example);
                 }
+                let paused = request.apis.partitions.paused_in(store, &request.apis.metadata.image());
+                if let Some((count, example)) = paused.filter(|_| request.version() >= 2) {
+                    result.unknown_tagged_fields = with_paused_replicas(&result.unknown_tagged_fields, count, &example);
+                }
                 if let Some(silent_ms) = store.silent_ms.lock().filter(|_| request.version() >= 2) {
                     result.unknown_tagged_fields = with_disk_silence(&result.unknown_tagged_fields, silent_ms);
                 }
@@ -74,6 +79,10 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
     let mut response = message!(DescribeLogDirsResponse { results });
     if let Some(lost) = stores.lost_records().filter(|_| request.version() >= 2) {
         response.unknown_tagged_fields = of_lost_records(stores.first().path.join(lost.file()).display().to_string());
+    }
+    if bytes_for_moves(&body.unknown_tagged_fields).is_some() {
+        let of_disks = stores.bytes_for_moves(request.apis.config.reserve_for_moves_bytes());
+        response.unknown_tagged_fields = with_bytes_for_moves(&response.unknown_tagged_fields, &of_disks);
     }
     request.reply(&response)
 }

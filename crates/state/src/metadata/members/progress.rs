@@ -83,3 +83,8 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
     }
     progress
 }
+
+/// Returns the obstacle of a node whose replicas do not catch up, because a disk is nearly full.
+pub fn lack_of_space(id: BrokerId) -> String {
+    format!("replicas on node {id} lack the disk space to catch up: free space there, or give them to another node")
+}

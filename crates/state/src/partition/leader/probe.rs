@@ -288,6 +288,19 @@ mod tests {
     }
 
     #[test]
+    fn a_deletion_waits_for_no_follower_that_has_left_its_session() {
+        for end_offset in [0, 5] {
+            let mut leader = leader(&[1, 2]);
+            let [in_sync, behind] = [(2, END), (3, end_offset)].map(|(id, end)| follow(&mut leader, id, end).0);
+            leader.on_log_start(15);
+            let number = leader.probe(Proof::LogStart, 0);
+            let _ = echo(&mut leader, in_sync);
+            assert_eq!(leader.on_ack(crate::partition::stream::Ack::leaving(behind), 0).ended, [behind]);
+            assert!(leader.is_proven(Proof::LogStart, number));
+        }
+    }
+
+    #[test]
     fn a_follower_joins_only_with_the_log_start() {
         let mut leader = leader(&[1, 2]);
         leader.on_log_start(15);

@@ -37,6 +37,27 @@ impl AgreedQuorum {
     }
 }
 
+impl Partition {
+    /// Returns the in-sync replicas that count towards the minimum. During a move with quorum commit, these are the
+    /// replicas from before it or those after it: a replica and its successor may be in the same site.
+    pub fn counted_in_sync(&self) -> usize {
+        let without = |others: &[BrokerId]| {
+            let [count, side] =
+                [&self.in_sync[..], &self.replicas[..]].map(|ids| ids.iter().filter(|id| !others.contains(id)).count());
+            count_of_side(count, side / 2 + 1, self.required_in_sync())
+        };
+        match self.moving.as_deref().filter(|_| self.quorum.is_wanted) {
+            Some(moving) => without(&moving.adding).max(without(&moving.removing)),
+            None => self.in_sync.len(),
+        }
+    }
+}
+
+/// A side of a move meets the minimum only with a majority of its own replicas, because the minimum is that of the smaller side.
+fn count_of_side(in_sync: usize, majority: usize, required: usize) -> usize {
+    if in_sync >= majority { in_sync } else { in_sync.min(required - 1) }
+}
+
 impl Leader {
     /// Takes over a new record, after its replicas and its minimum.
     pub(super) fn take_quorum(&mut self, agreed: AgreedQuorum) {
@@ -68,14 +89,12 @@ impl Leader {
         Some(joining.filter_map(|replica| self.position(replica)).fold(agreed.min(next), Offset::min))
     }
 
-    /// Returns the in-sync replicas that count towards the minimum. During a move with quorum commit, these are the
-    /// replicas from before it or those after it: a replica and its successor may be in the same site. A side meets the
-    /// minimum only with a majority of its own replicas, because the minimum is that of the smaller side.
+    /// See [`Partition::counted_in_sync`].
     pub(super) fn counted_in_sync(&self) -> usize {
         let agreed = self.quorum.as_deref().map(|state| &state.agreed).filter(|agreed| agreed.quorum.is_wanted);
         let without = |others: &[BrokerId]| {
             let count = self.in_sync().filter(|id| !others.contains(id)).count();
-            if count >= self.majority_without(others) { count } else { count.min(self.required_in_sync() - 1) }
+            count_of_side(count, self.majority_without(others), self.required_in_sync())
         };
         match agreed.and_then(|agreed| agreed.moving.as_deref()) {
             Some(moving) => without(&moving.adding).max(without(&moving.removing)),

@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::{PlannedMove, Sizes};
+use super::{FreeDisks, PlannedMove, Sizes};
 use crate::ids::{BrokerId, LogId};
 use crate::metadata::record::{BrokerRecord, NO_LEADER, Room, Transition};
 use crate::metadata::sites::replicas_per_site_max;
@@ -46,8 +46,9 @@ pub(super) struct Node<'a> {
     of_large_topics: BTreeMap<usize, usize>,
     pub(super) bytes: u64,
     /// Does not grow when a replica leaves, since that may happen last.
-    free_bytes: u64,
-    replica_bytes_max: u64,
+    disks: FreeDisks,
+    /// The disk of each replica that this plan adds.
+    planned_disks: BTreeMap<usize, usize>,
 }
 
 pub(super) struct Placed<'a> {
@@ -76,8 +77,8 @@ impl<'a> Layout<'a> {
             held: BTreeSet::new(),
             of_large_topics: BTreeMap::new(),
             bytes: 0,
-            free_bytes: sizes.free_bytes.get(&record.id).copied().unwrap_or(u64::MAX),
-            replica_bytes_max: sizes.replica_bytes_max.get(&record.id).copied().unwrap_or(u64::MAX),
+            disks: FreeDisks::new(sizes.free_bytes.get(&record.id).map_or(&[], Vec::as_slice)),
+            planned_disks: BTreeMap::new(),
         });
         let partitions = Vec::with_capacity(image.partition_count());
         let mut layout = Layout {
@@ -101,7 +102,7 @@ impl<'a> Layout<'a> {
                 node.held.insert(at);
                 node.bytes += bytes;
                 if agreed.adding().contains(&node.record.id) && !agreed.in_sync.contains(&node.record.id) {
-                    node.free_bytes = node.free_bytes.saturating_sub(bytes);
+                    node.disks.take(bytes);
                 }
             }
             let is_pinned = agreed.leader == NO_LEADER || (agreed.moving.is_some() && image.move_origin(log).is_none());
@@ -149,8 +150,7 @@ impl<'a> Layout<'a> {
 
     /// Returns whether the node can get a replica of the partition.
     pub(super) fn accepts(&self, node: usize, partition: usize) -> bool {
-        let room_bytes = self.nodes[node].free_bytes.min(self.nodes[node].replica_bytes_max);
-        let has_room = room_bytes > self.partitions[partition].bytes || self.is_stored(node, partition);
+        let has_room = self.nodes[node].disks.fits(self.partitions[partition].bytes) || self.is_stored(node, partition);
         self.nodes[node].receives && has_room && !self.partitions[partition].replicas.contains(&node)
     }
 
@@ -167,7 +167,7 @@ impl<'a> Layout<'a> {
     }
 
     pub(super) fn has_free_space(&self, node: usize) -> bool {
-        self.nodes[node].free_bytes > 0
+        self.nodes[node].disks.fits(0)
     }
 
     /// Returns whether the node has a replica of the partition before this plan.
@@ -247,16 +247,20 @@ impl<'a> Layout<'a> {
         let (bytes, topic) = (*bytes, *topic);
         for at in from.into_iter().chain(to) {
             let receives = self.by_load.remove(&self.load(at));
-            let copied_bytes = if self.is_stored(at, partition) { 0 } else { bytes };
+            let is_copied = !self.is_stored(at, partition);
             let node = &mut self.nodes[at];
             if Some(at) == to {
                 node.held.insert(partition);
                 node.of_large_topics.entry(topic).and_modify(|count| *count += 1);
-                (node.bytes, node.free_bytes) = (node.bytes + bytes, node.free_bytes - copied_bytes);
+                node.bytes += bytes;
+                node.planned_disks.extend(is_copied.then(|| (partition, node.disks.take(bytes))));
             } else {
                 node.held.remove(&partition);
                 node.of_large_topics.entry(topic).and_modify(|count| *count -= 1);
-                (node.bytes, node.free_bytes) = (node.bytes - bytes, node.free_bytes + copied_bytes);
+                node.bytes -= bytes;
+                if let Some(disk) = node.planned_disks.remove(&partition) {
+                    node.disks.give_back(disk, bytes);
+                }
             }
             self.by_load.extend(receives.then_some(self.load(at)));
         }

@@ -1,5 +1,6 @@
 //! Plans where replicas go. Moves that a transition requires come first, then those of a rebalance.
 
+mod disks;
 mod even;
 mod layout;
 mod preferred;
@@ -12,6 +13,7 @@ use alloc::vec::Vec;
 use crate::ids::{BrokerId, LogId};
 use crate::metadata::Image;
 use crate::metadata::record::{Room, Transition};
+pub use disks::FreeDisks;
 use layout::Layout;
 
 /// The sizes that nodes have reported. A missing partition counts as empty, and a missing node as having room.
@@ -19,10 +21,8 @@ use layout::Layout;
 pub struct Sizes {
     /// The size of the largest replica.
     pub partition_bytes: BTreeMap<LogId, u64>,
-    /// The disk space that replicas may still take.
-    pub free_bytes: BTreeMap<BrokerId, u64>,
-    /// The most of it on one disk. A replica spans no disks.
-    pub replica_bytes_max: BTreeMap<BrokerId, u64>,
+    /// The space that replicas may still take on each disk.
+    pub free_bytes: BTreeMap<BrokerId, Vec<u64>>,
 }
 
 /// The moves that take an image to its goal.
