@@ -93,14 +93,15 @@ fn parse_time(text: &str) -> Option<i128> {
         .then(|| i128::from(hours * 60 + minutes) * 60 * NANOS_PER_SECOND + nanos)
 }
 
+/// A year with a sign may lie outside 0 to 9999, as in ISO 8601.
 fn parse_date(text: &str) -> Option<i128> {
+    let unsigned = text.strip_prefix(['+', '-']);
     // With a shorter year, `31-12-26` would be a day of the year 31.
-    let (year, rest) = text.split_once('-').filter(|(year, _)| year.len() >= 4)?;
+    let (year, rest) = unsigned.unwrap_or(text).split_once('-').filter(|(year, _)| year.len() >= 4)?;
     let (month, day) = rest.split_once('-')?;
-    let (year @ 0..=9999, month @ 1..=12, day @ 1..=31) = (number(year)?, number(month)?, number(day)?) else {
-        return None;
-    };
-    let date = NaiveDate::from_ymd_opt(year as i32, month as u32, day as u32)?;
+    let year = i32::try_from(number(year)?).ok().filter(|year| *year <= 9999 || unsigned.is_some())?;
+    let (month @ 1..=12, day @ 1..=31) = (number(month)?, number(day)?) else { return None };
+    let date = NaiveDate::from_ymd_opt(if text.starts_with('-') { -year } else { year }, month as u32, day as u32)?;
     Some(i128::from(date.to_epoch_days()) * NANOS_PER_DAY)
 }
 
@@ -128,6 +129,14 @@ mod tests {
         }
         assert_eq!(Notation::Utc.parse("1970-01-01T01:00:00.5+01:00"), Some(NANOS_PER_SECOND / 2));
         assert!(!Notation::Utc.write(253_402_300_800 * NANOS_PER_SECOND, &mut String::new()));
+    }
+
+    #[test]
+    fn a_year_outside_four_digits_needs_a_sign() {
+        let seconds = |text| Notation::Utc.parse(text).map(|nanos| nanos / NANOS_PER_SECOND);
+        assert_eq!(seconds("+10000-01-01T00:00:00Z"), Some(253_402_300_800));
+        assert_eq!(seconds("-0001-12-31T23:59:59Z"), Some(-62_167_219_201));
+        assert_eq!(["10000-01-01T00:00:00Z", "+9999999-01-01T00:00:00Z"].map(seconds), [None, None]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! `{"schema":…,"payload":…}`.
 
 use crate::calendar::{NANOS_PER_DAY, Notation};
-use crate::json::Json;
+use crate::json::{Json, Value};
 use crate::json_reader::JsonReader;
 use crate::limits::{DEPTH_MAX, NAME_BYTES_MAX, SCHEMA_BYTES_MAX};
 use crate::types::{Field, Meaning, Primitive, Type};
@@ -12,12 +12,17 @@ pub(crate) const ZONED_TIMESTAMP: &str = "io.debezium.time.ZonedTimestamp";
 /// The precision of a decimal that declares none: the most that SQL engines take.
 const DEFAULT_PRECISION: u32 = 38;
 
+/// A null without a schema, with generous spacing.
+const NULL_BYTES_MAX: usize = 128;
+
 /// The schema in a record of Connect's `JsonConverter`.
 #[derive(Debug)]
 pub struct ConnectSchema {
     /// The bytes before the payload. They are the same in all records with this schema.
     pub prefix: Vec<u8>,
     pub tree: Type,
+    /// Connect reads a payload of `null` as null. Otherwise it fails, or takes a default.
+    pub is_nullable: bool,
 }
 
 impl ConnectSchema {
@@ -31,15 +36,51 @@ impl ConnectSchema {
         let schema = reader.skip(0).ok().filter(|schema| schema.len() <= SCHEMA_BYTES_MAX)?;
         reader.next_key(1).ok()?.filter(|key| key == "payload")?;
         let prefix = &value[..reader.offset()];
-        reader.skip(0).ok()?;
-        reader.next_key(2).ok().filter(Option::is_none)?;
-        Some(Self { tree: tree(&Json::parse(schema).ok()?, 0)?, prefix: prefix.to_vec() })
+        // A fault in the payload makes the record bad, and not one of another format.
+        if reader.skip(0).is_ok() {
+            reader.next_key(2).ok().filter(Option::is_none)?;
+        }
+        let schema = Json::parse(schema).ok()?;
+        let has_default = schema.get("default").is_some_and(|default| default.value != Value::Null);
+        let is_nullable = schema.get("optional").and_then(Json::as_bool) == Some(true) && !has_default;
+        Some(Self { tree: tree(&schema, 0)?, prefix: prefix.to_vec(), is_nullable })
+    }
+
+    /// For a value whose payload comes before its schema, returns the prefix that the usual order would have, and the payload.
+    pub fn reordered(value: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+        let [payload, schema] = two_properties(value, ["payload", "schema"])?;
+        (schema.len() <= SCHEMA_BYTES_MAX)
+            .then(|| (format!(r#"{{"schema":{schema},"payload":"#).into_bytes(), payload.as_bytes()))
+    }
+
+    /// Returns the schema with this prefix.
+    pub fn of_prefix(prefix: &[u8]) -> Option<Self> {
+        Self::read(&[prefix, b"null}"].concat())
+    }
+
+    /// Returns whether the value is Connect's form of a null without a schema.
+    pub fn is_null(value: &[u8]) -> bool {
+        let is_null = |names| two_properties(value, names) == Some(["null"; 2]);
+        value.len() <= NULL_BYTES_MAX && (is_null(["schema", "payload"]) || is_null(["payload", "schema"]))
     }
 
     /// Returns the JSON of the payload, if the value has the schema with this prefix.
     pub fn payload<'a>(prefix: &[u8], value: &'a [u8]) -> Option<&'a [u8]> {
         value.strip_prefix(prefix)?.trim_ascii_end().strip_suffix(b"}")
     }
+}
+
+/// Returns the values of an object that has exactly these properties, in this order.
+fn two_properties<'a>(value: &'a [u8], names: [&str; 2]) -> Option<[&'a str; 2]> {
+    // Most values differ at once, and need no check of their UTF-8.
+    let first = value.trim_ascii_start().strip_prefix(b"{")?.trim_ascii_start().strip_prefix(b"\"")?;
+    let mut reader = first.starts_with(names[0].as_bytes()).then(|| JsonReader::new(value).ok())??;
+    let mut property = |index: usize| {
+        reader.next_key(index).ok()?.filter(|key| key == names[index])?;
+        reader.skip(0).ok()
+    };
+    let found = [property(0)?, property(1)?];
+    (reader.next_key(2).ok()?.is_none() && reader.finish().is_ok()).then_some(found)
 }
 
 pub(crate) fn plain(name: &str) -> Option<Primitive> {

@@ -22,6 +22,9 @@ struct Decoder<'a, V> {
 
 impl<V: Visitor> Decoder<'_, V> {
     fn value(&mut self, kind: &Type, place: V::Place) -> Result<(), RecordError> {
+        if self.visitor.discards(place) {
+            return self.reader.skip(0).map(drop);
+        }
         match (kind, self.reader.peek()?) {
             (_, Token::Null) => self.reader.skip(0).and_then(|_| self.visitor.scalar(place, Scalar::Null)),
             (Type::Json, _) => self.visitor.scalar(place, Scalar::Json(self.reader.skip(0)?)),

@@ -38,6 +38,11 @@ pub trait Visitor {
         false
     }
 
+    /// Returns whether nothing at this place matters. A JSON value there need not fit its type.
+    fn discards(&self, _place: Self::Place) -> bool {
+        false
+    }
+
     fn scalar(&mut self, place: Self::Place, value: Scalar<'_>) -> Result<(), RecordError>;
 
     fn begin(&mut self, _place: Self::Place, _container: Container) {}

@@ -17,7 +17,7 @@ use crate::layout::{Layout, Leaf, parquet_schema};
 use crate::limits::{CHUNKS_MAX, DEPTH_MAX};
 use crate::mapping::{ERROR_FIELD_ID, Mapping, RAW_FIELD_ID};
 use crate::merge::Route;
-use crate::placeholder::{Unchanged, has_placeholder, properties, property};
+use crate::placeholder::{DELETED, Unchanged, has_placeholder, marks_deletion, properties, property};
 
 /// The rows whose earlier values are in memory together. These come from one row group.
 const ROWS_MAX: usize = 1024;
@@ -27,8 +27,6 @@ const ROWS_MAX: usize = 1024;
 const LEFT_OUT: &str = "Debezium has left out the unchanged value of";
 /// Its end, after the names of the values.
 const NO_SOURCE: &str = ", and no earlier row of the key has it";
-/// Marks a delete event that Debezium's `ExtractNewRecordState` has rewritten. Its other fields have defaults, not values.
-const DELETED: &str = "__deleted";
 
 /// A row of a file that the caller has numbered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +39,8 @@ pub struct RowPlace {
 #[derive(Clone, Debug)]
 pub struct Stub {
     pub row: RowPlace,
-    /// Each with the last row of the key that had no placeholder for it, if the table has one.
+    /// Each with the last row of the key that had no placeholder for it, if the table has one. A value comes before
+    /// those that lie in it.
     pub values: Vec<(Unchanged, Option<RowPlace>)>,
 }
 
@@ -186,7 +185,14 @@ impl Completer {
         let (mut completion, mut unknown) = (Completion::default(), Vec::<String>::new());
         let errors = &by_leaf[&first_leaves[&ERROR_FIELD_ID].index];
         let has_raw = |row: &RowPlace| by_leaf[&first_leaves[&RAW_FIELD_ID].index].definition(*row) > 0;
-        for (Unchanged { column, path }, source) in &stub.values {
+        let mut lacked = Vec::<&Unchanged>::new();
+        for (value @ Unchanged { column, path }, source) in &stub.values {
+            if lacked.iter().any(|outer| value.lies_in(outer)) {
+                continue;
+            }
+            // The source has placeholders itself, which later values of the stub replace.
+            let has_parts = stub.values.iter().any(|(other, _)| other != value && other.lies_in(value));
+            let is_value = |text: &str| has_parts || !has_placeholder(text);
             let first = &first_leaves[column];
             let gathered = &by_leaf[&first.index];
             let mut names = field_names(Vec::from_iter(&self.mapping.fields), *column).unwrap_or_default();
@@ -201,17 +207,19 @@ impl Completer {
             let source = source.filter(|_| !names.iter().rev().skip(1).any(|name| *name == "before"));
             // Earlier versions have written the placeholder as the value.
             let is_known = if path.is_empty() {
-                let source = source.filter(|row| {
-                    gathered.definition(*row) >= first.definition && !has_placeholder(gathered.text(*row))
-                });
+                let source =
+                    source.filter(|row| gathered.definition(*row) >= first.definition && is_value(gathered.text(*row)));
                 completion.sources.insert(*column, source);
+                completion
+                    .texts
+                    .extend(source.filter(|_| has_parts).map(|row| (*column, gathered.text(row).to_owned())));
                 if first.may_round && source.as_ref().is_some_and(has_raw) && !has_raw(&stub.row) {
                     completion.sources.insert(RAW_FIELD_ID, source);
                 }
                 source.is_some()
             } else {
                 let earlier = source.and_then(|row| property(gathered.text(row), path));
-                let earlier = earlier.filter(|json| *json != "null" && !has_placeholder(json));
+                let earlier = earlier.filter(|json| *json != "null" && is_value(json));
                 let text = completion.texts.entry(*column).or_insert_with(|| gathered.text(stub.row).to_owned());
                 replace_property(text, path, earlier.unwrap_or("null"));
                 earlier.is_some()
@@ -227,7 +235,10 @@ impl Completer {
                     let nulls = unknown_nulls(json, path, errors.text(row));
                     unknown.extend(nulls.into_iter().map(|inner| format!("{prefix}{inner}")));
                 }
-                None => unknown.push(names.join(".")),
+                None => {
+                    unknown.push(names.join("."));
+                    lacked.push(value);
+                }
             }
         }
         // A row that is completed a second time may have lacked other values.
@@ -323,10 +334,6 @@ impl Gathered {
         };
         entries.map(copy).sum()
     }
-}
-
-fn marks_deletion(json: &str) -> bool {
-    json.contains(DELETED) && matches!(property(json, &[DELETED.to_owned()]), Some("true" | "\"true\""))
 }
 
 fn may_round(kind: &Type) -> bool {

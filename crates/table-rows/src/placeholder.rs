@@ -20,6 +20,8 @@ use crate::limits::DEPTH_MAX;
 
 /// The default of Debezium's `unavailable.value.placeholder`.
 pub(crate) const PLACEHOLDER: &str = "__debezium_unavailable_value";
+/// Marks a delete event that Debezium's `ExtractNewRecordState` has rewritten. Its other fields have defaults, not values.
+pub(crate) const DELETED: &str = "__deleted";
 const AS_BASE64: &str = "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==";
 const AS_HEX: &str = "5f5f646562657a69756d5f756e617661696c61626c655f76616c7565";
 const AS_UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
@@ -35,6 +37,18 @@ pub struct Unchanged {
     pub(crate) column: i32,
     /// The properties that lead to the value in the column's JSON; none for the whole column.
     pub(crate) path: Vec<String>,
+}
+
+impl Unchanged {
+    /// Returns whether this is the value `outer`, or a property of it at any depth.
+    pub fn lies_in(&self, outer: &Unchanged) -> bool {
+        self.column == outer.column && self.path.starts_with(&outer.path)
+    }
+}
+
+/// Returns whether JSON without a schema has [`DELETED`].
+pub(crate) fn marks_deletion(json: &str) -> bool {
+    json.contains(DELETED) && matches!(property(json, &[DELETED.to_owned()]), Some("true" | "\"true\""))
 }
 
 /// Gets the scalars of a row, column by column.

@@ -60,6 +60,8 @@ enum Encoding {
 pub(crate) enum Obstacle {
     /// It has no schema, and is not text.
     Binary,
+    /// Kafka Connect reads it as null.
+    Null,
     Bad(RecordError),
     /// The columns have to change, and the open file has rows.
     NeedsNewFile,
@@ -194,6 +196,9 @@ impl Plans {
     }
 
     fn plain<'v>(&mut self, value: &'v [u8], lookup: &mut Lookup<'_>) -> Result<(Arc<Plan>, &'v [u8]), Obstacle> {
+        if ConnectSchema::is_null(value) {
+            return Err(Obstacle::Null);
+        }
         let format = match self.latest(lookup)? {
             Some(latest) if latest.schema.format() == Format::Json => {
                 lookup.schema_id = Some(latest.id);
@@ -234,13 +239,30 @@ impl Plans {
         value: &'v [u8],
         lookup: &mut Lookup<'_>,
     ) -> Result<Option<(Arc<Plan>, &'v [u8])>, Obstacle> {
+        let found = |prefix: &[u8], planned: &Planned, payload: &'v [u8]| match payload.trim_ascii() {
+            b"null" => Err(Obstacle::of_null_payload(prefix)),
+            _ => Ok(Some((planned.clone()?, payload))),
+        };
         for (prefix, planned) in self.by_prefix.iter().rev() {
             if let Some(payload) = ConnectSchema::payload(prefix, value) {
-                return Ok(Some((planned.clone()?, payload)));
+                return found(prefix, planned, payload);
             }
         }
-        let Some(ConnectSchema { prefix, tree }) = ConnectSchema::read(value) else { return Ok(None) };
-        let Some(payload) = ConnectSchema::payload(&prefix, value) else { return Ok(None) };
+        let read = match ConnectSchema::reordered(value) {
+            Some((prefix, payload)) => match self.by_prefix.iter().rfind(|(known, _)| *known == prefix) {
+                Some((_, planned)) => return found(&prefix, planned, payload),
+                None => ConnectSchema::of_prefix(&prefix).map(|schema| (schema, payload)),
+            },
+            None => ConnectSchema::read(value).and_then(|schema| {
+                let payload = ConnectSchema::payload(&schema.prefix, value)?;
+                Some((schema, payload))
+            }),
+        };
+        let Some((ConnectSchema { prefix, tree, .. }, payload)) = read else { return Ok(None) };
+        // It adds no columns.
+        if payload.trim_ascii() == b"null" {
+            return Err(Obstacle::of_null_payload(&prefix));
+        }
         let planned = self.plan(Ok(tree), Encoding::Connect, lookup)?;
         self.bytes += prefix.len();
         self.by_prefix.push((prefix, planned.clone()));
@@ -315,12 +337,26 @@ impl Plans {
 }
 
 impl Plan {
+    /// Returns whether the values have no schema, and fill `_text` as they are.
+    pub(crate) fn is_text(&self) -> bool {
+        matches!(self.encoding, Encoding::Text)
+    }
+
     pub(crate) fn shred<'a>(&'a self, payload: Payload<'_>, shredder: &mut Shredder<'a>) -> Result<(), RecordError> {
         let place = Place::of(&self.step);
         match &self.encoding {
             Encoding::Registered(schema) => schema.visit(&self.tree, payload, shredder, place),
             Encoding::Connect | Encoding::Change => visit_json(&self.tree, payload.bytes, shredder, place),
             Encoding::Text => shredder.scalar(place, Scalar::text(payload.bytes)),
+        }
+    }
+}
+
+impl Obstacle {
+    fn of_null_payload(prefix: &[u8]) -> Self {
+        match ConnectSchema::of_prefix(prefix).is_some_and(|schema| schema.is_nullable) {
+            true => Self::Null,
+            false => RecordError::new("the payload is null, and its schema is required or has a default").into(),
         }
     }
 }

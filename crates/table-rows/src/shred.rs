@@ -6,7 +6,7 @@ use crate::chunk::Cell;
 use crate::convert::{self, Conversion, Parts, out_of_range};
 use crate::layout::{ROOT, ROOT_ID};
 use crate::limits::ROW_BYTES_MAX;
-use crate::placeholder::{PLACEHOLDER, Placeholders, Unchanged, encodes_placeholder};
+use crate::placeholder::{DELETED, PLACEHOLDER, Placeholders, Unchanged, encodes_placeholder};
 use crate::row_group::RowGroup;
 use crate::step::{Action, Step};
 
@@ -27,6 +27,10 @@ pub(crate) struct Shredder<'a> {
     has_raw_placeholder: bool,
     /// The row has a field that its schema knows.
     has_column: bool,
+    /// The column of the field `__deleted`, once it has come.
+    deleted_column: Option<i32>,
+    /// That field is true.
+    marks_deletion: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -59,6 +63,8 @@ impl<'a> Shredder<'a> {
             lacks_time: false,
             has_raw_placeholder: false,
             has_column: false,
+            deleted_column: None,
+            marks_deletion: false,
         }
     }
 
@@ -92,6 +98,11 @@ impl<'a> Shredder<'a> {
         self.operation == Some(b'c')
     }
 
+    /// Returns whether the row stands for a deleted one, as Debezium's `ExtractNewRecordState` writes it.
+    pub(crate) fn marks_deletion(&self) -> bool {
+        self.marks_deletion
+    }
+
     /// Returns whether a change event of Debezium deletes its row. An event that changes no single row is an error.
     pub(crate) fn is_deletion(&self) -> Result<bool, RecordError> {
         match self.operation {
@@ -103,6 +114,8 @@ impl<'a> Shredder<'a> {
     }
 
     fn look_for_placeholder(&mut self, place: Place<'_>, value: Scalar<'_>) {
+        self.marks_deletion |=
+            self.deleted_column == Some(place.column) && matches!(value, Scalar::Boolean(true) | Scalar::Text("true"));
         match &mut self.placeholders {
             Some(placeholders) if place.is_part => placeholders.part(place.column, value),
             Some(placeholders) if place.column != ROOT_ID && place.step.id == place.column => {
@@ -125,6 +138,11 @@ impl<'a> Visitor for Shredder<'a> {
     #[inline]
     fn wants_json(&self, place: Place<'a>) -> bool {
         matches!(place.step.action, Action::Json)
+    }
+
+    #[inline]
+    fn discards(&self, place: Place<'a>) -> bool {
+        place.step.action == Action::Skip && !place.is_part
     }
 
     #[inline]
@@ -163,6 +181,9 @@ impl<'a> Visitor for Shredder<'a> {
             placeholders.field(name);
         }
         self.has_column |= matches!(place.step.action, Action::Struct);
+        if place.step.node == ROOT && name == DELETED {
+            self.deleted_column = Some(step.column());
+        }
         if self.group.is_written(step.node) {
             return Err(RecordError::new("the object has this property twice"));
         }

@@ -6,7 +6,7 @@ use crate::error::FileError;
 use crate::file::{FileWriter, ParquetFile};
 use crate::limits::{CHUNKS_MAX, HEADERS_MAX, ROW_BYTES_MAX, row_group_bytes};
 use crate::mapping::Mapping;
-use crate::placeholder::Unchanged;
+use crate::placeholder::{Unchanged, marks_deletion};
 use crate::plans::{Lookup, Obstacle, Plans};
 use crate::record::{Record, Schemas};
 use crate::row_group::{Remarks, RowGroup};
@@ -46,6 +46,7 @@ pub struct RowWriter {
     rows: u64,
     unchanged: Vec<Unchanged>,
     is_creation: bool,
+    marks_deletion: bool,
     /// See [`Shredder::flaw`].
     flaw: Option<&'static str>,
 }
@@ -62,7 +63,17 @@ impl RowWriter {
     pub fn new(mapping: Mapping, options: Options) -> Self {
         let group = RowGroup::new(&mapping.fields);
         let plans = Plans::new(mapping, options.unwraps_debezium, options.arranges_columns);
-        Self { options, plans, group, file: None, rows: 0, unchanged: Vec::new(), is_creation: false, flaw: None }
+        Self {
+            options,
+            plans,
+            group,
+            file: None,
+            rows: 0,
+            unchanged: Vec::new(),
+            is_creation: false,
+            marks_deletion: false,
+            flaw: None,
+        }
     }
 
     pub fn push(&mut self, record: &Record<'_>, schemas: &mut dyn Schemas) -> Result<Pushed, FileError> {
@@ -78,7 +89,7 @@ impl RowWriter {
             _ if self.options.is_upsert && record.key.is_none() => {
                 (true, Some(RecordError::new("the record has no key, which an upsert table needs")))
             }
-            Ok(Value::Deletion) if self.options.is_upsert => {
+            Ok(Value::Deletion) | Err(Obstacle::Null) if self.options.is_upsert => {
                 self.group.discard_row();
                 return Ok(Pushed::Deleted);
             }
@@ -86,7 +97,7 @@ impl RowWriter {
                 (true, Some(RecordError::new(format!("the record has more than {HEADERS_MAX} headers"))))
             }
             Ok(Value::Written { keeps_raw }) => (keeps_raw, None),
-            Ok(Value::Deletion) | Err(Obstacle::Binary) => (true, None),
+            Ok(Value::Deletion) | Err(Obstacle::Binary | Obstacle::Null) => (true, None),
         };
         let error = error.map(|error| error.to_string());
         self.end_row(record, Remarks { schema_id: lookup.schema_id, keeps_raw, error })
@@ -113,6 +124,11 @@ impl RowWriter {
     /// of the key is then another row of the database, which has none of the values.
     pub fn is_creation(&self) -> bool {
         self.is_creation
+    }
+
+    /// Returns whether that record stands for a deleted row. No later record of its key has one of its values.
+    pub fn marks_deletion(&self) -> bool {
+        self.marks_deletion
     }
 
     /// Returns the number of rows in the open file.
@@ -151,7 +167,10 @@ impl RowWriter {
         let keeps_raw = shredder.is_lossy();
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
         self.is_creation = shredder.is_creation();
+        self.marks_deletion = shredder.marks_deletion();
         self.unchanged = shredder.into_unchanged()?;
+        self.marks_deletion |=
+            !self.unchanged.is_empty() && plan.is_text() && str::from_utf8(text).is_ok_and(marks_deletion);
         Ok(Value::Written { keeps_raw })
     }
 

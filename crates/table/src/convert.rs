@@ -69,6 +69,8 @@ struct Lacked {
     value: Unchanged,
     source: Option<RowPlace>,
     search: Borrowed,
+    /// The next record of the key may take the value. That of a deleted row is not.
+    is_lent: bool,
 }
 
 impl Converter {
@@ -349,22 +351,27 @@ impl Converter {
         let Some((position, is_bad)) = row.filter(|_| !unchanged.is_empty()) else { return };
         let doubt = self.progress.doubt(stamp, record.offset);
         let run = (stamp.partition, self.progress.run_start(stamp.partition, record.offset));
-        let is_creation = self.rows.is_creation();
+        let (is_creation, is_lent) = (self.rows.is_creation(), !self.rows.marks_deletion());
+        let earlier = Vec::from_iter(earlier.into_iter().filter(|other| other.is_lent && !is_creation));
         let with_source = |value: Unchanged| {
-            let (source, mut search) = match earlier.iter().find(|other| other.value == value) {
+            // The innermost one comes last.
+            let (source, mut search) = match earlier.iter().rfind(|other| value.lies_in(&other.value)) {
                 _ if is_creation => (None, Borrowed { from: Some(stamp), ..Borrowed::default() }),
                 Some(inherited) => (inherited.source, inherited.search),
                 None => {
-                    let committed = borrowed.iter().find(|(other, _)| *other == value);
+                    let committed = borrowed.iter().rfind(|(other, _)| value.lies_in(other));
                     let search =
                         committed.map_or(Borrowed { from: last, ..Borrowed::default() }, |(_, search)| *search);
                     (replaced.map(Row::place), search)
                 }
             };
             let is_possible = search.pass(doubt) && !is_ambiguous;
-            Lacked { value, source: source.filter(|_| is_possible), search: Borrowed { run, ..search } }
+            Lacked { value, source: source.filter(|_| is_possible), search: Borrowed { run, ..search }, is_lent }
         };
-        let values = Vec::from_iter(unchanged.into_iter().map(with_source));
+        // The replaced row may lack parts of such a value itself.
+        let is_part = |other: &&Unchanged| unchanged.iter().any(|value| *other != value && other.lies_in(value));
+        let parts = Vec::from_iter(earlier.iter().map(|other| &other.value).filter(is_part).cloned());
+        let values = Vec::from_iter(unchanged.into_iter().chain(parts).map(with_source));
         let row = keys.current_row(position, is_bad);
         output.keep_lacked(keys, moving_key, row, values);
     }
@@ -382,12 +389,12 @@ impl Converter {
         let (borrowed, uncommitted) = (keys.take_borrowed(key), output.unchanged.remove(&live));
         let mut has_changed = uncommitted.is_some();
         // A committed row is completed again, and keeps the values that no better source has.
-        let of_committed = |(value, search)| Lacked { value, source: Some(live.place()), search };
+        let of_committed = |(value, search)| Lacked { value, source: Some(live.place()), search, is_lent: true };
         let mut values = uncommitted.unwrap_or_else(|| borrowed.into_iter().map(of_committed).collect());
-        for Lacked { value, source, search } in &mut values {
+        for Lacked { value, source, search, .. } in &mut values {
             let before = *search;
-            let is_lacked = unchanged.contains(value);
-            if is_lacked && !self.rows.is_creation() {
+            let is_lacked = unchanged.iter().any(|outer| value.lies_in(outer));
+            if is_lacked && !self.rows.is_creation() && !self.rows.marks_deletion() {
                 let is_possible = search.pass(doubt);
                 *source = source.filter(|_| is_possible);
             } else if let Some(has_value) = search.offer(stamp) {

@@ -34,6 +34,7 @@ use crate::source::Source;
 
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 const APPLY_PAUSE: Duration = Duration::from_millis(2);
+
 /// Requests to the store are repeated for so long. After that the turn fails, and its work is done again.
 const STORE_PATIENCE: Duration = Duration::from_secs(3);
 
@@ -93,6 +94,11 @@ impl Tables {
     /// Returns the URL of a table's metadata file; `None` before the first commit and during the deletion.
     pub fn metadata_location(&self, topic: &str) -> Option<String> {
         self.readable(topic).map(|table| table.head.metadata_location.clone())
+    }
+
+    /// Returns whether the topic is set to have a table, which readers may not have yet.
+    pub fn is_enabled(&self, topic: &str) -> bool {
+        self.handles.metadata.image().tables().is_enabled(topic)
     }
 
     /// Fails while a file of the table is known to be damaged. Readers compare no checksums, and would return wrong values.

@@ -95,7 +95,14 @@ impl Sample {
         if Framed::read(value, None).is_some() {
             return Err("the value is binary, or has a schema ID already".to_owned());
         }
-        if ConnectSchema::read(value).is_some() {
+        // A table takes it for a tombstone.
+        if ConnectSchema::is_null(value) {
+            return Ok(());
+        }
+        if ConnectSchema::read(value)
+            .or_else(|| ConnectSchema::of_prefix(&ConnectSchema::reordered(value)?.0))
+            .is_some()
+        {
             return Err("the value contains its Kafka Connect schema, which a table uses".to_owned());
         }
         self.proposal.add(value).map_err(|error| error.to_string())?;

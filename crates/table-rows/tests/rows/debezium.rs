@@ -87,3 +87,36 @@ fn an_infinity_is_the_last_or_first_day_and_is_kept_whole() {
         assert_eq!(table.values(), json!([{"a": stored, "_raw": value}]), "{name} {sent}");
     }
 }
+
+#[test]
+fn connect_json_has_any_order_and_its_null_is_a_tombstone() {
+    let schema = r#"{"type":"struct","optional":true,"fields":[{"field":"id","type":"int32"}]}"#;
+    let mut table = Table::new(Options { is_upsert: true, ..APPEND });
+    for id in [1, 2] {
+        table.send_bytes(format!(r#"{{"payload": {{"id":{id}}}, "schema": {schema}}}"#));
+    }
+    for schema in [schema, "null", r#"{"type":"string","optional":true}"#] {
+        assert_eq!(table.send_bytes(format!(r#"{{"schema":{schema},"payload":null}}"#)), Pushed::Deleted);
+        assert_eq!(table.send_bytes(format!(r#"{{"payload":null,"schema":{schema}}}"#)), Pushed::Deleted);
+    }
+    assert_eq!(table.values(), json!([{"id": 1}, {"id": 2}]));
+    for schema in [r#"{"type":"string"}"#, r#"{"type":"string","optional":true,"default":"a"}"#] {
+        let pushed = table.send_bytes(format!(r#"{{"schema":{schema},"payload":null}}"#));
+        assert!(matches!(pushed, Pushed::Row { is_bad: true, .. }), "{schema}");
+    }
+    table.send_bytes(r#"{"payload":1,"schema":"v2"}"#);
+    assert!(table.columns().contains("_text"), "other JSON stays text");
+}
+
+#[test]
+fn only_the_parts_that_a_table_keeps_have_to_fit() {
+    let row = r#""type":"struct","optional":true,"fields":[{"field":"x","type":"int32"}]"#;
+    let fields = format!(r#"[{{"field":"before",{row}}},{{"field":"after",{row}}},{{"field":"op","type":"string"}}]"#);
+    let event = |payload: &str| format!(r#"{{"schema":{{"type":"struct","fields":{fields}}},"payload":{payload}}}"#);
+    let mut table = Table::new(UNWRAP);
+    let pushed = table.send_bytes(event(r#"{"after":{"x":"\ud83d"},"op":"c"}"#));
+    assert!(matches!(pushed, Pushed::Row { is_bad: true, .. }) && table.columns().starts_with('x'));
+    let pushed = table.send_bytes(event(r#"{"before":{"x":1.5},"after":{"x":2},"op":"u"}"#));
+    assert!(matches!(pushed, Pushed::Row { is_bad: false, .. }));
+    assert_eq!(table.send_bytes(event(r#"{"before":{"x":1.5},"op":"d"}"#)), Pushed::Deleted);
+}

@@ -64,8 +64,12 @@ async fn load_table(request: Request) -> Result<Answer, Problem> {
     }
     request.check(Operation::Read, Resource::Topic(topic))?;
     if tables.metadata_location(topic).is_none() {
-        let fix =
-            "set `chronik.table=append` on the topic, and wait until `chronik-server table list` shows it running";
+        let fix = match tables.is_enabled(topic) {
+            true => "the new or rebuilt table has no commit yet: `chronik-server table describe` shows the reason",
+            false => {
+                "set `chronik.table=append` on the topic, and wait until `chronik-server table list` shows it running"
+            }
+        };
         return Err(no_table(topic).fix(fix));
     }
     if request.method() == Method::HEAD {
