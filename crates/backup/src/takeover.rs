@@ -1,8 +1,9 @@
 //! Hands a journal to another cluster by a seal, on an operator's command or at the start of an empty cluster.
 
 use chronik_client::backup::JournalStatus;
-use chronik_client::{Cluster, Topics};
+use chronik_client::{Cluster, Metadata, Topics};
 use chronik_operations::backup_query::journal_status;
+use chronik_operations::configs::TOPIC;
 use chronik_state::backup::dispute::may_take_over;
 use chronik_state::backup::journal::Start;
 use chronik_state::backup::liveness::takeover_watch_ms;
@@ -14,11 +15,12 @@ use chronik_units::time::{now_ms, rfc3339};
 
 use crate::catalogue::Catalogue;
 use crate::chain::Chain;
-use crate::dispute;
 use crate::error::Error;
+use crate::point::{id_of, parse_id};
 use crate::progress::Observer;
 use crate::schemas::is_registry;
 use crate::successor;
+use crate::{configs, dispute};
 
 /// An automatic restore warns of a journal whose last entry is older.
 const RECENT_MS: i64 = 3_600_000;
@@ -84,7 +86,16 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
     };
     // A takeover also ends a damaged journal.
     let mut saved = if matches!(saved, Err(Error::BrokenJournal { .. })) { Vec::new() } else { saved? };
-    saved.retain(|topic| !is_registry(topic) && !metadata.topics.contains_key(&topic.name));
+    saved.retain(|topic| !is_registry(topic));
+    let namesakes = Vec::from_iter(saved.extract_if(.., |topic| metadata.topics.contains_key(&topic.name)));
+    let others = not_restored(cluster, &metadata, &namesakes).await;
+    if !others.is_empty() {
+        let topics = listed("topic", &others);
+        observer.remark(&harmless(&format!(
+            "warning: {found}, and nothing shows that this cluster has restored its {topics}, although it has that name. If it \
+             has not, restore the records with --prefix before their points expire"
+        )));
+    }
     let missing = Vec::from_iter(saved.iter().map(|topic| topic.name.as_str()));
     if !missing.is_empty() {
         let lacks = format!("this cluster lacks its {}", listed("topic", &missing));
@@ -108,6 +119,17 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         Some(status) if status.writer_id == Some(writer_id) => Ok(()),
         _ => refuse("which still writes it", WRITER_LIVES),
     }
+}
+
+/// Returns the names of the `saved` topics whose namesakes in the cluster are neither they nor restored from them.
+async fn not_restored<'a>(cluster: &Cluster, metadata: &Metadata, saved: &'a [Topic]) -> Vec<&'a str> {
+    let others =
+        Vec::from_iter(saved.iter().filter(|topic| id_of(&metadata.topics[&topic.name]) != parse_id(&topic.id)));
+    let names = Vec::from_iter(others.iter().map(|topic| topic.name.as_str()));
+    let described = configs::describe(cluster, TOPIC, &names).await.unwrap_or_default();
+    let origin = |at: usize| Some(described.get(at)?.lineage.as_ref()?.topic_id.to_string());
+    let unrelated = others.iter().enumerate().filter(|(at, topic)| origin(*at).as_ref() != Some(&topic.id));
+    unrelated.map(|(_, topic)| topic.name.as_str()).collect()
 }
 
 /// Returns the status of the cluster's continuous backup, if that uses this store.

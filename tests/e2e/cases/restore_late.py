@@ -123,13 +123,29 @@ def a_takeover_keeps_the_deleted_topics_known(cx):
 @case(**OWN)
 def the_topics_that_a_takeover_by_hand_leaves_behind_are_named(cx):
     journal = Journal(cx, Directory(cx)).start()
-    for name in "app.urgent", "app.other":
+    for name in "app.urgent", "app.other", "orders":
         produce_lines(cx, cx.topic(name=name), "old")
     journal.wait()
     destroy(cx, [cx.broker])
     journal.start()
     journal.backups("restore", "app.urgent")
-    commands.run(cx, "backup", "take-over", "--yes", "-c", journal.backups.file)
+    cx.topic(name="orders")
+    warned = " ".join(commands.run(cx, "backup", "take-over", "--yes", "-c", journal.backups.file).error.split())
+    assert "has restored its topic `orders`" in warned and "app.urgent" not in warned, warned
     journal.wait()
     warned = " ".join(journal.backups.run("restore", "app.*", "--prefix", "a.", "--dry-run").error.split())
     assert "leaves out topic `app.other`" in warned and "app.urgent" not in warned, warned
+
+
+@case(**OWN)
+def a_topic_that_goes_back_beside_others_warns_of_its_transactions(cx):
+    journal, producer = start_with_base(cx), cx.producer(transactional_id="app")
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce(cx.topic(name="out"), "a")
+    producer.commit_transaction(60)
+    until = journal.wait()
+    commands.run(cx, "topic", "delete", "out", "orders", "--yes")
+    restore = ("restore", "out", "orders", "--until", until, "--dry-run")
+    assert "warning: topic `out`: the other topics" in journal.backups.run(*restore).error
+    assert "the other topics" not in journal.backups.run(*restore, "--prefix", "copy.").error

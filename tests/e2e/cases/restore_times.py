@@ -151,7 +151,8 @@ def a_repeated_restore_judges_expiry_by_the_records_before_until(cx):
     backups("create")
     restore = ("restore", topic, other, "--prefix", "old.", "--until", str(now_ms() - 5 * HOUR_MS))
     large = next(key for key in backups.chunks() if len(backups.store.read(key)) > 1 << 18)
-    held = backups.store.fail("slow", methods=("GET",), path=large, delay_s=100)
+    # The plan reads each chunk once before the copy.
+    held = backups.store.fail("slow", methods=("GET",), path=large, after=1, delay_s=100)
     first = backups.start(*restore, "--parallel", "1")
     eventually(lambda: held.hits, "the restore has filled the small topic", timeout_s=60)
     first.kill()

@@ -1,5 +1,6 @@
 //! Chooses a backup, and reduces its manifest to what the restore creates: new names, configs and end offsets.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
@@ -26,6 +27,7 @@ use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
+use crate::point::parse_id;
 use crate::progress::Observer;
 use crate::schemas;
 
@@ -110,6 +112,9 @@ pub(super) async fn make(
     let renamed =
         manifest.contents.topics.iter().filter(|topic| names.remove(&topic.id).is_none_or(|name| name != topic.name));
     let renamed = renamed.map(|topic| topic.id.clone()).collect();
+    if has_until && !options.is_whole() {
+        warn_of_other_transactions(&manifest.contents.topics, &renamed, &tail, observer);
+    }
     Box::pin(state::plan(&mut manifest, &renamed, is_successor, options, cluster, observer)).await?;
     let is_incomplete = |topic: &&Topic| tail.incomplete.as_ref().is_some_and(|ids| ids.contains(&topic.id));
     let incomplete =
@@ -293,8 +298,12 @@ async fn choose(
     let mut summaries = Catalogue::load(repository).await?.complete()?;
     // The last of a journal's clusters that had a deleted topic has its last state.
     let bases = summaries.iter().filter(|base| journal.is_some_and(|last| last.owns_base(base.journal_id)));
-    let writers = BTreeSet::from_iter(bases.map(|base| &base.cluster_id));
-    let is_one_history = summaries.iter().all(|summary| writers.contains(&summary.cluster_id));
+    let mut writers = BTreeMap::new();
+    for base in bases {
+        let number = writers.entry(base.cluster_id.clone()).or_default();
+        *number = base.journal_number.max(*number);
+    }
+    let is_one_history = summaries.iter().all(|summary| writers.contains_key(&summary.cluster_id));
     if !is_one_history && summaries.windows(2).any(|pair| pair[0].cluster_id != pair[1].cluster_id) {
         // The newest may be the scheduled backup of the new, empty cluster.
         return Err(Error::SeveralClusters);
@@ -304,7 +313,9 @@ async fn choose(
         let saved = Patterns::new(&summary.selection);
         let is_partial = (wanted.is_empty() && !saved.covers("*"))
             || wanted.iter().any(|name| is_pattern(name) && !saved.covers(name));
-        (is_partial, summary.point_ms < until_ms, summary.point_ms.abs_diff(until_ms))
+        // A cluster that has lost the journal may have gone on with backups.
+        let succession = Reverse(writers.get(&summary.cluster_id).copied());
+        (is_partial, succession, summary.point_ms < until_ms, summary.point_ms.abs_diff(until_ms))
     });
     for summary in &summaries {
         if let Some(manifest) = select(wanted, repository.manifest(&summary.id).await?) {
@@ -336,6 +347,24 @@ fn warn_of_other_clients(options: &RestoreOptions, contents: &Contents, observer
     for (_, _, name, effect) in parts.into_iter().filter(|(part, count, ..)| *count > 0 && options.restores(*part)) {
         observer.remark(&format!(
             "warning: the restore adds the saved {name} that the cluster lacks, which can {effect} clients of its other topics"
+        ));
+    }
+}
+
+/// A point is exact only as a whole. A renamed copy takes no part in the work of applications.
+fn warn_of_other_transactions(topics: &[Topic], renamed: &BTreeSet<String>, tail: &Tail, observer: &dyn Observer) {
+    let has_markers = |topic: &&Topic| {
+        let id = parse_id(&topic.id);
+        topic.chunks().any(|(_, chunk)| !chunk.first_markers.is_empty())
+            || tail.logs.range((id, 0)..=(id, i32::MAX)).any(|(_, log)| log.markers.iter().next().is_some())
+    };
+    let kept = topics.iter().filter(|topic| !renamed.contains(&topic.id) && !schemas::is_registry(topic));
+    let names = Vec::from_iter(kept.filter(has_markers).map(|topic| topic.name.as_str()));
+    if !names.is_empty() {
+        observer.remark(&format!(
+            "warning: {}: the other topics and the offsets that its transactions have written stay as they are. If they have \
+             gone on since --until, later transactions are there only in part",
+            listed("topic", &names)
         ));
     }
 }

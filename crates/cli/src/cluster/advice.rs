@@ -30,6 +30,8 @@ impl Advice {
         let mut completed = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let (command, length) = parse(&program, part);
+            // A value may end with a dot.
+            let length = part.find('`').filter(|_| completed.ends_with('`')).unwrap_or(length);
             let connects = ["bootstrap-server", "config"].iter().all(|long| option(command, long).is_some());
             let options = if connects { self.options.as_str() } else { "" };
             completed.extend([PROGRAM, &part[..length], options, &part[length..]]);
@@ -78,6 +80,7 @@ mod tests {
             "if lost: chronik-server cluster replace-node 3§. If gone: chronik-server cluster remove-node 3 --force§",
             "chronik-server cluster list-nodes§ shows it, or chronik-server cluster remove-node ID --cancel§ keeps it",
             "chronik-server cluster add-node 4 --kafka d.example:1 --rack west§, then wait",
+            "with `chronik-server backup restore TOPIC --prefix saved. --until TIME§`, and a time before",
             "last resort: chronik-server cluster recover",
             "run `chronik-server config check --online` on the node of chronik-server 0.7",
         ] {
