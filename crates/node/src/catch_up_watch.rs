@@ -64,10 +64,11 @@ impl CatchUpWatch {
 
     fn log_changes(&self, store: &Store, image: &Image, warned: &mut BTreeSet<StoreIndex>) {
         let path = store.path.display();
+        let state = if store.storage.is_full() { "or of its write-ahead log is full" } else { "is nearly full" };
         match self.partitions.paused_in(store, image) {
             Some((replicas, example)) if warned.insert(store.index) => warn!(
                 replicas,
-                "replicas such as {example} do not catch up, because the disk of {path} is nearly full. \
+                "replicas such as {example} do not catch up, because the disk of {path} {state}. \
                  Fix: free space there, or give them to another node"
             ),
             None if warned.remove(&store.index) => info!("no replica waits for space in {path} any more"),

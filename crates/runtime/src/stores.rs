@@ -158,13 +158,15 @@ impl Stores {
 
     /// Returns the space of each file system that has an online store that takes replicas.
     pub fn spaces(&self) -> impl Iterator<Item = DiskSpace> {
-        self.spaces_of(|_| true)
+        self.spaces_of(|_| true).map(|(_, space)| space)
     }
 
-    /// The same without the cordoned stores, unless all are cordoned.
+    /// The same without the cordoned stores, unless all are cordoned. A full store has none, also if its `wal_dir` is the cause.
     pub fn uncordoned_spaces(&self) -> impl Iterator<Item = DiskSpace> {
         let are_all_cordoned = self.room() == Room::Cordoned;
-        self.spaces_of(move |store| are_all_cordoned || !self.directories.is_cordoned(store.index))
+        let spaces = self.spaces_of(move |store| are_all_cordoned || !self.directories.is_cordoned(store.index));
+        spaces
+            .map(|(store, space)| if store.storage.is_full() { DiskSpace { usable_bytes: 0, ..space } } else { space })
     }
 
     /// Returns the space that moving replicas may take on each of these file systems.
@@ -172,10 +174,12 @@ impl Stores {
         self.uncordoned_spaces().map(|space| space.usable_bytes.saturating_sub(reserve_bytes)).collect()
     }
 
-    fn spaces_of(&self, counts: impl Fn(&Store) -> bool + Copy) -> impl Iterator<Item = DiskSpace> {
+    fn spaces_of(&self, counts: impl Fn(&Store) -> bool + Copy) -> impl Iterator<Item = (&Arc<Store>, DiskSpace)> {
         let taking =
             move || self.online().filter(move |store| self.directories.takes_replicas(store.index) && counts(store));
-        taking().filter(move |store| !self.follows_any(store, taking())).filter_map(move |store| self.space_of(store))
+        taking()
+            .filter(move |store| !self.follows_any(store, taking()))
+            .filter_map(move |store| Some((store, self.space_of(store)?)))
     }
 
     /// Returns whether a sum of the space for replicas has to leave this store out: it takes none, or an earlier online store

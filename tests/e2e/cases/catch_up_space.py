@@ -66,6 +66,7 @@ def a_move_that_does_not_fit_is_refused_or_pauses(cx):
     move(cx, big, code=REFUSED)
     reassign(cx.cluster[1], big, [2])
     assert f"{big}-0" in wait_for_problem(cx, "CATCH_UP_PAUSED")["title"]
+    assert "free space" in problems(cx)["MOVING_PARTITIONS"]["fix"]
     waits = "replicas on node 2 lack the disk space"
     eventually(lambda: waits in move(cx, big, "--timeout", "3s", code=STILL_RUNNING).error, "the command names the obstacle", timeout_s=60)
     eventually(lambda: waits in str(commands.run(cx, "cluster", "rebalance", "--dry-run")), "a plan names it too")
@@ -108,7 +109,7 @@ def a_replica_that_outgrows_its_disk_moves_to_another(cx):
 def a_replica_that_its_partition_needs_catches_up_on_a_nearly_full_disk(cx):
     target, big, _ = start(cx, "a")
     topic = placed_topic(cx, [[1, 3]], {"min.insync.replicas": "2"})
-    write_to_each(cx, topic, [0], b"a")
+    fill(cx, topic, 3)
     target.leave_free("a", RESERVE_MIB + 7)
     reassign(cx.cluster[1], big, [2])
     wait_for_problem(cx, "CATCH_UP_PAUSED")
@@ -151,8 +152,20 @@ def a_needed_replica_leaves_half_of_the_reserve_and_then_moves_to_another_disk(c
         lambda: "lack the disk space" in str(commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", "1,3,2", "--timeout", "3s", code=None)),
         "it pauses",
     )
-    # The write-ahead log may have taken a file since the last look.
-    assert target.free_mib(small) >= RESERVE_MIB // 2 - 4, target.free_mib(small)
+    # The write-ahead log may take a further file of 4 MiB, and the last frame may pass the limit.
+    assert target.free_mib(small) >= RESERVE_MIB // 2 - 4 - 2, target.free_mib(small)
     commands.run(cx, "setting", "unset", "--broker", 2, CORDON)
     write_to_each(cx, topic, [0], b"b")
     equal(layout(target, topic)[roomy], [0])
+
+
+@case(nodes=3, only_chronik=True)
+def a_replica_that_lacks_little_gets_in_sync_beside_a_paused_one(cx):
+    target, big, _ = start(cx, "a")
+    write_to_each(cx, small := placed_topic(cx, [[1]]), [0], b"a")
+    target.leave_free("a", RESERVE_MIB + 7)
+    reassign(cx.cluster[1], big, [2])
+    wait_for_problem(cx, "CATCH_UP_PAUSED")
+    reassign(cx.cluster[1], small, [1, 2])
+    wait_for_replicas(cx.cluster, small, [1, 2])
+    cx.cluster.wait_in_sync(small)

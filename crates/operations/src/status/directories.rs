@@ -29,7 +29,9 @@ pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led:
             .ok()
             .map(|free_bytes| Shortage::of_fuller_disk(free_bytes, wal_free_bytes, reserve_bytes))
             .filter(|found| (has_several && found.free_bytes < reserve_bytes) || has_no_space(fields));
-        let is_full = u64::try_from(result.usable_bytes).is_ok_and(|free_bytes| free_bytes < reserve_bytes);
+        let is_full = u64::try_from(result.usable_bytes).is_ok_and(|free_bytes| {
+            Shortage::of_fuller_disk(free_bytes, own.wal_disk_free_bytes, reserve_bytes).free_bytes < reserve_bytes
+        });
         if result.error_code != 0 {
             let reason = offline_reason(fields).unwrap_or_else(|| "see the log of the node".to_owned());
             own.directory_faults.push((path, DirectoryFault::Offline { reason }));

@@ -71,7 +71,8 @@ impl Partition {
         let batches = &batches[..effects.append];
         // The high watermark never passes a replica that producers wait for.
         let catches_up = frame.high_watermark > self.log.log_end_offset();
-        followed.is_paused = catches_up && !batches.is_empty() && self.is_paused();
+        followed.is_paused = catches_up
+            && batches.last().is_some_and(|last| self.pauses_at(last.last_offset() + 1 >= frame.high_watermark));
         if !followed.is_paused {
             let noted = self.note_copy_source(following, frame, batches);
             match noted.and_then(|()| self.append_all(batches, catches_up, now_ms)) {

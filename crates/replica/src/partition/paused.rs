@@ -16,8 +16,13 @@ impl Partition {
 
     /// Returns whether the replica does not catch up, because its disk is nearly full.
     pub fn is_paused(&self) -> bool {
+        self.pauses_at(false)
+    }
+
+    /// The same for one frame. `is_last` if that has all committed records which the replica lacks.
+    pub(super) fn pauses_at(&self, is_last: bool) -> bool {
         let catch_up = self.link.get().and_then(|link| *link.catch_up.lock());
-        catch_up.is_some_and(|catch_up| self.log.lacks_catch_up_space(catch_up))
+        catch_up.is_some_and(|it| self.log.lacks_catch_up_space(if is_last { it.ending() } else { it }))
     }
 }
 

@@ -132,7 +132,9 @@ impl Examination {
     }
 
     pub(super) fn has_full_directory(&self, node: BrokerId) -> bool {
-        self.directories.iter().any(|(id, problem)| *id == node && problem.code == "DISK_FULL")
+        self.directories
+            .iter()
+            .any(|(id, problem)| *id == node && matches!(problem.code, "DISK_FULL" | "CATCH_UP_PAUSED"))
     }
 
     pub(super) fn has_directory_fault(&self, node: BrokerId) -> bool {

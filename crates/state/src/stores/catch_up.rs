@@ -17,6 +17,8 @@ pub fn reserve_for_catch_up_bytes(disk_reserve_bytes: u64, wal_file_bytes: u64) 
 pub enum CatchUp {
     /// Its partition commits without it, so it pauses at [`reserve_for_catch_up_bytes`].
     Spare,
+    /// The same with the last records that it lacks. They may take all but `disk_reserve`, so that a node that returns gets in sync.
+    Ending,
     /// Producers wait for it, so it pauses only at half of `disk_reserve`.
     Needed,
 }
@@ -27,6 +29,20 @@ impl CatchUp {
         let is_behind = partition.replicas.contains(&own) && !partition.in_sync.contains(&own);
         let commits = partition.counted_in_sync() >= partition.required_in_sync();
         (is_behind && partition.leader != NO_LEADER).then_some(if commits { CatchUp::Spare } else { CatchUp::Needed })
+    }
+
+    /// Returns the state for a frame that brings the replica up to the high watermark.
+    pub fn ending(self) -> CatchUp {
+        if self == CatchUp::Spare { CatchUp::Ending } else { self }
+    }
+
+    /// Returns the free space at which the replica pauses.
+    pub fn floor_bytes(self, disk_reserve_bytes: u64, wal_file_bytes: u64) -> u64 {
+        match self {
+            CatchUp::Spare => reserve_for_catch_up_bytes(disk_reserve_bytes, wal_file_bytes),
+            CatchUp::Ending => disk_reserve_bytes,
+            CatchUp::Needed => disk_reserve_bytes / 2,
+        }
     }
 }
 

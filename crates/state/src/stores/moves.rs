@@ -31,11 +31,16 @@ pub fn may_close(partition: &Partition, own: BrokerId) -> bool {
     let others = partition.in_sync.iter().filter(|id| **id != own).count();
     let is_complete = partition.in_sync.len() == partition.replicas.len();
     let is_spared = !partition.relies_on(own) || others >= partition.required_in_sync().max(1) || is_complete;
-    may_close_on_full_disk(partition, own) && (is_spared || !upheld(Rule::SwitchesWaitForReplicas))
+    is_open(partition, own) && (is_spared || !upheld(Rule::SwitchesWaitForReplicas))
 }
 
-/// The same for a replica whose disk takes no records from a leader. The writes that a wait would protect fail already.
+/// The same for a replica whose disk takes no records from a leader. The writes that a wait would protect fail already, so one
+/// other replica in sync is enough. Without it, an unclean election could choose one that lacks records.
 pub fn may_close_on_full_disk(partition: &Partition, own: BrokerId) -> bool {
+    may_close(partition, own) || (is_open(partition, own) && partition.in_sync.iter().any(|id| *id != own))
+}
+
+fn is_open(partition: &Partition, own: BrokerId) -> bool {
     partition.leader != NO_LEADER && !partition.offline.contains(&own)
 }
 

@@ -354,7 +354,8 @@ fn a_switch_waits_while_its_partition_would_needlessly_fall_below_its_minimum() 
     assert!(may_close(&of(&[1, 2, 3], &[1], 2), 3));
     assert!(!may_close(&Partition { leader: NO_LEADER, ..of(&[1], &[1], 1) }, 1));
     for short in [of(&[1, 2], &[1], 1), of(&[1, 2, 3], &[1, 2], 2)] {
-        assert!(!may_close(&short, 1) && may_close_on_full_disk(&short, 1));
+        assert!(!may_close(&short, 1));
+        assert_eq!(may_close_on_full_disk(&short, 1), short.in_sync.len() > 1);
         assert!(without(Rule::SwitchesWaitForReplicas, || may_close(&short, 1)));
     }
 }

@@ -2,12 +2,14 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use chronik_state::stores::{CatchUp, reserve_for_catch_up_bytes};
+use chronik_state::stores::CatchUp;
 
 use crate::partition::shared::Shared;
 
 /// Upkeep looks at the free space again when replicas have caught up by this part of a file of the write-ahead log.
 const CHECKED_SHARE: u64 = 8;
+/// A record may take space in that log and in its segment.
+const COPIES: u64 = 2;
 
 /// The result of the last look, and the appends since.
 pub(crate) struct CatchUpSpace {
@@ -31,12 +33,10 @@ impl Shared {
 
     pub(crate) fn lacks_catch_up_space(&self, catch_up: CatchUp) -> bool {
         let CatchUpSpace { free_bytes, appended_bytes, .. } = &self.catch_up_space;
-        let left_bytes = free_bytes.load(Ordering::Relaxed).saturating_sub(appended_bytes.load(Ordering::Relaxed));
-        let (reserve_bytes, file_bytes) = (self.options.disk_reserve_bytes, self.options.wal_file_bytes);
-        match catch_up {
-            CatchUp::Spare => self.is_full() || left_bytes <= reserve_for_catch_up_bytes(reserve_bytes, file_bytes),
-            CatchUp::Needed => self.is_scarce() || left_bytes <= reserve_bytes / 2,
-        }
+        let taken_bytes = COPIES * appended_bytes.load(Ordering::Relaxed);
+        let floor_bytes = catch_up.floor_bytes(self.options.disk_reserve_bytes, self.options.wal_file_bytes);
+        let is_refused = if catch_up == CatchUp::Needed { self.is_scarce() } else { self.is_full() };
+        is_refused || free_bytes.load(Ordering::Relaxed).saturating_sub(taken_bytes) <= floor_bytes
     }
 
     pub(crate) fn wants_space_check(&self) -> bool {
@@ -50,7 +50,7 @@ impl Shared {
         let space = &self.catch_up_space;
         space.is_check_wanted.store(false, Ordering::Relaxed);
         // The result of the last look holds until this one has ended.
-        let counted = space.appended_bytes.swap(0, Ordering::Relaxed);
+        let counted = COPIES * space.appended_bytes.swap(0, Ordering::Relaxed);
         space.free_bytes.store(space.free_bytes.load(Ordering::Relaxed).saturating_sub(counted), Ordering::Relaxed);
         self.tail_bytes.load(Ordering::Relaxed) + self.references.unwritten_bytes()
     }
