@@ -6,7 +6,7 @@
 //!
 //! - `broker_configs`, `discovery`, `error`, `limits`, `memory`, `overwritten`, `wiring`
 //! - `file_watch`, `lost_ends`, `lost_partitions`, `report`
-//! - `control_socket`, `directory`, `disk_mover`, `metrics`, `store_watch`
+//! - `catch_up_watch`, `control_socket`, `directory`, `disk_mover`, `metrics`, `store_watch`
 //! - `observe`, `offline`, `prepare`
 //! - `gateway`, `node`
 //! - `leave`

@@ -34,7 +34,6 @@ use crate::source::Source;
 
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 const APPLY_PAUSE: Duration = Duration::from_millis(2);
-
 /// Requests to the store are repeated for so long. After that the turn fails, and its work is done again.
 const STORE_PATIENCE: Duration = Duration::from_secs(3);
 
