@@ -208,6 +208,14 @@ impl Converter {
         self.guess_order(u64::MAX);
     }
 
+    /// Notes the offsets before the `starts` of a first copy. One of them may have changed the value of a key from another partition.
+    pub(crate) fn pass_deleted_starts(&mut self, starts: &[Offset]) {
+        let moves_keys = self.key_scope == KeyScope::Topic;
+        for (partition, end) in starts.iter().copied().enumerate().filter(|(_, start)| moves_keys && *start > 0) {
+            self.progress.note_unread(partition, Unread { end, replaced_before: Offset::MAX });
+        }
+    }
+
     fn convert_record(&mut self, partition: i32, read: &Streamed<'_>) -> Result<(), Trouble> {
         let headers = Vec::from_iter(read.record.headers.iter().map(|header| (header.key, header.value)));
         let chronik_client::records::Record { offset, timestamp_ms, key, value, .. } = read.record;

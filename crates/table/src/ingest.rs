@@ -99,6 +99,7 @@ impl OpenTable<'_> {
         converter.progress.add_partitions(ends.offsets.len(), &self.record.head);
         if self.progress.sequence == 0 && self.record.head.offsets.iter().any(|start| *start > 0) {
             converter.guess_order(u64::MAX);
+            converter.pass_deleted_starts(&self.record.head.offsets);
         }
         let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, lost: Vec::new(), failure: None };
         let is_resuming = self.record.phase == Phase::Resuming;

@@ -2,12 +2,14 @@
 
 import itertools
 import json
+import time
 
 from harness import tables
 from harness.context import equal
 from harness.records import produce_all
 from harness.registry import case
 from harness.table_readers import Readers
+from harness.topics import delete_before
 
 PLACEHOLDER = "__debezium_unavailable_value"
 STEPS = {
@@ -45,3 +47,17 @@ def a_rebuild_fills_placeholders_as_single_commits_do(cx):
         tables.rebuild(cx, topic)
         together = rows()
         equal({key: (row, together[key]) for key, row in apart.items() if together[key] != row}, {})
+
+
+@case(fresh=True, only_chronik=True)
+def a_first_copy_takes_no_value_across_deleted_offsets(cx):
+    node, topic, producer = tables.single_node(cx), cx.topic(2), cx.producer()
+    sent = [(1, "moved", "old"), (0, "moved", "new"), (0, "moved", PLACEHOLDER), (0, "stays", "own"), (0, "stays", PLACEHOLDER)]
+    for time_ms, (partition, key, doc) in enumerate(sent, int(time.time() * 1000)):
+        producer.produce(topic, json.dumps({"doc": doc}), key, partition, timestamp=time_ms)
+        equal(producer.flush(60), 0)
+    delete_before(cx, topic, 1)
+    tables.configure(node, topic, {"chronik.table": "upsert", "chronik.table.key.scope": "topic", "chronik.table.interval.ms": "50"})
+    tables.until_complete(node, topic)
+    found = Readers.of(node).catalog().load_table(("topics", topic)).scan().to_arrow().to_pylist()
+    equal({row["_key"]: (json.loads(row["_text"])["doc"], bool(row["_error"])) for row in found}, {b"moved": (None, True), b"stays": ("own", False)})

@@ -103,8 +103,9 @@ pub(super) async fn make(
         Ok::<_, Error>(Box::new(ChosenPoint { manifest, tail, label, is_successor, is_begun }))
     };
     if let Some(number) = options.automatic_number {
-        let point = load(number).await?;
-        Box::pin(check_before_seal(&chain, repository, options, (number, &point), observer)).await?;
+        let mut point = load(number).await?;
+        let lacks = Box::pin(check_before_seal(&chain, repository, options, (number, &point), observer)).await?;
+        point.manifest.summary.lacks.extend(lacks);
         return Ok(Choice::Point(point));
     }
     let sources = Sources {
@@ -303,16 +304,17 @@ fn first_absent<'a>(manifest: &Manifest, options: &'a RestoreOptions) -> Option<
 }
 
 /// Says what the lost cluster has stored after the point that a start restores. Fails if a much later backup has more records.
+/// Returns a line for `Summary::lacks` if that cluster had taken the journal over since the point.
 async fn check_before_seal(
     chain: &Chain<'_>,
     repository: &Repository,
     options: &RestoreOptions,
     (chosen, point): (u64, &ChosenPoint),
     observer: &dyn Observer,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     let seal = chain.last().await?.entry.head;
     let number = (chosen..=seal.number).rfind(|number| !seal.seals.contains(number)).unwrap_or(chosen);
-    let Some(last) = chain.try_read(number).await?.map(|stored| stored.entry.head) else { return Ok(()) };
+    let Some(last) = chain.try_read(number).await?.map(|stored| stored.entry.head) else { return Ok(None) };
     // The new cluster's own points follow them.
     let remedy =
         format!("run `chronik-server backup restore` with --prefix, --newest and --until {}", rfc3339(last.newest_ms));
@@ -323,7 +325,14 @@ async fn check_before_seal(
     {
         observer.remark(&format!("warning: the last point with topics is an earlier one: restore it with {choice}"));
     }
-    newer::check_start(&last, (manifest, tail), options, repository, observer).await
+    newer::check_start(&last, (manifest, tail), options, repository, observer).await?;
+    Ok((last.cluster_id != manifest.summary.cluster_id).then(|| {
+        format!(
+            "all changes of cluster {}, which had taken the journal over and had no point yet. This is the last state of its \
+             predecessor, with any records that a restore by hand had left out",
+            last.cluster_id
+        )
+    }))
 }
 
 /// Says what the journal has between the chosen point and `head`.

@@ -165,7 +165,8 @@ impl PartitionLog {
         assert!(follows, "offsets {base_offset} to {last_offset} do not follow a log from {start} to {end}");
         self.refuse_if_full(replicate.privileged)?;
         let Replicate { now_ms, sync, privileged, catches_up } = replicate;
-        if catches_up {
+        // A follower in the in-sync set has a backlog too if the high watermark stands still.
+        if catches_up || (privileged && self.disk_is_filling()) {
             self.shared.count_catch_up(batch.bytes().len() as u64);
         }
         let leader_epoch = batch.leader_epoch();

@@ -30,7 +30,7 @@ pub(super) async fn ask(speaker: &mut Speaker) -> Result<BackupReply, ClusterErr
 /// Adds the problems of the writer's status, or of another node's if no node writes.
 pub fn add_troubles(health: &mut Health, status: &JournalStatus) {
     let base = status.base_failure.as_ref().map(|failure| {
-        let fix = "the node tries again. Until then the journal grows, and a restore takes longer";
+        let fix = "the node tries again. Until then the journal grows, and a restore takes longer. Without an earlier base, no restore is possible";
         (Severity::Degraded, "BACKUP_BASE_FAILING", failure.clone(), fix)
     });
     let gap = status.gap.as_ref().map(|gap| {

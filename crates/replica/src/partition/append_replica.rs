@@ -8,6 +8,7 @@ use chronik_runtime::reactor::Position;
 use chronik_state::ids::{BrokerId, Offset};
 use chronik_state::metadata::configs::SyncPolicy;
 use chronik_state::partition::stream::{Ack, Frame};
+use chronik_state::stores::CatchUp;
 
 use super::copy_source::append_error;
 use super::follow::{FollowError, Followed, Following};
@@ -132,10 +133,12 @@ impl Partition {
         let durable = self.settings().confirms() == SyncPolicy::Commit;
         let sync = if durable { SyncClass::Commit } else { SyncClass::Interval };
         // A follower may fill the disk further than a producer, because its leader does not know this disk.
-        let privileged = !self.log.space_is_scarce();
+        if self.log.lacks_catch_up_space(CatchUp::Needed) {
+            return Err(AppendError::Full);
+        }
         let mut appended = None;
         for batch in batches {
-            let last = self.log.append_replica(*batch, AppendReplica { now_ms, sync, privileged, catches_up })?;
+            let last = self.log.append_replica(*batch, AppendReplica { now_ms, sync, privileged: true, catches_up })?;
             appended = Some((Position::of(self.store, &last, durable), batch.last_offset() + 1));
         }
         Ok(appended)

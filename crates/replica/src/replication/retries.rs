@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_state::ids::{BrokerId, LogId};
+use chronik_state::stores::CatchUp;
 use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -48,8 +49,13 @@ impl ReplicationThread {
     pub(super) fn retry(&self, partition: &Arc<Partition>) {
         let retries = &self.retries;
         retries.soon.borrow_mut().insert(partition.id, Arc::clone(partition));
+        let store = self.stores.at(partition.store);
+        // The count of the last appends may be too high.
+        if partition.log.lacks_catch_up_space(CatchUp::Needed) {
+            store.check_space_soon();
+        }
         if retries.soon_at.get().is_none() {
-            let is_scarce = self.stores.at(partition.store).storage.is_scarce();
+            let is_scarce = store.storage.is_scarce();
             retries.soon_at.set(Some(Instant::now() + if is_scarce { RETRY_PAUSE_WITHOUT_SPACE } else { RETRY_PAUSE }));
             retries.timer_set.notify_one();
         }

@@ -100,7 +100,7 @@ impl Deletion {
         parts.extend((more > 0).then(|| format!("and some of {more} more partitions")));
         let (list, offsets) = (parts.join(", "), if count == 1 { "offset" } else { "offsets" });
         match (copied_ends, self.ends.contains(&None)) {
-            _ if parts.is_empty() => "any transaction that was committed just before".into(),
+            _ if parts.is_empty() => "any transaction or offset of a group that was committed just before".into(),
             (None, _) => format!("the offsets since its last point, among {list}"),
             (_, true) => format!("at least {count} {offsets}: {list}"),
             (_, false) => format!("{count} {offsets}: {list}"),
@@ -204,7 +204,10 @@ mod tests {
     fn the_missing_offsets_are_named_and_counted() {
         let known = deletion(1, &[Some(522), Some(7), Some(1)]);
         assert_eq!(known.lacks(Some(&[501, 9])), "22 offsets: 501 to 521 of partition 0, 0 to 0 of partition 2");
-        assert_eq!(known.lacks(Some(&[522, 7, 1])), "any transaction that was committed just before");
+        assert_eq!(
+            known.lacks(Some(&[522, 7, 1])),
+            "any transaction or offset of a group that was committed just before"
+        );
         assert!(known.lacks(None).starts_with("the offsets since its last point, among 0 to 521 of partition 0"));
         assert_eq!(
             deletion(1, &[None]).lacks(Some(&[4])),

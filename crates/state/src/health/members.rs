@@ -114,8 +114,9 @@ pub(super) fn stage_note(examination: &Examination, node: &NodeHealth) -> Option
     let (id, replicas) = (node.id, node.replicas);
     let wait = || {
         let copying = if node.stage == Stage::Leaving { examination.moving.to.clone() } else { [id].into() };
-        copy_obstacle(examination, &copying)
-            .unwrap_or_else(|| "no action needed. To see the progress: chronik-server cluster list-nodes".to_string())
+        copy_obstacle(examination, &copying).unwrap_or_else(|| {
+            "chronik-server cluster list-nodes shows the progress, and any obstacle such as a lack of space".to_string()
+        })
     };
     let (code, title, fix) = match node.stage {
         Stage::Member => return None,
