@@ -5,10 +5,11 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::time::Duration;
 
-use chronik_client::backup::{Action, BackupQuery, BackupReply};
+use chronik_client::backup::{Action, BackupQuery, BackupReply, ClosedTopics};
 use chronik_client::{Cluster, Metadata, OffsetQuery, To, Topic, Topics};
 use chronik_operations::backup_query::{self, Answer};
 use chronik_operations::groups::{self, Wanted};
+use chronik_state::backup::deletion::ClosedOffsets;
 use chronik_state::backup::point::{Step, is_confirmed, step_of, steps};
 use chronik_tier::backup::{Group, GroupOffset};
 use chronik_units::text::listed;
@@ -43,6 +44,8 @@ pub(crate) struct Point {
     pub(crate) inexact: Option<String>,
     /// One for each node. They stay the same while the metadata does.
     pub(crate) metadata_indexes: Vec<u64>,
+    /// One for each node that coordinates groups.
+    pub(crate) closed: Vec<ClosedTopics>,
 }
 
 /// A partition as its leader has reported it.
@@ -171,6 +174,17 @@ pub(crate) async fn take_without_hold(cluster: &Cluster, reason: &str) -> Result
 }
 
 impl Point {
+    /// Returns the state of the groups' offsets in the closed topic with this ID.
+    pub(crate) fn closed_offsets(&self, topic_id: u128) -> ClosedOffsets {
+        let id = topic_id.to_be_bytes().to_vec();
+        let of_node = |closed: &ClosedTopics| match (closed.ids.contains(&id), closed.pending_ids.contains(&id)) {
+            (false, _) => ClosedOffsets::Changing,
+            (true, true) => ClosedOffsets::Pending,
+            (true, false) => ClosedOffsets::Final,
+        };
+        self.closed.iter().map(of_node).max().unwrap_or_default()
+    }
+
     /// Returns whether compaction may have removed a record of these logs in favour of one after the point.
     pub(crate) async fn is_overtaken(&self, cluster: &Cluster, logs: &[LogKey]) -> bool {
         let ends = || logs.iter().filter_map(|log| self.ends.get_key_value(log));
@@ -227,7 +241,9 @@ fn judge(metadata: Metadata, mut replies: BTreeMap<Step, Replies>, wanted: &dyn 
     if confirmations.is_empty() || read[&Step::Ends].keys().any(|log| !ends.contains_key(log)) {
         inexact.get_or_insert_with(|| UNLISTED_TOPICS.to_owned());
     }
-    let groups = groups_of(replies.remove(&Step::Offsets).unwrap_or_default());
+    let mut offsets = replies.remove(&Step::Offsets).unwrap_or_default();
+    let closed = offsets.iter_mut().filter_map(|(_, reply)| reply.closed.take()).collect();
+    let groups = groups_of(offsets);
     // A replaced coordinator has answered beside its successor.
     let groups = groups.unwrap_or_else(|| {
         has_all_groups = false;
@@ -235,7 +251,7 @@ fn judge(metadata: Metadata, mut replies: BTreeMap<Step, Replies>, wanted: &dyn 
         Vec::new()
     });
     let denied_groups = BTreeSet::new();
-    Point { metadata, ends, groups, has_all_groups, denied_groups, is_hold_unbroken, inexact, metadata_indexes }
+    Point { metadata, ends, groups, has_all_groups, denied_groups, is_hold_unbroken, inexact, metadata_indexes, closed }
 }
 
 /// Of two leaders of a partition, the later one counts.

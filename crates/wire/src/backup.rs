@@ -95,6 +95,19 @@ pub struct BackupReply {
     /// For [`Action::Status`], if this process has restored the cluster at its start.
     #[prost(message, optional, tag = "21")]
     pub restore: Option<RestoreOutcome>,
+    /// For [`Action::Offsets`]. Version 0.20.5 does not have it.
+    #[prost(message, optional, tag = "22")]
+    pub closed: Option<ClosedTopics>,
+}
+
+/// The IDs of the topics whose closing a node had applied before it read the offsets.
+#[derive(Clone, PartialEq, Message)]
+pub struct ClosedTopics {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub ids: Vec<Vec<u8>>,
+    /// Those of them in which an open transaction has offsets.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub pending_ids: Vec<Vec<u8>>,
 }
 
 /// The faults that a restore at the start of a node has found.

@@ -7,7 +7,7 @@ import threading
 
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
-from harness import commands, tables
+from harness import commands, tables, transactions
 from harness.backups import Backups, destroy, records
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, restored_values, topic_values
@@ -219,6 +219,26 @@ def a_transaction_that_outlives_one_of_its_topics_is_named(cx):
     undo = shlex.split(re.search("to undo this: chronik-server (.*)", printed)[1])
     assert "transaction" in commands.run(cx, *undo, "--dry-run", bootstrap=False, code=INCOMPLETE).out
     assert "transaction" in journal.backups("restore", deleted, code=INCOMPLETE)["lacks"][0]
+
+
+@case(fresh=True, only_chronik=True)
+def a_transaction_that_outlives_its_input_is_named(cx):
+    journal = start(cx)
+    source, settled, output = cx.topic(), cx.topic(), cx.topic()
+    producer, group = transactions.producer(cx), cx.consumer().consumer_group_metadata()
+    for topic in settled, source:
+        produce_lines(cx, topic, "a")
+        transactions.begin(producer, output, "A")
+        producer.send_offsets_to_transaction([TopicPartition(topic, 0, 1)], group, 60)
+        if topic == settled:
+            producer.commit_transaction(60)
+    transactions.shows(cx, output, [b"A"])
+    for topic in settled, source:
+        delete(cx, topic)
+    producer.commit_transaction(60)
+    journal.wait()
+    assert "group offsets of any transaction" in journal.backups("restore", source, code=INCOMPLETE)["lacks"][0]
+    journal.backups("restore", settled)
 
 
 @breadth

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_state::backup::deletion::is_drained;
+use chronik_state::backup::deletion::{is_drained, is_undecided};
 use chronik_state::backup::reach::Shortfall;
 use chronik_tier::backup::Contents;
 use chronik_tier::backup::journal::{Entry, Snapshot};
@@ -11,7 +11,7 @@ use chronik_units::time::rfc3339;
 use super::context::Context;
 use super::drain::Wanted;
 use super::log_copy::LogCopy;
-use crate::point::{deletion_gap, parse_id};
+use crate::point::{Point, deletion_gap, parse_id};
 
 /// The last time at which each topic was copied in full, by its ID, while another topic keeps the journal from catching up.
 #[derive(Default)]
@@ -55,16 +55,18 @@ impl Deletions {
 }
 
 /// Enters the closed topics that the point has in full. `wanted` was known before the point began.
-pub(super) fn enter_drained(entry: &mut Entry, wanted: &Wanted, copies: &[LogCopy<'_>]) {
+pub(super) fn enter_drained(entry: &mut Entry, wanted: &Wanted, point: &Point, copies: &[LogCopy<'_>]) {
     if entry.head.base_id.is_none() || entry.damage.is_some() {
         return;
     }
     for copies in copies.chunk_by(|one, next| one.key.0 == next.key.0) {
         let Some(ends) = wanted.get(&copies[0].key.0) else { continue };
         let copied_ends = Vec::from_iter(copies.iter().map(|copy| copy.log.end_offset));
-        if is_drained(ends, &copied_ends, entry.inexact.is_none()) {
+        if is_drained(ends, &copied_ends, entry.inexact.is_none())
+            && let Some(is_undecided) = is_undecided(ends, point.closed_offsets(copies[0].key.0))
+        {
             let id = format!("{:032x}", copies[0].key.0);
-            if ends.iter().flatten().any(|end| end.has_open_transaction) {
+            if is_undecided {
                 entry.undecided.insert(id.clone());
             }
             entry.drained.insert(id);

@@ -230,7 +230,7 @@ impl<'a> Rounds<'a> {
             entry.origin = None;
         }
         let expired_ids = if has_base && is_caught_up { self.adopt_base(&mut entry, &mut copies) } else { None };
-        deletions::enter_drained(&mut entry, &wanted, &copies);
+        deletions::enter_drained(&mut entry, &wanted, &point, &copies);
         let groups = changes::groups(&self.snapshot, &point, shares);
         let inexact = entry.inexact.clone();
         self.store(entry, &copies, groups, &mut last_part).await?;

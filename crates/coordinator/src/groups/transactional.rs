@@ -47,9 +47,14 @@ impl GroupCoordinator {
         }
         let arrival_offset = shard.log_end_offset();
         let (results, end_offset) = shard.change(thread, self.now_ms(), |groups, output| {
+            let image = self.metadata.image();
+            // The journal may have taken its last look at the offsets of this topic. The client's next request is refused.
+            if request.topic_ids.iter().filter_map(|id| image.topic_by_id(*id)).any(|topic| topic.is_closed()) {
+                return Err(ErrorCode::CoordinatorLoadInProgress.into());
+            }
             let (records, results) = groups.decide_commit(request, output.now).map_err(CoordinatorError::Group)?;
             if !records.is_empty() {
-                let batch = group::build(&records, &self.metadata.image(), now_ms());
+                let batch = group::build(&records, &image, now_ms());
                 let batch = batch.producer(id, epoch, NO_SEQUENCE).transactional().build();
                 let taken = shard.partition.append_internal_transactional(
                     batch.as_valid(),

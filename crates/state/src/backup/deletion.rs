@@ -33,6 +33,18 @@ pub struct FinalEnd {
     pub has_open_transaction: bool,
 }
 
+/// The offsets of groups in a closed topic, as one coordinator or a whole point has them. The worst one counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ClosedOffsets {
+    /// No transaction can change them any more.
+    #[default]
+    Final,
+    /// An open transaction has some. It can still commit its records in other topics, and the removal drops these offsets.
+    Pending,
+    /// The coordinator has not applied the closing, so it still takes the offsets of transactions.
+    Changing,
+}
+
 /// The result of the wait for the readers of some topics.
 #[derive(Debug, Default)]
 pub struct Drained {
@@ -78,6 +90,13 @@ pub fn is_drained(ends: &[Option<FinalEnd>], copied_ends: &[Offset], is_exact: b
         Some(end) => copied_ends.get(index) >= Some(&end.offset) && (has_markers || !end.has_open_transaction),
         None => !upheld(Rule::UnknownEndsAreUnsaved),
     })
+}
+
+/// Returns whether a transaction may commit after a point that has drained a closed topic, and so only in its other topics.
+/// `None` if a later point has to tell.
+pub fn is_undecided(ends: &[Option<FinalEnd>], offsets: ClosedOffsets) -> Option<bool> {
+    let has_open_records = ends.iter().flatten().any(|end| end.has_open_transaction);
+    (offsets != ClosedOffsets::Changing).then_some(has_open_records || offsets == ClosedOffsets::Pending)
 }
 
 impl Deletion {
@@ -214,6 +233,15 @@ mod tests {
             "at least 0 offsets: any from 4 on of partition 0, whose leader did not answer"
         );
         assert!(deletion(1, &[Some(1); 40]).lacks(Some(&[])).ends_with("and some of 8 more partitions"));
+    }
+
+    #[test]
+    fn open_records_or_pending_offsets_leave_a_deletion_undecided() {
+        let ends = |has_open_transaction| [Some(FinalEnd { offset: 1, has_open_transaction })];
+        assert_eq!(is_undecided(&ends(false), ClosedOffsets::Final), Some(false));
+        assert_eq!(is_undecided(&ends(true), ClosedOffsets::Final), Some(true));
+        assert_eq!(is_undecided(&ends(false), ClosedOffsets::Pending), Some(true));
+        assert_eq!(is_undecided(&ends(false), ClosedOffsets::Pending.max(ClosedOffsets::Changing)), None);
     }
 
     #[test]

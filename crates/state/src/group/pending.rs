@@ -82,6 +82,12 @@ impl Groups {
             .insert(*partition, CommittedOffset { value: value.clone(), record_offset });
     }
 
+    /// Returns the topics in which open transactions have offsets, some of them several times.
+    pub fn pending_topics(&self) -> impl Iterator<Item = &str> {
+        let topics = self.offsets.pending.iter().flat_map(|(_, offsets)| offsets.iter());
+        topics.filter(|(_, partitions)| !partitions.is_empty()).map(|(topic, _)| topic.as_str())
+    }
+
     /// A marker was appended.
     pub fn on_marker(&mut self, producer_id: ProducerId, commit: bool, now: TimestampMs) {
         self.replay_marker(producer_id, commit);

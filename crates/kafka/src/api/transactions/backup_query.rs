@@ -2,7 +2,7 @@
 //!
 //! [`chronik_state::backup::point`] explains the steps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use chronik_state::metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use chronik_state::partition::compaction::Expiry;
 use chronik_state::partition::leader::Proof;
 use chronik_wire::backup::{
-    self, Action, BackupQuery, BackupReply, CommittedPartition, CommittedTopic, LedPartition, LedTopic, LogEnd,
-    LogExpiry,
+    self, Action, BackupQuery, BackupReply, ClosedTopics, CommittedPartition, CommittedTopic, LedPartition, LedTopic,
+    LogEnd, LogExpiry,
 };
 use chronik_wire::messages::ListTransactionsResponse;
 use chronik_wire::{ErrorCode, message};
@@ -51,7 +51,7 @@ pub(super) async fn serve(request: &Request<'_, TransactionApis>, query: BackupQ
     let led = match query.action() {
         Action::Unknown => return message!(ListTransactionsResponse { error_code: ErrorCode::InvalidRequest.code() }),
         Action::Hold => hold(apis, query).await,
-        Action::Offsets => offsets(apis, &mut reply.offsets).await,
+        Action::Offsets => offsets(apis, &mut reply).await,
         Action::Ends => led(apis, None).await,
         Action::Confirm => {
             reply.is_unbroken = apis.transaction_coordinator.holds.release(query.token);
@@ -114,8 +114,12 @@ async fn hold(apis: &TransactionApis, query: BackupQuery) -> Led {
 }
 
 /// An offset whose record is not committed yet does no harm: its consumer has done the work.
-async fn offsets(apis: &TransactionApis, offsets: &mut Vec<CommittedTopic>) -> Led {
+async fn offsets(apis: &TransactionApis, reply: &mut BackupReply) -> Led {
+    // No transaction adds offsets to the closed topics of this image after the look.
+    let (image, offsets, mut pending) = (apis.metadata.image(), &mut reply.offsets, BTreeSet::new());
     let mut collect = |groups: &Groups| {
+        let topics = groups.pending_topics().filter_map(|name| image.topic(name));
+        pending.extend(topics.filter(|topic| topic.is_closed()).map(|topic| topic.id.0.to_vec()));
         for group in groups.with_offsets() {
             offsets.extend(groups.fetch_all_offsets(group).into_iter().map(|(topic, fetched)| {
                 let partitions = fetched.into_iter().filter(|found| found.offset >= 0).map(|found| {
@@ -127,6 +131,8 @@ async fn offsets(apis: &TransactionApis, offsets: &mut Vec<CommittedTopic>) -> L
     };
     let mut led = led(apis, Some(CONSUMER_OFFSETS)).await;
     led.retain(|(partition, _)| apis.group_coordinator.look_unconfirmed(partition.id, &mut collect).is_ok());
+    let ids = image.topics().filter(|topic| topic.is_closed()).map(|topic| topic.id.0.to_vec()).collect();
+    reply.closed = (!led.is_empty()).then(|| ClosedTopics { ids, pending_ids: pending.into_iter().collect() });
     led
 }
 

@@ -5,7 +5,7 @@
 
 use chronik_state::group::{CommitPartition, CommitRequest};
 use chronik_state::ids::TopicId;
-use chronik_state::metadata::Image;
+use chronik_state::metadata::{Image, Topic};
 use chronik_state::transaction::Producer;
 use chronik_wire::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
@@ -51,7 +51,8 @@ async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadReque
     };
     let mut codes = commit(&request, &body, &commit_request(&body, &image, request.version())).await.into_iter();
     let mut response = message!(TxnOffsetCommitResponse {});
-    let allowed = body.topics.iter().map(|topic| (topic, image.topic(&topic.name), ErrorCode::UnknownTopicOrPartition));
+    let allowed =
+        body.topics.iter().map(|topic| (topic, open_topic(&image, &topic.name), ErrorCode::UnknownTopicOrPartition));
     let unknown = unknown.iter().map(|topic| (topic, None, ErrorCode::UnknownTopicId));
     for (topic, found, refusal) in allowed.chain(denied.iter().map(|topic| (topic, None, denial))).chain(unknown) {
         let partitions = topic.partitions.iter().map(|partition| {
@@ -79,10 +80,15 @@ pub(super) fn check_access(
     request.check(Operation::Read, Resource::Group(group_id))
 }
 
+/// A topic that is being deleted takes no offsets of a transaction, as it takes no records: its last backup would lack them.
+fn open_topic<'a>(image: &'a Image, name: &str) -> Option<&'a Topic> {
+    image.topic(name).map(|topic| &**topic).filter(|topic| !topic.is_closed())
+}
+
 /// Leaves out the partitions that do not exist.
 fn commit_request(body: &TxnOffsetCommitRequest, image: &Image, version: i16) -> CommitRequest {
     let topics = body.topics.iter().filter_map(|topic| {
-        let found = image.topic(&topic.name)?;
+        let found = open_topic(image, &topic.name)?;
         let known = topic.partitions.iter().filter(|asked| found.partitions.contains_key(&asked.partition_index));
         let partitions = known.map(|asked| CommitPartition {
             partition: asked.partition_index,
