@@ -205,7 +205,7 @@ impl Converter {
         if replaced_before == Offset::MAX && self.key_scope == KeyScope::Topic {
             self.progress.doubt_other_partitions(partition, &self.ends);
         }
-        self.guess_order(u64::MAX);
+        self.progress.guess_after_gap(self.key_scope);
     }
 
     /// Notes the offsets before the `starts` of a first copy. One of them may have changed the value of a key from another partition.
@@ -299,7 +299,7 @@ impl Converter {
     }
 
     /// Counts the rows for which the first copy cannot be sure of the order of a key's records in several partitions.
-    pub(crate) fn guess_order(&mut self, rows: u64) {
+    fn guess_order(&mut self, rows: u64) {
         if self.key_scope == KeyScope::Topic {
             self.progress.guess_order(rows);
         }

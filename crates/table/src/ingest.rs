@@ -98,7 +98,7 @@ impl OpenTable<'_> {
         converter.progress.note_growth(ends.offsets.len(), converter.reading.now_ms);
         converter.progress.add_partitions(ends.offsets.len(), &self.record.head);
         if self.progress.sequence == 0 && self.record.head.offsets.iter().any(|start| *start > 0) {
-            converter.guess_order(u64::MAX);
+            converter.progress.guess_after_gap(converter.key_scope);
             converter.pass_deleted_starts(&self.record.head.offsets);
         }
         let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, lost: Vec::new(), failure: None };

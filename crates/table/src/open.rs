@@ -59,7 +59,8 @@ impl<'a> OpenTable<'a> {
             None if is_new => {
                 let new =
                     Progress { topic_id, mode, is_first_copy: true, has_old_rows: Some(false), ..Progress::default() };
-                let first = Progress { complete_ms: now_ms(), ..new }.next_term(now_ms());
+                let guessed_rows = record.head.totals.flaws.guessed_rows;
+                let first = Progress { complete_ms: now_ms(), guessed_rows, ..new }.next_term(now_ms());
                 catalog.create(&address, progress::properties(&first), now_ms()).await?
             }
             // A resuming table accepts any version, and the store has none.

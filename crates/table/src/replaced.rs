@@ -32,6 +32,8 @@ pub(crate) struct Replaced {
     pub(crate) next_id: Option<u64>,
     /// The mapping with which the next table begins.
     pub(crate) next_mapping: Option<Mapping>,
+    /// The [doubtful rows](Table::doubtful_rows) that the next table inherits.
+    pub(crate) doubtful_rows: u64,
     /// The table has been complete and without a problem since then.
     sound_since: Option<(Instant, TimestampMs)>,
     has_expired: bool,
@@ -43,6 +45,10 @@ impl Replaced {
         let (catalog, directory) = (context.catalog()?, &record.head.directory);
         let address = address(name, record);
         let waits = |error: CatalogError| Trouble::Wait(error.to_string());
+        let image = context.tables.handles.metadata.image();
+        let topic = image.topic(name).filter(|topic| topic.id == record.head.topic_id && image.is_level_13());
+        self.doubtful_rows = topic.map_or(0, |topic| record.doubtful_rows(KeyScope::of(&topic.configs)));
+        drop(image);
         // A rebuild is also the remedy for a table that cannot be loaded.
         if let Ok(Some(old)) = catalog.load(&address).await {
             let (metadata, property) = (&old.metadata, old.metadata.properties.get(MAPPING_PROPERTY));

@@ -198,8 +198,11 @@ impl Writer {
                     offsets => offsets.unwrap_or_default(),
                 };
                 let id = self.replaced.next_id.take().unwrap_or_else(|| names::new_id() as u64);
-                let head = Head { directory: names::directory(name, id), topic_id, mode, offsets, ..Head::default() };
+                let mut head =
+                    Head { directory: names::directory(name, id), topic_id, mode, offsets, ..Head::default() };
+                head.totals.flaws.guessed_rows = self.replaced.doubtful_rows;
                 context.tables.report(name, id, Report::Create(head)).await?;
+                self.replaced.doubtful_rows = 0;
                 if context.standing() == Standing::Copy {
                     context.own_tables.borrow_mut().insert(id);
                 }
@@ -250,7 +253,7 @@ impl Writer {
                             let objects = catalog.warehouse().store().list(&record.head.directory).await?;
                             inherited::check_deletion(context, &objects)?;
                         }
-                        self.replaced.next_mapping = None;
+                        (self.replaced.next_mapping, self.replaced.doubtful_rows) = (None, 0);
                         self.replaced.delete(context, name, &record).await?;
                         catalog
                             .drop_table(&address(name, &record))

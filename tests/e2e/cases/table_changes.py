@@ -9,6 +9,7 @@ import threading
 from contextlib import contextmanager
 from pathlib import Path
 
+from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewPartitions, NewTopic
 from harness import acls, backups, commands, http, released, tables, tiering, transactions
 from harness.acls import ALTER_CONFIGS, CREATE, READ, TOPIC, Right, Secured
@@ -355,6 +356,25 @@ def a_rebuild_revives_no_deleted_key(cx):
     equal(tables.until_complete(node, topic)["guessed_rows"], 1)
     equal(sorted(row["_key"] for row in Readers.of(node).duckdb(topic)), [b"kept", b"other"])
     equal(table_problems(cx), [f"{topic} has rows whose order is a guess (up to 1)"])
+
+
+@case(**OWN)
+def a_rebuild_reports_the_stale_rows_whose_proof_is_deleted(cx):
+    node, topic = cx.broker, cx.topic(2, UPSERT)
+    send(cx, topic, [(b"deleted", "old"), (b"kept", "old")], partition=0, timestamp=1000)
+    send(cx, topic, [(b"deleted", None)], partition=1, timestamp=2000)
+    tables.until(node, topic, behind_offsets=0, stale_rows=1)
+    rebuild(cx, topic)
+    tables.until(node, topic, state="running", behind_offsets=0, stale_rows=1, guessed_rows=0)
+    for deleted in cx.admin().delete_records([TopicPartition(topic, 1, 1)]).values():
+        deleted.result(WAIT_S)
+    for _ in range(2):
+        rebuild(cx, topic)
+        tables.until(node, topic, state="running", behind_offsets=0, rows=2, stale_rows=0)
+        equal(table_problems(cx), [f"{topic} has rows whose order is a guess (up to 1)"])
+    resume(node, topic)
+    rebuild(cx, topic)
+    equal((tables.until_complete(node, topic)["guessed_rows"], table_problems(cx)), (0, []))
 
 
 @breadth

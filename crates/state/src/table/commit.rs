@@ -37,7 +37,8 @@ pub struct Progress {
     /// The first copy had only timestamps, or not all records, to order the records of a key in several partitions.
     /// Or two such records had the same timestamp.
     pub has_guessed_order: bool,
-    /// The rows that this may concern, at most. `u64::MAX` means all.
+    /// The rows that this may concern, at most. `u64::MAX` means all. A rebuilt table begins with the
+    /// [doubtful ones](Table::doubtful_rows) of the old one.
     pub guessed_rows: u64,
     /// See [`Flaws`](super::Flaws).
     pub bad_sequence: i64,

@@ -68,6 +68,16 @@ impl Progress {
         }
     }
 
+    /// Notes that the first copy has met offsets without records. With the scope `auto` they may have replaced or deleted the
+    /// [doubtful rows](Table::doubtful_rows) of the table before a rebuild, which this one then has without a trace.
+    pub fn guess_after_gap(&mut self, key_scope: KeyScope) {
+        match key_scope {
+            KeyScope::Topic => self.guess_order(u64::MAX),
+            KeyScope::Auto if self.guessed_rows > 0 => self.guess_order(0),
+            KeyScope::Auto | KeyScope::Partition => {}
+        }
+    }
+
     /// Takes a record and the recent one of its key. In different partitions, equal timestamps give no order. Nor do those
     /// by which the key has left an added partition for a lower one: the clocks may disagree, and then also for all other keys.
     pub fn guess_move(&mut self, last: KeyStamp, stamp: KeyStamp) {
@@ -111,6 +121,12 @@ impl Table {
             0 => totals.rows,
             counted => counted,
         }
+    }
+
+    /// Returns the reported rows that a rebuild with the scope `auto` cannot find again once the topic has lost records.
+    pub fn doubtful_rows(&self, key_scope: KeyScope) -> u64 {
+        let OpenFlaws { stale_rows, guessed_rows, .. } = self.open_flaws(key_scope);
+        if key_scope == KeyScope::Auto { stale_rows.saturating_add(guessed_rows) } else { 0 }
     }
 
     /// Returns the flaws that need an operator.
