@@ -288,11 +288,12 @@ def a_first_start_waits_for_the_disks_in_fstab(cx):
 @breadth
 @case(nodes=3, only_chronik=True)
 def a_node_without_a_disk_gets_no_new_replica(cx):
-    cluster = ElasticCluster(cx)
+    # No regular heartbeat is due during the case.
+    cluster = ElasticCluster(cx, replication={"session_timeout_ms": 3_600_000})
     (second,) = give(cluster[3], "second")
     cluster.start()
     admin, grown = cx.admin(), cx.name("grown")
-    admin.create_topics([NewTopic(grown, 3, 2)])[grown].result(30)
+    admin.create_topics([NewTopic(grown, 3, replica_assignment=[[1, 2]] * 3)])[grown].result(30)
     second.rename(cx.directory / "away")
     eventually(lambda: "NO_DISK" in http.get(cluster[3], "/readyz")[-1], "the node is not ready")
 

@@ -226,6 +226,11 @@ impl Metadata {
         self.broker_epoch.load(Ordering::Acquire)
     }
 
+    /// Sends the next heartbeat early, if the node is a member of a cluster.
+    pub fn hurry_heartbeat(&self) {
+        self.cluster.iter().for_each(|cluster| cluster.hurry_heartbeat());
+    }
+
     /// Runs `decide` on the metadata leader, and returns its reply once its records are committed and published here.
     pub async fn submit<R>(
         &self,

@@ -48,6 +48,8 @@ impl Publisher {
 
     /// Closes the replicas of the stores that have gone offline, while no change of the metadata is under way.
     pub(crate) async fn on_offline_store(&self) -> Result<(), LoadError> {
+        // The status shows the disk already, and a topic that an operator creates next must not be placed on it.
+        self.metadata.hurry_heartbeat();
         let _no_change = self.metadata.lock_raft().await;
         self.load_replicas()
     }
@@ -60,6 +62,7 @@ impl Publisher {
         }
         stores.directories.note_return(store.index);
         store.set_stall(None);
+        self.metadata.hurry_heartbeat();
         self.load_replicas().map(|()| true)
     }
 
