@@ -60,8 +60,14 @@ impl ConnectSchema {
 
     /// Returns whether the value is Connect's form of a null without a schema.
     pub fn is_null(value: &[u8]) -> bool {
-        let is_null = |names| two_properties(value, names) == Some(["null"; 2]);
-        value.len() <= NULL_BYTES_MAX && (is_null(["schema", "payload"]) || is_null(["payload", "schema"]))
+        value.len() <= NULL_BYTES_MAX && Self::schemaless_payload(value) == Some(b"null")
+    }
+
+    /// Returns the JSON of the payload, if the schema beside it is null.
+    pub fn schemaless_payload(value: &[u8]) -> Option<&[u8]> {
+        let reordered = || two_properties(value, ["payload", "schema"]).map(|[payload, schema]| [schema, payload]);
+        let [schema, payload] = two_properties(value, ["schema", "payload"]).or_else(reordered)?;
+        (schema == "null").then_some(payload.as_bytes())
     }
 
     /// Returns the JSON of the payload, if the value has the schema with this prefix.

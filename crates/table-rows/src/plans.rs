@@ -214,7 +214,10 @@ impl Plans {
             _ if value.starts_with(br#"{"schema":{"type""#) && serde_json::from_slice::<IgnoredAny>(value).is_err() => {
                 Err(RecordError::new("the value begins like Connect's JSON, and is no valid JSON").into())
             }
-            _ if !self.unwraps_debezium && str::from_utf8(value).is_err() => Err(Obstacle::Binary),
+            _ if self.unwraps_debezium => {
+                Ok((self.schemaless(lookup)?, ConnectSchema::schemaless_payload(value).unwrap_or(value)))
+            }
+            _ if str::from_utf8(value).is_err() => Err(Obstacle::Binary),
             _ => Ok((self.schemaless(lookup)?, value)),
         }
     }

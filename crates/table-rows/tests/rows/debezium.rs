@@ -120,3 +120,11 @@ fn only_the_parts_that_a_table_keeps_have_to_fit() {
     assert!(matches!(pushed, Pushed::Row { is_bad: false, .. }));
     assert_eq!(table.send_bytes(event(r#"{"before":{"x":1.5},"op":"d"}"#)), Pushed::Deleted);
 }
+
+#[test]
+fn a_change_event_may_have_a_null_schema() {
+    let mut table = Table::new(UNWRAP);
+    table.send_bytes(r#"{"schema":null,"payload":{"after":{"x":1},"op":"c"}}"#);
+    assert_eq!(table.send_bytes(r#"{"payload":{"after":null,"op":"d"},"schema":null}"#), Pushed::Deleted);
+    assert_eq!(table.values(), json!([{"_text": r#"{"x":1}"#}]));
+}
