@@ -35,7 +35,7 @@ pub enum ClusterError {
     NoLeader { topic: String, partition: i32 },
     #[error("the cluster has no controller at the moment")]
     NoController,
-    #[error("the cluster has no broker {0}")]
+    #[error("broker {0} is not running, or does not belong to the cluster")]
     UnknownBroker(i32),
     /// No attempt came to an end within the total timeout.
     #[error("no answer")]

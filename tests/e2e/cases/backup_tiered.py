@@ -3,7 +3,7 @@
 from harness import http, tiering
 from harness.backups import MIB, Backups, destroy
 from harness.context import equal, eventually
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.store import Directory
 
 
@@ -28,3 +28,18 @@ def a_backup_outlives_its_topic(cx):
     topic.until(tiering.EARLIEST_LOCAL, lambda offset: offset > 200)
     equal(topic.offset(tiering.EARLIEST), 15)
     topic.check(start=15)
+
+
+@breadth
+@case(tiering.SETTINGS, fresh=True, only_chronik=True)
+def a_backup_names_the_partition_of_a_lost_segment(cx):
+    store = Directory(cx)
+    node, backups = tiering.single_node(cx, store), Backups(cx, store)
+    topic = tiering.TieredTopic(cx, store)
+    topic.fill(400)
+    node.stop()
+    for key in topic.keys():
+        store.delete(key)
+    node.start()
+    ended = backups.run("create", "--timeout", "5s", code=None)
+    assert ended.code != 0 and f"{topic.name}-0 at offset 0" in ended.error, ended

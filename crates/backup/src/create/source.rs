@@ -8,9 +8,8 @@ use chronik_client::messages::{FetchRequest, FetchResponse};
 use chronik_client::records::modernize;
 use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, To, Uuid, message};
 use chronik_log::batch::batches;
-use chronik_operations::ErrorKind;
-use chronik_operations::backup_query;
 use chronik_operations::old_kafka::{FETCH_BY_ID, FETCH_BY_NAME};
+use chronik_operations::{ErrorKind, backup_query, refusal};
 use chronik_state::partition::compaction::Expiry;
 use chronik_tier::backup::{Chunk, ChunkWriter, LastBatch, Topic};
 use futures_util::future::LocalBoxFuture;
@@ -73,11 +72,18 @@ impl Source<'_> {
         };
         let attempt = async || {
             let leader = To::Leader { topic: &self.topic.name, partition: self.index };
-            let mut response = self.cluster.ask(leader, &request, versions, code).await?;
+            let action = format!("read {} at offset {fetch_offset}", self.name());
+            let named = |error: ClusterError| match error.cause() {
+                ClusterError::Refused { code, message, .. } => {
+                    refusal(format!("cannot {action}"), *code, message.as_deref())
+                }
+                _ => error.into(),
+            };
+            let mut response = self.cluster.ask(leader, &request, versions, code).await.map_err(named)?;
             if code(&response) == ErrorCode::OffsetOutOfRange.code() {
                 return Ok(None);
             }
-            check(&format!("read {} at offset {fetch_offset}", self.name()), code(&response), None)?;
+            check(&action, code(&response), None)?;
             let found = response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
             // The leader is new, or is loading tiered records.
             let empty =

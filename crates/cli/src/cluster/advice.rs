@@ -3,7 +3,7 @@
 use clap::Command;
 
 use crate::connection::ConnectionArguments;
-use crate::connection::shell::options_of;
+use crate::connection::shell::{options_of, quoted};
 
 const PROGRAM: &str = "chronik-server ";
 /// Ends a command within a sentence.
@@ -12,18 +12,26 @@ const PUNCTUATION: [char; 4] = ['.', ',', ';', '`'];
 /// The connection options of the running command, as the shell reads them.
 pub(super) struct Advice {
     options: String,
+    /// The option `--config` alone, for the commands that read only a store.
+    config: String,
     /// Builds the command line of the whole program, which shows the commands that take these options.
     program: fn() -> Command,
 }
 
 impl Advice {
     pub(super) fn of(connection: &ConnectionArguments, program: fn() -> Command) -> Advice {
-        Advice { options: options_of(connection), program }
+        let config = connection.config.as_ref().map(|path| format!(" --config {}", quoted(&path.to_string_lossy())));
+        Advice { options: options_of(connection), config: config.unwrap_or_default(), program }
     }
 
     /// Returns `text` with the options behind each command that connects to a cluster.
     pub(super) fn complete(&self, text: &str) -> String {
-        if self.options.is_empty() || !text.contains(PROGRAM) {
+        self.complete_for_store(text, None)
+    }
+
+    /// The same, and gives the `store` to each command of a backup.
+    pub(super) fn complete_for_store(&self, text: &str, store: Option<&str>) -> String {
+        if (self.options.is_empty() && store.is_none()) || !text.contains(PROGRAM) {
             return text.to_owned();
         }
         let (program, mut parts) = ((self.program)(), text.split(PROGRAM));
@@ -33,8 +41,14 @@ impl Advice {
             // A value may end with a dot.
             let length = part.find('`').filter(|_| completed.ends_with('`')).unwrap_or(length);
             let connects = ["bootstrap-server", "config"].iter().all(|long| option(command, long).is_some());
-            let options = if connects { self.options.as_str() } else { "" };
-            completed.extend([PROGRAM, &part[..length], options, &part[length..]]);
+            let store = store.filter(|_| option(command, "store").is_some());
+            let options = match (connects, store) {
+                (true, _) => self.options.as_str(),
+                (false, Some(_)) => &self.config,
+                (false, None) => "",
+            };
+            let store = store.map(|url| format!(" --store {}", quoted(url))).unwrap_or_default();
+            completed.extend([PROGRAM, &part[..length], options, &store, &part[length..]]);
         }
         completed
     }
@@ -75,7 +89,7 @@ mod tests {
 
     #[test]
     fn the_options_follow_each_command_that_connects() {
-        let advice = Advice { options: " -b a:1".to_owned(), program: command };
+        let advice = Advice { options: " -b a:1".to_owned(), config: String::new(), program: command };
         for marked in [
             "if lost: chronik-server cluster replace-node 3§. If gone: chronik-server cluster remove-node 3 --force§",
             "chronik-server cluster list-nodes§ shows it, or chronik-server cluster remove-node ID --cancel§ keeps it",
@@ -86,6 +100,18 @@ mod tests {
         ] {
             assert_eq!(advice.complete(&marked.replace('§', "")), marked.replace('§', " -b a:1"));
         }
+    }
+
+    #[test]
+    fn the_commands_of_a_backup_get_their_store() {
+        let connection = ConnectionArguments { config: Some("a.toml".into()), ..ConnectionArguments::default() };
+        let advice = Advice::of(&connection, command);
+        for words in ["backup take-over", "backup verify"] {
+            let completed = advice.complete_for_store(&format!("run `chronik-server {words}`"), Some("s3://b/c"));
+            assert_eq!(completed, format!("run `chronik-server {words} --config a.toml --store s3://b/c`"));
+        }
+        let other = "run `chronik-server config check --online`";
+        assert_eq!(advice.complete_for_store(other, Some("s3://b/c")), other);
     }
 
     #[test]

@@ -57,7 +57,10 @@ pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags, program: fn() 
     match gathered {
         Ok(found) => {
             let (mut health, advice) = (examine::examine(&found), Advice::of(&arguments.connection, program));
-            health.problems.iter_mut().for_each(|problem| problem.fix = advice.complete(&problem.fix));
+            for problem in &mut health.problems {
+                let store = found.backup().filter(|_| problem.code.starts_with("BACKUP_"));
+                problem.fix = advice.complete_for_store(&problem.fix, store.map(|status| status.url.as_str()));
+            }
             for (target, silence) in &found.silent {
                 print::remark(&format!("{}{} {silence}", target.address, of_node(target)));
             }
