@@ -95,10 +95,15 @@ impl<'a> Chain<'a> {
     /// Returns the cluster at an entry, unless that has expired or is damaged.
     pub(crate) async fn try_snapshot(&self, number: u64) -> Result<Option<Snapshot>, Error> {
         let Some(stored) = self.try_read(number).await? else { return Ok(None) };
-        match self.walk(stored.entry.full_number.max(1), &stored, &mut |_| ()).await {
+        match self.snapshot(&stored).await {
             Err(Error::BrokenJournal { .. }) => Ok(None),
             walked => walked.map(Some),
         }
+    }
+
+    /// Returns the cluster at an entry.
+    pub(crate) async fn snapshot(&self, stored: &StoredEntry) -> Result<Snapshot, Error> {
+        self.walk(stored.entry.full_number.max(1), stored, &mut |_| ()).await
     }
 
     /// Shows the entries from `first_number` up to `last` to `visit`, and returns the cluster at the last one.

@@ -139,7 +139,7 @@ async fn own_status(repository: &Repository, cluster: &Cluster) -> Option<Journa
 
 async fn topics_at(chain: &Chain<'_>, number: u64) -> Result<Vec<Topic>, Error> {
     let point = chain.read(number).await?;
-    Ok(chain.walk(point.entry.full_number, &point, &mut |_| ()).await?.definitions.topics)
+    Ok(chain.snapshot(&point).await?.definitions.topics)
 }
 
 /// Seals the journal for a cluster, also if it grows or its end is damaged. Returns the number of the seal.

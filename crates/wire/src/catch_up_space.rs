@@ -1,9 +1,8 @@
 //! Tagged fields of DescribeLogDirs: the space for replicas that move to a node, and the replicas that wait for space.
 
-use bytes::Bytes;
 use kafka_wire_core::TaggedFields;
 
-use crate::add_field::with_field;
+use crate::add_field::{count_in, with_count, with_field};
 
 /// In a directory of the response.
 const PAUSED_TAG: u32 = 10_118;
@@ -12,14 +11,12 @@ const SPACE_TAG: u32 = 10_119;
 
 /// Returns `fields` with the number of paused replicas, and the name of one.
 pub fn with_paused_replicas(fields: &TaggedFields, count: usize, example: &str) -> TaggedFields {
-    with_field(fields, PAUSED_TAG, Bytes::from(format!("{count} {example}")))
+    with_count(fields, PAUSED_TAG, count, example)
 }
 
 /// Returns the number and the name, if the field is there.
 pub fn paused_replicas(fields: &TaggedFields) -> Option<(usize, String)> {
-    let text = String::from_utf8_lossy(fields.iter().find(|field| field.tag() == PAUSED_TAG)?.data());
-    let (count, example) = text.split_once(' ')?;
-    Some((count.parse().ok()?, example.to_owned()))
+    count_in(fields, PAUSED_TAG)
 }
 
 /// Returns `fields` with the bytes that replicas may take on each disk. A request asks for them with an empty list.

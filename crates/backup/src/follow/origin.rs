@@ -32,7 +32,7 @@ pub(super) async fn enter(
     let is_possible = seal.head.awaits_restore && context.options.continues_restored;
     let Some(number) = seal.head.choose(false).filter(|_| is_possible) else { return Ok(restored) };
     let Some(point) = chain.try_read(number).await? else { return Ok(restored) };
-    let snapshot = match chain.walk(point.entry.full_number, &point, &mut |_| ()).await {
+    let snapshot = match chain.snapshot(&point).await {
         Err(Error::BrokenJournal { .. }) => return Ok(restored),
         walked => walked?,
     };

@@ -164,7 +164,7 @@ async fn name_namesakes(
         let Some(number) = before else { return Ok(()) };
         let Some(stored) = chain.try_read(number).await? else { return Ok(()) };
         // A point that cannot be read fails no restore of a later one.
-        let snapshot = chain.walk(stored.entry.full_number.max(1), &stored, &mut |_| ()).await.ok();
+        let snapshot = chain.snapshot(&stored).await.ok();
         let is_empty = snapshot.as_ref().is_some_and(|snapshot| {
             let topics = snapshot.definitions.topics.iter().filter(|topic| topic.name == name);
             let mut logs = topics.filter_map(|topic| snapshot.logs.get(&topic.id)).flatten();
@@ -213,7 +213,9 @@ fn name_undecided(summary: &mut Summary, topics: &[&Topic], undecided: &BTreeSet
         return;
     }
     let cause = format!("a transaction was open at the deletion of {}", listed("topic", &names));
-    summary.lacks.push(format!("the records of any transaction that was committed after this point: {cause}"));
+    summary
+        .lacks
+        .push(format!("the records and group offsets of any transaction that was committed after this point: {cause}"));
     summary.inexact.get_or_insert(cause);
 }
 

@@ -40,7 +40,7 @@ pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesRespons
     let (reserve_bytes, spaces) =
         (control.node_config.reserve_for_moves_bytes(), control.reactor.stores().uncordoned_spaces());
     let disk_free_bytes =
-        Vec::from_iter(spaces.map(|space| bytes_for_moves(space.total_bytes, space.usable_bytes, reserve_bytes)));
+        Vec::from_iter(spaces.map(|space| bytes_for_plan(space.total_bytes, space.usable_bytes, reserve_bytes)));
     let free_bytes = disk_free_bytes.iter().copied().reduce(u64::saturating_add);
     let replica_bytes_max = disk_free_bytes.iter().copied().max();
     let unreachable = control.replicas.unreachable(&control.metadata.image());
@@ -56,7 +56,7 @@ pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesRespons
 
 /// Returns the bytes that one plan may move to a disk. The margin is at most half of the free space, because a large
 /// file system that other programs fill may have less than its share free, and still room for many replicas.
-fn bytes_for_moves(total_bytes: u64, usable_bytes: u64, reserve_bytes: u64) -> u64 {
+fn bytes_for_plan(total_bytes: u64, usable_bytes: u64, reserve_bytes: u64) -> u64 {
     let free_bytes = usable_bytes.saturating_sub(reserve_bytes);
     free_bytes - (total_bytes / FREE_SHARE_DIVISOR).min(free_bytes / 2)
 }
@@ -146,18 +146,18 @@ impl Answers {
 
 #[cfg(test)]
 mod tests {
-    use super::{ReplicaSizesResponse, bytes_for_moves, of_disks};
+    use super::{ReplicaSizesResponse, bytes_for_plan, of_disks};
 
     const GIB: u64 = 1 << 30;
 
     #[test]
     fn a_plan_leaves_a_share_of_the_disk_free() {
-        assert_eq!(bytes_for_moves(1000 * GIB, 501 * GIB, GIB), 480 * GIB);
+        assert_eq!(bytes_for_plan(1000 * GIB, 501 * GIB, GIB), 480 * GIB);
     }
 
     #[test]
     fn a_large_disk_that_is_nearly_full_takes_half_of_its_free_space() {
-        assert_eq!(bytes_for_moves(1000 * GIB, 11 * GIB, GIB), 5 * GIB);
+        assert_eq!(bytes_for_plan(1000 * GIB, 11 * GIB, GIB), 5 * GIB);
     }
 
     #[test]
@@ -169,6 +169,6 @@ mod tests {
 
     #[test]
     fn a_disk_within_its_reserve_takes_nothing() {
-        assert_eq!(bytes_for_moves(1000 * GIB, GIB / 2, GIB), 0);
+        assert_eq!(bytes_for_plan(1000 * GIB, GIB / 2, GIB), 0);
     }
 }
