@@ -227,6 +227,11 @@ impl Schema {
         }
     }
 
+    /// Returns whether the values of a payload with this [`Payload::message`] may be those of an earlier message of the schema.
+    pub fn has_twin(&self, message: usize) -> bool {
+        matches!(&self.parsed, Parsed::Protobuf(protobuf) if protobuf.has_twin(message))
+    }
+
     /// Reports the values of a payload. `tree` is the result of [`Schema::tree`] for its message, or [`Type::Json`]
     /// to check only the encoding.
     pub fn visit<V: Visitor>(

@@ -53,7 +53,8 @@ pub trait Visitor {
     /// Reports encoded fields that the type of the struct lacks.
     fn undeclared(&mut self, _place: Self::Place, _bytes: &[u8]) {}
 
-    /// Reports that a value lacks a part of its encoding: digits of a JSON number, or undeclared fields outside of a struct.
+    /// Reports that a value lacks a part of its encoding: digits of a JSON number, undeclared fields outside of a struct, or
+    /// that a Protobuf field is set to null.
     fn lacks_part(&mut self, _place: Self::Place) {}
 
     /// Returns the place of the next item of a list, or with `key` of a map.

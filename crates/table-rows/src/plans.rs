@@ -48,7 +48,11 @@ pub(crate) struct Plan {
 }
 
 enum Encoding {
-    Registered(Arc<Schema>),
+    Registered {
+        schema: Arc<Schema>,
+        /// See [`Schema::has_twin`].
+        has_twin: bool,
+    },
     /// Connect's JSON with its schema.
     Connect,
     /// A change event in JSON without a schema.
@@ -166,7 +170,7 @@ impl Plans {
         let Some(registered) = self.by_id(framed.id, lookup)? else {
             lookup.schema_id = if let SchemaId::Id(id) = framed.id { Some(id) } else { None };
             return Err(RecordError::new(format!(
-                "the registry has no schema with the ID {} for this topic, or several: see chronik.table.subjects",
+                "the registry has no schema with the ID {} that this topic may use, or several: see chronik.table.subjects",
                 framed.id
             ))
             .into());
@@ -202,7 +206,9 @@ impl Plans {
         let format = match self.latest(lookup)? {
             Some(latest) if latest.schema.format() == Format::Json => {
                 lookup.schema_id = Some(latest.id);
-                return Ok((self.registered(latest, 0, lookup)?, value));
+                let plan = self.registered(latest, 0, lookup)?;
+                let payload = ConnectSchema::schemaless_payload(value).filter(|_| plan.lacks_field("payload"));
+                return Ok((plan, payload.unwrap_or(value)));
             }
             other => other.map(|latest| latest.schema.format()),
         };
@@ -232,7 +238,8 @@ impl Plans {
         if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
-        let planned = self.plan(schema.tree(message), Encoding::Registered(schema), lookup)?;
+        let (tree, has_twin) = (schema.tree(message), schema.has_twin(message));
+        let planned = self.plan(tree, Encoding::Registered { schema, has_twin }, lookup)?;
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
@@ -313,7 +320,9 @@ impl Plans {
             last_used_column_id: None,
         };
         let evolved = match &encoding {
-            Encoding::Registered(schema) => evolve_version(&self.mapping, &source, schema.format(), lookup.schemas)?,
+            Encoding::Registered { schema, .. } => {
+                evolve_version(&self.mapping, &source, schema.format(), lookup.schemas)?
+            }
             _ => evolve(&self.mapping, &source),
         };
         let (mapping, step) = match evolved {
@@ -345,10 +354,19 @@ impl Plan {
         matches!(self.encoding, Encoding::Text)
     }
 
+    /// Returns whether the columns cannot show which message type a value has, or show a binary number as text.
+    pub(crate) fn needs_raw(&self, value: &[u8]) -> bool {
+        matches!(self.encoding, Encoding::Registered { has_twin: true, .. }) || (self.is_text() && value.contains(&0))
+    }
+
+    fn lacks_field(&self, name: &str) -> bool {
+        matches!(&self.tree, Type::Struct(declared) if declared.fields.iter().all(|field| field.name != name))
+    }
+
     pub(crate) fn shred<'a>(&'a self, payload: Payload<'_>, shredder: &mut Shredder<'a>) -> Result<(), RecordError> {
         let place = Place::of(&self.step);
         match &self.encoding {
-            Encoding::Registered(schema) => schema.visit(&self.tree, payload, shredder, place),
+            Encoding::Registered { schema, .. } => schema.visit(&self.tree, payload, shredder, place),
             Encoding::Connect | Encoding::Change => visit_json(&self.tree, payload.bytes, shredder, place),
             Encoding::Text => shredder.scalar(place, Scalar::text(payload.bytes)),
         }

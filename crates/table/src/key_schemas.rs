@@ -28,7 +28,7 @@ pub(crate) fn check(
     if let Some(fingerprint) = registry.key_schema(key, &progress.key_schemas)? {
         progress.pass_key_schema(schema(fingerprint, KeyList::Schemas), reading)?;
     }
-    let mut loose = loose_key_schema(record);
+    let mut loose = loose_key_schema(record, registry)?;
     // The check above covers keys with a schema.
     let are_plain = progress.key_schemas.last().copied().is_some_and(is_plain_key) || key.starts_with(b"{");
     let has_columns = progress.mode == Mode::Debezium;
@@ -51,7 +51,7 @@ pub(crate) fn check(
         loose = key_columns::fingerprint(key, known);
     } else if let Some(sample) = sample.filter(|_| is_first && loose.is_some()) {
         // The keys may be gaining this schema. A row does not show whether its key had a header.
-        let earlier = loose_key_schema(&Record { key: Some(sample), ..Record::default() });
+        let earlier = loose_key_schema(&Record { key: Some(sample), ..Record::default() }, registry)?;
         progress.loose_key_schemas.push(earlier.unwrap_or(NO_KEY_SCHEMA));
     }
     let Some(loose) = loose.map(|fingerprint| schema(fingerprint, KeyList::Loose)) else { return Ok(()) };
@@ -66,7 +66,17 @@ pub(crate) fn check(
 }
 
 /// Returns the fingerprint for [`Progress::loose_key_schemas`].
-fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
+fn loose_key_schema(record: &Record<'_>, registry: &mut Registry) -> Result<Option<u32>, Trouble> {
+    let Some(key) = record.key else { return Ok(None) };
+    let schema = match key_header(record) {
+        None => registry.key_guid(key)?.or_else(|| schema_in_json(key)),
+        header => header,
+    };
+    Ok(schema.map(|bytes| XxHash32::oneshot(0, bytes)))
+}
+
+/// Returns the schema of a key that Connect would spell differently.
+fn schema_in_json(key: &[u8]) -> Option<&[u8]> {
     #[derive(Deserialize)]
     struct Envelope<'a> {
         #[serde(borrow)]
@@ -75,14 +85,10 @@ fn loose_key_schema(record: &Record<'_>) -> Option<u32> {
         _payload: serde::de::IgnoredAny,
     }
 
-    let key = record.key?;
-    if let Some(id) = key_header(record) {
-        return Some(XxHash32::oneshot(0, id));
-    }
     let is_other_json = key.trim_ascii_start().starts_with(b"{") && !key.starts_with(CONNECT_JSON);
     if !is_other_json || !key.windows(b"payload".len()).any(|part| part == b"payload") {
         return None;
     }
     let schema = serde_json::from_slice::<Envelope<'_>>(key).ok()?.schema.get();
-    schema.starts_with('{').then(|| XxHash32::oneshot(0, schema.as_bytes()))
+    schema.starts_with('{').then_some(schema.as_bytes())
 }

@@ -10,6 +10,9 @@ use crate::error::Trouble;
 /// The beginning of Connect's JSON with its schema.
 pub(crate) const CONNECT_JSON: &[u8] = b"{\"schema\":{";
 
+/// The byte 1 and a GUID.
+const GUID_FRAME_BYTES: usize = 17;
+
 pub(crate) struct Registry {
     pub(crate) schemas: ValueSchemas,
     /// The reason of the last [`Unavailable`].
@@ -77,6 +80,13 @@ impl Registry {
             return Ok(may_be_number.then_some(NUMBER_KEYS));
         }
         Ok(Some(id.unsigned_abs()))
+    }
+
+    /// Returns the first bytes of a key, if they name a registered schema by its GUID.
+    pub(crate) fn key_guid<'a>(&mut self, key: &'a [u8]) -> Result<Option<&'a [u8]>, Trouble> {
+        let Some(id @ SchemaId::Guid(_)) = Framed::read(key, None).map(|framed| framed.id) else { return Ok(None) };
+        let schema = self.schemas.of_keys(id, false).map_err(|cause| Trouble::Wait(unreadable(&cause)))?;
+        Ok(schema.map(|_| &key[..GUID_FRAME_BYTES]))
     }
 
     /// Returns whether the new schema of a record's key gives keys other bytes. A header is no part of them, so its schema

@@ -2,6 +2,7 @@
 
 import json
 import time
+import uuid
 
 from harness import commands
 from harness.commands import REFUSED
@@ -128,6 +129,16 @@ def keys_that_gain_a_schema_in_a_header_or_in_json_stop_a_table(cx):
         until(cx.broker, topic, rows=1, behind_offsets=0)
         send(cx, topic, [(new, "new")], headers=headers)
         until(cx.broker, topic, rows=1, **({"state": "running", "behind_offsets": 0} if old == new else {"state": "stopped"}))
+
+
+@case(**OWN)
+def keys_that_name_another_schema_by_its_guid_stop_a_table(cx):
+    registry, topic = Registry(cx.broker), cx.topic(1, UPSERT)
+    for kind, state in ("int", "running"), ("long", "stopped"):
+        registry.register(f"{topic}-key", json.dumps(kind))
+        guid = uuid.UUID(registry("GET", f"/subjects/{topic}-key/versions/latest")["guid"])
+        send(cx, topic, [(b"\1" + guid.bytes + b"\2", kind)])
+        until(cx.broker, topic, rows=1, state=state)
 
 
 @case(**OWN)

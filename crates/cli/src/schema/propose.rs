@@ -105,6 +105,7 @@ impl Sample {
         {
             return Err("the value contains its Kafka Connect schema, which a table uses".to_owned());
         }
+        let value = ConnectSchema::schemaless_payload(value).unwrap_or(value);
         self.proposal.add(value).map_err(|error| error.to_string())?;
         self.described += 1;
         Ok(())

@@ -101,7 +101,8 @@ impl<V: Visitor> Decoder<'_, V> {
         }
         if self.visitor.wants_json(place) {
             let (json, is_lossy) = json_of(self.layout, id, bytes, room)?;
-            if is_lossy {
+            // A `Value` that is set to null looks like one that is not set.
+            if is_lossy || json == "null" {
                 self.visitor.lacks_part(place);
             }
             return self.visitor.scalar(place, Scalar::Json(&json));
@@ -148,6 +149,9 @@ impl<V: Visitor> Decoder<'_, V> {
             let own;
             (own, entries) = entries.split_at(entries.iter().take_while(|entry| entry.position == position).count());
             let field = &message.fields[position];
+            if field.shape == Shape::Optional && field.kind.as_enum().is_some_and(is_null_value) {
+                self.visitor.lacks_part(place);
+            }
             let inner = self.visitor.field(place, position, &field.name).map_err(|error| error.within(&field.name))?;
             self.field(field, own, inner, room).map_err(|error| error.within(&field.name))?;
         }

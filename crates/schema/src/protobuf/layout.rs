@@ -104,9 +104,27 @@ impl Layout {
         });
         Self { messages: messages.collect(), top_level: file.messages().map(id).collect() }
     }
+
+    /// Returns whether a message that is declared earlier beside this one can have the same fields set.
+    pub(super) fn has_twin(&self, id: MessageId) -> bool {
+        let own = &self.messages[id];
+        let parent = self.messages.iter().find(|message| message.nested.contains(&id));
+        let siblings = parent.map_or(&self.top_level, |parent| &parent.nested).iter();
+        siblings.take_while(|other| **other != id).map(|other| &self.messages[*other]).any(|other| {
+            let shares_field = other.fields.iter().any(|field| own.by_name.contains_key(&field.name));
+            let are_empty = own.fields.is_empty() && other.fields.is_empty();
+            (shares_field || are_empty) && own.fits_in(other) && other.fits_in(own)
+        })
+    }
 }
 
 impl Message {
+    /// Returns whether `other` has all fields that each record of this message has.
+    fn fits_in(&self, other: &Message) -> bool {
+        let mut always_set = self.always_shown.iter().chain(&self.required);
+        always_set.all(|position| other.by_name.contains_key(&self.fields[*position].name))
+    }
+
     pub(super) fn position(&self, number: u64) -> Option<usize> {
         // Most messages number their fields from 1 without gaps.
         let guess = (number as usize).wrapping_sub(1);

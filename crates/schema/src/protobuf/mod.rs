@@ -177,6 +177,10 @@ impl Protobuf {
         tree::of(self.layout(), message)
     }
 
+    pub(crate) fn has_twin(&self, message: usize) -> bool {
+        self.layout().has_twin(message)
+    }
+
     pub(crate) fn visit<V: Visitor>(
         &self,
         message: usize,

@@ -7,6 +7,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use super::key_schemas::KEY_SCHEMAS_MAX;
 use super::{Cause, Mode, Origin, Phase, Position, Reading, RecentTimes, Runs, Table, Unread};
 use crate::ids::{LeaderEpoch, Offset, TimestampMs, TopicId};
 use crate::rule::{Rule, upheld};
@@ -57,7 +58,7 @@ pub struct Progress {
     pub runs: BTreeMap<i32, Runs>,
     /// The fingerprints of the schemas that the keys of an upsert table have had.
     pub key_schemas: Vec<u32>,
-    /// The same for the schemas in a header, and in JSON that Connect would spell differently.
+    /// The same for the schemas in a header or by a GUID, and in JSON that Connect would spell differently.
     pub loose_key_schemas: Vec<u32>,
     /// The same for the forms of Debezium's keys that are single values.
     pub key_values: Vec<u32>,
@@ -125,7 +126,7 @@ pub enum Stop {
     #[error(
         "the key at offset {offset} of partition {partition} has another schema than earlier keys, or other columns, \
          or has gained or lost a schema. Its bytes identify a row, so it would not replace the older row of its key. \
-         `table resume` goes on, and keeps such rows"
+         `table resume` goes on, and keeps such rows. After {KEY_SCHEMAS_MAX} schemas of its keys, a table stops for no further one"
     )]
     OtherKeySchema { partition: usize, offset: Offset },
     #[error(

@@ -11,7 +11,7 @@ use crate::ids::{Offset, TimestampMs};
 use crate::rule::{Rule, upheld};
 
 /// A topic with so many schemas of keys has them on purpose.
-const KEY_SCHEMAS_MAX: usize = 16;
+pub(super) const KEY_SCHEMAS_MAX: usize = 16;
 
 /// The fingerprint of keys without a schema.
 pub const NO_KEY_SCHEMA: u32 = 0;

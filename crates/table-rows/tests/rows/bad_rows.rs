@@ -91,7 +91,7 @@ fn bytes_that_fit_no_schema_add_no_columns() {
     table.writer.push_unreadable(&Record { offset: 3, ..Record::default() }, "the batch is damaged").unwrap();
     let expected = [
         "1 bytes follow the end of the record",
-        "the registry has no schema with the ID 9 for this topic, or several: see chronik.table.subjects",
+        "the registry has no schema with the ID 9 that this topic may use, or several: see chronik.table.subjects",
         "the value has no schema ID, and the topic's schema is AVRO",
         "the batch is damaged",
     ];

@@ -165,3 +165,37 @@ fn a_row_has_all_parts_of_its_record() {
         [full, json!({"_partition_id": 0, "_offset": 1, "_headers": [], "_error": error})]
     );
 }
+
+#[test]
+fn values_that_would_have_equal_columns_differ_in_raw() {
+    let fields = "string id = 1; oneof nick { google.protobuf.NullValue clear = 2; } google.protobuf.Value any = 3;";
+    let messages = format!("message A {{ {fields} }} message B {{ {fields} }} message C {{ {fields} bool more = 4; }}");
+    let mut table =
+        Table::of(Format::Protobuf, &[format!("syntax = 'proto3'; import 'google/protobuf/struct.proto'; {messages}")]);
+    for rest in ["\0", "\x02\x02", "\x02\x04", "\0\x10\0", "\0\x1a\x02\x08\0"] {
+        table.send_bytes(format!("\0\0\0\0\x01{rest}"));
+    }
+    let values = table.values();
+    let have_raw = Vec::from_iter(values.as_array().unwrap().iter().map(|row| row.get("_raw").is_some()));
+    assert_eq!(have_raw, [false, true, false, true, true], "{values}");
+    assert!(table.errors().iter().all(String::is_empty));
+}
+
+#[test]
+fn a_binary_number_is_in_raw_also_if_it_is_utf_8() {
+    let mut table = Table::new(APPEND);
+    table.send_bytes(5_i64.to_be_bytes());
+    assert_eq!(table.values()[0]["_raw"], "\0\0\0\0\0\0\0\x05");
+}
+
+#[test]
+fn a_subject_types_the_payload_beside_a_null_schema_unless_it_describes_both() {
+    let value = r#"{"schema":null,"payload":{"a":1}}"#;
+    let inner = "{'properties':{'a':{'type':'integer'}}}";
+    let outer = format!("{{'properties':{{'schema':{{'type':'null'}},'payload':{inner}}}}}");
+    for (schema, row) in [(inner, json!({"a": 1})), (&outer, json!({"payload": {"a": 1}}))] {
+        let mut table = Table::of(Format::Json, &[schema]);
+        table.send_bytes(value);
+        assert_eq!(table.values(), json!([row]));
+    }
+}
