@@ -1,14 +1,19 @@
 """A partition whose last complete replica is away, where its topic allows another to lead, and where it does not."""
 
 from confluent_kafka.admin import AlterConfigOpType, NewTopic
+from harness import commands
+from harness.backups import records
 from harness.cluster import tolerant
 from harness.configs import alter_topic
 from harness.context import equal, eventually
 from harness.http import scrape
+from harness.moves import wait_for_replicas
 from harness.records import consume, produce_all
 from harness.registry import case
+from harness.topics import placed_topic
 
 NOBODY = -1
+STILL_RUNNING = 9
 
 
 @case({"min.insync.replicas": "1"}, nodes=3, only_chronik=True, timeout_s=200)
@@ -44,6 +49,18 @@ def a_replica_that_lacks_records_leads_where_the_topic_allows_it(cx):
         cluster.wait_in_sync(topic)
         produce_all(cx.producer(), topic, [(None, b"written after it")])
         equal([message.value() for message in consume(cx.consumer(), topic, 2)], [b"both have it", b"written after it"])
+
+
+@case({"min.insync.replicas": "1"}, nodes=3, only_chronik=True, timeout_s=200)
+def the_empty_replica_of_a_move_leads_only_by_a_command(cx):
+    cluster, topic = cx.cluster, placed_topic(cx, [[3]], {"unclean.leader.election.enable": "true"})
+    produce_all(cx.producer(), topic, [(None, b"only copy")])
+    cluster[3].stop()
+    commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 1, "--timeout", "3s", code=STILL_RUNNING)
+    assert "would start empty" in commands.run(cx, "cluster", "elect", "--unclean", "--topic", topic, "--dry-run").out
+    cluster[3].start()
+    wait_for_replicas(cluster, topic, [1])
+    equal([record.value for record in records(cx, topic)], [b"only copy"])
 
 
 def in_sync(cluster, topic):

@@ -7,6 +7,7 @@ use chronik_client::messages::ElectLeadersRequest;
 use chronik_client::messages::elect_leaders_request::TopicPartitions;
 use chronik_client::{Cluster, ErrorCode, Partition, To, Topics, Versions, message};
 use chronik_config::{Code, Problem};
+use chronik_operations::moves;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::topic_name::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use clap::{ArgGroup, Args};
@@ -89,7 +90,9 @@ async fn elect(arguments: &ElectArguments, cluster: &Cluster) -> Result<Exit, Fa
     let emptied = if arguments.unclean { without_disks(cluster, &before).await? } else { Vec::new() };
     if !emptied.is_empty() {
         let named = partitions::named(emptied.iter().copied());
-        print::remark(&format!("warning: all replicas of {named} are offline: an election gives up all their records"));
+        print::remark(&format!(
+            "warning: all replicas of {named} are offline or still empty: an election gives up all their records"
+        ));
     }
     for (topic, effect) in INTERNAL_LOSSES {
         if arguments.unclean && before.keys().any(|(name, _)| name == topic) {
@@ -137,14 +140,24 @@ async fn elect(arguments: &ElectArguments, cluster: &Cluster) -> Result<Exit, Fa
     Ok(listing::finish(&columns, rows.collect(), arguments.output.output))
 }
 
-/// Returns the partitions whose replicas are all offline, one of them on a node that runs.
+/// Returns the partitions whose replicas are all offline or still empty in a move, one of them on a node that runs.
 async fn without_disks<'a>(cluster: &Cluster, partitions: &'a Partitions) -> Result<Vec<&'a PartitionId>, Failure> {
     let metadata = cluster.metadata(Topics::None).await?;
     let has_no_disk = |partition: &Partition| {
         partition.offline.len() == partition.replicas.len()
             && partition.offline.iter().any(|id| metadata.brokers.contains_key(id))
     };
-    Ok(partitions.iter().filter(|(_, partition)| has_no_disk(partition)).map(|(id, _)| id).collect())
+    let mut moving = moves::list(cluster).await?;
+    moving.retain(|id, moving| {
+        partitions.get(id).is_some_and(|partition| moving.origin().iter().all(|node| partition.offline.contains(node)))
+    });
+    let copied = moves::progress(cluster, &moving).await;
+    let has_only_empty = |id: &PartitionId, partition: &Partition| {
+        copied.get(id).is_some_and(|copied| copied.total_bytes == 0)
+            && partition.offline.len() < partition.replicas.len()
+    };
+    let emptied = partitions.iter().filter(|(id, partition)| has_no_disk(partition) || has_only_empty(id, partition));
+    Ok(emptied.map(|(id, _)| id).collect())
 }
 
 /// Returns the partitions whose election was refused.

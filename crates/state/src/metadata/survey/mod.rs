@@ -236,13 +236,19 @@ impl Reports<'_> {
             return None;
         }
         if !self.have_committed_records() {
-            return allows_unclean.then(|| self.unclean_wait_ms(waits));
+            return (allows_unclean && self.have_copy()).then(|| self.unclean_wait_ms(waits));
         }
         if self.missing().next().is_none() || self.synced_candidates() > 1 || !upheld(Rule::OneReportIsNotEnough) {
             return Some(0);
         }
         let is_alone = self.received.len() == 1 && !self.have_all_candidates();
         Some(if is_alone && !allows_unclean { waits.long_ms } else { waits.short_ms })
+    }
+
+    /// Returns whether a report comes from more than an empty replica that a move has added. Electing that one would let the
+    /// move delete all records, so only an operator may.
+    fn have_copy(&self) -> bool {
+        self.logs().any(|(id, log)| !self.partition.adding().contains(&id) || !log.offsets.is_empty())
     }
 
     fn unclean_wait_ms(&self, waits: Waits) -> i64 {
