@@ -87,15 +87,17 @@ pub(super) fn is_oversized(topic: &Topic) -> bool {
     exceeds_size(topic, bytes, segment_bytes.unwrap_or(DEFAULT_SEGMENT_BYTES))
 }
 
-/// Returns the other topics that do so with their records from the journal, or with the cluster's size of segments.
+/// Returns the other topics that do so with their records from the journal, or with the cluster's size of segments. A compacted
+/// one shrinks before retention applies.
 pub(super) async fn found_oversized<'a>(
     cluster: &Cluster,
     topics: &'a [Topic],
     ages: &Ages,
 ) -> Result<Vec<&'a Topic>, Error> {
     let bytes = |topic: &Topic| ages.bytes_max.get(&topic.id).copied().unwrap_or(0);
-    let large =
-        Vec::from_iter(topics.iter().filter(|topic| exceeds_size(topic, bytes(topic), 0) && !is_oversized(topic)));
+    let is_large =
+        |topic: &&Topic| exceeds_size(topic, bytes(topic), 0) && !is_oversized(topic) && !topic.is_compacted();
+    let large = Vec::from_iter(topics.iter().filter(is_large));
     let names = Vec::from_iter(large.iter().map(|topic| topic.name.as_str()));
     let described = patiently(cluster, async || Ok(configs::describe(cluster, TOPIC, &names).await?)).await?;
     let sizes = described.into_iter().map(|found| found.ok()?.effective.get("segment.bytes")?.parse().ok());
@@ -185,7 +187,8 @@ pub(super) fn warn_of_compaction(options: &RestoreOptions, topics: &[Topic], obs
 }
 
 /// Names the topics that have lost records to retention before they open. Returns that as a line for `Summary::lacks` if `--set`
-/// has chosen another retention, which may have come too late for the records of an earlier run.
+/// has chosen another retention, which may have come too late for the records of an earlier run. So it does for a compacted topic,
+/// whose original had these records.
 pub(super) async fn check_starts(
     options: &RestoreOptions,
     cluster: &Cluster,
@@ -204,7 +207,8 @@ pub(super) async fn check_starts(
         listed("topic", &names),
         source_options(first)
     );
-    if options.set.iter().any(|(name, _)| RETENTION.contains(&name.as_str())) {
+    let has_lost_keys = topics.iter().filter(is_shortened).any(Topic::is_compacted);
+    if has_lost_keys || options.set.iter().any(|(name, _)| RETENTION.contains(&name.as_str())) {
         return Ok(Some(line));
     }
     observer.remark(&format!("warning: the cluster lacks {line}"));

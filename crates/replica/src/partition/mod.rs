@@ -30,6 +30,7 @@ pub(crate) mod queue;
 pub mod read;
 pub mod registry;
 pub mod restore;
+mod restore_hold;
 pub(crate) mod role;
 mod shared_id;
 mod table_hold;

@@ -112,7 +112,10 @@ impl LogMaintenance {
     /// Applies retention to the partitions that this node leads. Their followers adopt the new log start offset.
     pub fn apply_retention(&self, now_ms: i64) -> Result<(), UpkeepError> {
         let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.epoch_as_leader().is_some());
-        let held_from = |id| Some(self.partitions.partition(id)?.held_from(&self.metadata.borrow_image(), now_ms));
+        let held_from = |id| {
+            let (partition, image) = (self.partitions.partition(id)?, self.metadata.image());
+            (!partition.awaits_compaction(&image, now_ms)).then(|| partition.held_from(&image, now_ms))
+        };
         let applied = self.storage.retention_before(now_ms, |id| if leads(id) { held_from(id) } else { None });
         let partitions = self.storage.log_ids().into_iter().filter_map(|id| self.partitions.partition(id));
         for partition in partitions {
