@@ -249,6 +249,9 @@ pub struct DeletedTopic {
     /// Without such a point: the missing records, in words.
     #[prost(string, optional, tag = "3")]
     pub gap: Option<String>,
+    /// Only `--newest` chooses that point.
+    #[prost(bool, tag = "4")]
+    pub is_inexact: bool,
 }
 
 /// Returns the tagged fields that carry a query or a reply.

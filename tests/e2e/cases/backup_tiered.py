@@ -38,7 +38,7 @@ def a_backup_names_the_partition_of_a_lost_segment(cx):
     topic = tiering.TieredTopic(cx, store)
     topic.fill(400)
     node.stop()
-    for key in topic.keys():
+    for key in list(topic.keys()):
         store.delete(key)
     node.start()
     ended = backups.run("create", "--timeout", "5s", code=None)

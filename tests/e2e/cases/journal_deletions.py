@@ -6,7 +6,7 @@ import signal
 import threading
 
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
 from harness import commands, tables, transactions
 from harness.backups import Backups, destroy, records
 from harness.context import equal, eventually
@@ -14,7 +14,7 @@ from harness.journal import Journal, produce_lines, restored_values, topic_value
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.store import S3, Directory
-from harness.topics import delete_before, wait_for_end
+from harness.topics import delete_before, placed_topic, wait_for_end
 
 INCOMPLETE = 11
 PARTITIONS = 3
@@ -239,6 +239,66 @@ def a_transaction_that_outlives_its_input_is_named(cx):
     journal.wait()
     assert "group offsets of any transaction" in journal.backups("restore", source, code=INCOMPLETE)["lacks"][0]
     journal.backups("restore", settled)
+
+
+def undo_of_deletion(cx, topic):
+    printed = commands.run(cx, "topic", "delete", topic, "--yes").error
+    return shlex.split(re.search("to undo this: chronik-server (.*)", printed)[1])
+
+
+@case(fresh=True, only_chronik=True)
+def the_undo_has_the_last_value_after_a_compaction(cx):
+    start(cx, **SLOW)
+    topic = cx.topic(configs={"cleanup.policy": "compact"})
+    for value in "old", "new":
+        produce_all(cx.producer(), topic, [("key", value)])
+    commands.run(cx, "compact", "-d", cx.broker.data_dir, bootstrap=False)
+    undo = undo_of_deletion(cx, topic)
+    assert "--newest" not in undo, undo
+    commands.run(cx, *undo, bootstrap=False)
+    equal(topic_values(cx, topic), ["new"])
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def the_undo_has_the_last_transaction_while_another_topic_is_offline(cx):
+    journal = start(cx)
+    leader = cx.admin().list_topics(timeout=30).controller_id
+    away = next(number for number in (1, 2, 3) if number != leader)
+    topic, writer = placed_topic(cx, [[leader]]), transactions.producer(cx)
+    placed_topic(cx, [[away]])
+    transactions.begin(writer, topic, "first")
+    writer.commit_transaction(60)
+    journal.wait()
+    cx.cluster[away].stop()
+    transactions.begin(writer, topic, "second")
+    writer.commit_transaction(60)
+    transactions.shows(cx, topic, [b"first", b"second"])
+    undo = undo_of_deletion(cx, topic)
+    commands.run(cx, *[word for word in undo if word != "--newest"], bootstrap=False, code=commands.REFUSED)
+    commands.run(cx, *undo, bootstrap=False)
+    equal(topic_values(cx, topic), ["first", "second"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_partition_that_was_added_to_a_restored_topic_has_gaps_too(cx):
+    journal = start(cx)
+    produce_lines(cx, topic := cx.topic(), "a")
+    delete(cx, topic)
+    journal.backups("restore", topic)
+    journal.wait()
+    with journal.switched_off():
+        cx.admin().create_partitions([NewPartitions(topic, 2)])[topic].result(60)
+        produce_all(cx.producer(), topic, [(None, "b")], partition=1)
+        # The other client still has the metadata from before.
+        admin = AdminClient({"bootstrap.servers": cx.bootstrap})
+        for deleted in admin.delete_records([TopicPartition(topic, 1, 1)]).values():
+            deleted.result(60)
+    cx.broker.stop()
+    journal.start().wait()
+    [gap] = journal.gaps_besides_pause()
+    assert f"offsets 0 to 0 of {topic}-1 were deleted" in gap, gap
 
 
 @breadth

@@ -60,7 +60,9 @@ pub(super) fn enter_drained(entry: &mut Entry, wanted: &Wanted, point: &Point, c
         return;
     }
     for copies in copies.chunk_by(|one, next| one.key.0 == next.key.0) {
-        let Some(ends) = wanted.get(&copies[0].key.0) else { continue };
+        // Compaction overtakes no later point, because the topic gets no more records.
+        let is_overtaken = copies.iter().any(|copy| copy.is_overtaken);
+        let Some(ends) = wanted.get(&copies[0].key.0).filter(|_| !is_overtaken) else { continue };
         let copied_ends = Vec::from_iter(copies.iter().map(|copy| copy.log.end_offset));
         if is_drained(ends, &copied_ends, entry.inexact.is_none())
             && let Some(is_undecided) = is_undecided(ends, point.closed_offsets(copies[0].key.0))
@@ -80,7 +82,13 @@ pub(super) fn publish(context: &Context<'_>, last: &Entry, snapshot: &Snapshot) 
     let copied_ends = (last.head.base_id.is_some() && last.damage.is_none()).then(|| ends.collect());
     let drained = last.drained.iter().map(|id| parse_id(id));
     context.monitor.drains.send_modify(|drains| {
-        drains.on_entry(last.head.time_ms, drained, copied_ends, last.deletion_number.unwrap_or(0));
+        drains.on_entry(
+            last.head.time_ms,
+            last.inexact.is_some(),
+            drained,
+            copied_ends,
+            last.deletion_number.unwrap_or(0),
+        );
     });
 }
 

@@ -25,8 +25,8 @@ pub(super) type Wanted = BTreeMap<u128, Vec<Option<FinalEnd>>>;
 #[derive(Default)]
 pub(super) struct Drains {
     pub(super) wanted: Wanted,
-    /// The time of a point with all records of each closed topic.
-    points: BTreeMap<u128, i64>,
+    /// The time of a point with all records of each closed topic, and whether it is inexact.
+    points: BTreeMap<u128, (i64, bool)>,
     /// The ends of each topic in the last entry. None if that is unknown, or has no base.
     copied_ends: Option<BTreeMap<u128, Vec<i64>>>,
     /// The last unsaved deletion that a stored entry has named.
@@ -49,13 +49,14 @@ impl Drains {
     pub(super) fn on_entry(
         &mut self,
         time_ms: i64,
+        is_inexact: bool,
         drained: impl Iterator<Item = u128>,
         copied_ends: Option<BTreeMap<u128, Vec<i64>>>,
         deletion_number: u64,
     ) {
-        self.points.retain(|_, point_ms| time_ms.abs_diff(*point_ms) < SHOWN_MS.unsigned_abs());
+        self.points.retain(|_, (point_ms, _)| time_ms.abs_diff(*point_ms) < SHOWN_MS.unsigned_abs());
         self.awaited_ms.retain(|_, awaited_ms| time_ms - *awaited_ms < SHOWN_MS);
-        drained.for_each(|id| _ = self.points.entry(id).or_insert(time_ms));
+        drained.for_each(|id| _ = self.points.entry(id).or_insert((time_ms, is_inexact)));
         (self.copied_ends, self.deletion_number) = (copied_ends, deletion_number);
     }
 
@@ -137,14 +138,19 @@ impl Monitor {
     /// Returns the last points of the topics that were just deleted, and then the gaps since `since_ms` that no entry has yet.
     pub fn deleted_topics(&self, since_ms: i64) -> Vec<DeletedTopic> {
         let (deletions, drains) = (self.unsaved_deletions(), self.drains.borrow());
-        let saved = drains.points.iter().map(|(id, point_ms)| DeletedTopic {
+        let saved = drains.points.iter().map(|(id, (point_ms, is_inexact))| DeletedTopic {
             id: id.to_be_bytes().to_vec(),
             point_ms: Some(*point_ms),
+            is_inexact: *is_inexact,
             gap: None,
         });
         let unsaved = deletions.after(drains.deletion_number).filter(|deletion| deletion.time_ms >= since_ms);
         let gaps = unsaved.filter_map(|deletion| {
-            Some(DeletedTopic { id: deletion.topic_id.0.to_vec(), point_ms: None, gap: Some(drains.gap(deletion)?) })
+            Some(DeletedTopic {
+                id: deletion.topic_id.0.to_vec(),
+                gap: Some(drains.gap(deletion)?),
+                ..DeletedTopic::default()
+            })
         });
         saved.chain(gaps).collect()
     }

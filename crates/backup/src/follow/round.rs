@@ -386,9 +386,11 @@ impl<'a> Rounds<'a> {
             self.retentions.insert(id_of(topic), watch);
             let is_outlasted = lowest_ms.is_some_and(|lowest_ms| entry.head.time_ms - entry.caught_up_ms >= lowest_ms);
             // A restore or a link may begin a log at any offset, and a new history owes nothing to the time before it.
-            let is_copy = !saved.link_configs.is_empty()
+            let may_be_copy = !saved.link_configs.is_empty()
                 || self.definitions.lineages.contains_key(&id_of(topic))
                 || self.definitions.seen_restoring.contains(&id_of(topic));
+            // Only a link fills the partitions that are added after the topic's first entry.
+            let is_copy = may_be_copy && (logs.is_none() || saved.link_configs.contains_key(MIRROR_CONFIG));
             let expects_purges = !is_late && self.definitions.purged_by_streams.contains(&id_of(topic));
             let began_empty = !is_copy && entry.head.base_id.is_some();
             for (position, partition) in topic.partitions.iter().enumerate() {

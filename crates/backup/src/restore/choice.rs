@@ -145,11 +145,12 @@ pub(super) async fn make(
         && let Some(mut number) = head.choose(options.newest).filter(|number| *number >= last.first_point_number)
     {
         let (mut point, mut reached_number, mut has_later_records) = (load(number).await?, number, false);
+        let mut precedes_deletion = wanted == Wanted::BeforeDeletion;
         if let Some(newest_number) =
             head.newest_number.filter(|newest| *newest > number && !options.transfer.topics.is_empty())
             && let Some(newest) = unless_broken(load(newest_number).await)?
         {
-            let Later { has_more, has_changes, has_markers, is_complete } = later::compare(
+            let Later { has_more, has_changes, has_markers, is_complete, is_last } = later::compare(
                 &options.transfer.topics,
                 &point.manifest,
                 (&newest.manifest, &newest.tail),
@@ -158,6 +159,7 @@ pub(super) async fn make(
             let is_deleted = first_absent(&newest.manifest, options).is_some();
             let is_whole = is_complete && !has_markers && may_pass_exact;
             has_later_records = has_more && !is_whole;
+            precedes_deletion |= is_last;
             if is_deleted || (has_changes && is_whole) {
                 (point, number) = (newest, newest_number);
             }
@@ -172,8 +174,15 @@ pub(super) async fn make(
         else {
             let (point_ms, lacks_before) = (point.manifest.summary.point_ms, point.manifest.summary.lacks.len());
             let went_back = wanted == Wanted::BeforeDeletion;
-            let candidate =
-                Candidate { head: &head, point_ms, reached_number, has_later_records, writer_ms, interval_ms };
+            let candidate = Candidate {
+                head: &head,
+                point_ms,
+                reached_number,
+                has_later_records,
+                precedes_deletion,
+                writer_ms,
+                interval_ms,
+            };
             point.manifest.summary.lacks.extend(Box::pin(candidate.check(wanted, &chain, options, observer)).await?);
             if options.transfer.topics.is_empty() {
                 Box::pin(check_not_empty(repository, &last, (number, &mut point), options, observer)).await?;

@@ -19,6 +19,8 @@ pub(super) struct Later {
     pub(super) has_markers: bool,
     /// The point has all their records up to its time.
     pub(super) is_complete: bool,
+    /// It is the last point of one of them before its deletion.
+    pub(super) is_last: bool,
 }
 
 pub(super) fn compare(
@@ -33,12 +35,13 @@ pub(super) fn compare(
     let is_caught_up = Shortfall::of(newest.summary.point_ms, tail.caught_up_ms, interval_ms) == Shortfall::Usual;
     let [saved, changed] = [exact, newest].map(|point| state(point, &is_wanted));
     let (has_new_offsets, has_changes) = (saved.0 != changed.0, saved != changed);
-    let mut later = Later { has_more: false, has_changes, has_markers: false, is_complete: true };
+    let mut later = Later { has_more: false, has_changes, has_markers: false, is_complete: true, is_last: false };
     let mut is_transactional = false;
     for topic in newest.contents.topics.iter().filter(|topic| is_wanted(&topic.name)) {
         let before = before.get(&*topic.id);
         later.is_complete &= is_caught_up || tail.incomplete.as_ref().is_some_and(|ids| !ids.contains(&topic.id));
         later.is_complete &= !tail.overtaken.contains(&topic.id);
+        later.is_last |= tail.drained.contains(&topic.id);
         later.has_more |= before.is_none_or(|before| before.partitions.len() != topic.partitions.len());
         for (index, partition) in (0..).zip(&topic.partitions) {
             let end =

@@ -41,6 +41,8 @@ pub(super) struct Candidate<'a> {
     pub(super) reached_number: u64,
     /// A later point has more records of them.
     pub(super) has_later_records: bool,
+    /// One of them was deleted next, so no further point has these records.
+    pub(super) precedes_deletion: bool,
     /// See [`await_writer`].
     pub(super) writer_ms: Option<i64>,
     pub(super) interval_ms: i64,
@@ -135,8 +137,7 @@ impl Candidate<'_> {
         }
         let shortfall = Shortfall::of(wanted_ms, known_ms, self.interval_ms);
         let stops = match wanted {
-            Wanted::BeforeDeletion if self.has_later_records => true,
-            _ if self.has_later_records => shortfall != Shortfall::Usual,
+            _ if self.has_later_records => self.precedes_deletion || shortfall != Shortfall::Usual,
             Wanted::End => shortfall == Shortfall::Long && wanted_ms.saturating_sub(known_ms) > CHOICE_MS,
             _ => shortfall == Shortfall::Long,
         };

@@ -30,6 +30,8 @@ pub(super) struct Tail {
     pub(super) incomplete: Option<BTreeSet<String>>,
     /// See [`Entry::overtaken`](chronik_tier::backup::journal::Entry::overtaken).
     pub(super) overtaken: BTreeSet<String>,
+    /// See [`Entry::drained`](chronik_tier::backup::journal::Entry::drained).
+    pub(super) drained: BTreeSet<String>,
     /// About the time of the first entry with records of each topic, by its ID.
     pub(super) first_ms: BTreeMap<String, i64>,
     /// The present ID of each topic that the parts have under the ID of a lost cluster.
@@ -63,6 +65,7 @@ pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64
     let (Base { summary, mut chunks }, mut tail, mut snapshot) = join(chain, repository, &point).await?;
     tail.checksum.clone_from(&point.checksum);
     tail.overtaken.clone_from(&point.entry.overtaken);
+    tail.drained.clone_from(&point.entry.drained);
     tail.deleted = std::mem::take(&mut snapshot.deleted);
     (tail.caught_up_ms, tail.incomplete) = (point.entry.caught_up_ms, point.entry.incomplete.clone());
     let mut contents = snapshot.into_contents();

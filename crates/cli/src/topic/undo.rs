@@ -31,11 +31,11 @@ impl Undo {
         let status = journal_status(&cluster.with_total_timeout(ENDS_TIMEOUT)).await.unwrap_or_default();
         cluster.restart_deadline();
         let known = BTreeMap::from_iter(status.deletions.iter().map(|deleted| (&deleted.id[..], deleted)));
-        let (mut by_point, mut deleted) = (BTreeMap::<i64, Vec<&str>>::new(), Vec::new());
+        let (mut by_point, mut deleted) = (BTreeMap::<(i64, bool), Vec<&str>>::new(), Vec::new());
         for topic in topics {
             let found = known.get(&topic.id.to_bytes()[..]).copied();
-            match found.and_then(|found| found.point_ms) {
-                Some(point_ms) => by_point.entry(point_ms).or_default().push(&topic.name),
+            match found.and_then(|found| Some((found.point_ms?, found.is_inexact))) {
+                Some(point) => by_point.entry(point).or_default().push(&topic.name),
                 None => deleted.push(topic.name.as_str()),
             }
             match found {
@@ -52,9 +52,9 @@ impl Undo {
                 "note: an upload that is under way may still save some of these. Restore first, and send only what that lacks",
             );
         }
-        for (point_ms, names) in by_point {
-            let drained =
-                JournalStatus { url: status.url.clone(), point_ms: Some(point_ms), ..JournalStatus::default() };
+        for ((time_ms, is_inexact), names) in by_point {
+            let (point_ms, newest_ms) = ((!is_inexact).then_some(time_ms), Some(time_ms));
+            let drained = JournalStatus { url: status.url.clone(), point_ms, newest_ms, ..JournalStatus::default() };
             print_command(&drained, &names, connection);
         }
         let growing = Vec::from_iter(deleted.iter().copied().filter(|name| self.growing.contains(*name)));

@@ -3,17 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_tier::backup::journal::{Entry, Snapshot};
-use chronik_tier::backup::{Contents, Group};
+use chronik_tier::backup::{Contents, Group, Topic};
 
 use crate::follow::log_copy::LogCopy;
-use crate::point::Point;
+use crate::point::{Point, id_of, parse_id};
 
-/// Returns the groups of a point. Those that could not be read keep their stored offsets.
+/// Returns the groups of a point. Those that could not be read keep their stored offsets, unless their topic was deleted since.
 pub(super) fn groups(stored: &Snapshot, point: &Point, shares: Option<Vec<Group>>) -> BTreeMap<String, Group> {
     let has_shares = shares.is_some();
     let kept =
         stored.groups.values().filter(|group| !if group.is_share_group { has_shares } else { point.has_all_groups });
-    let all = kept.chain(&point.groups).cloned().chain(shares.into_iter().flatten());
+    let is_gone = |saved: &&Topic| point.metadata.topics.get(&saved.name).map(id_of) != Some(parse_id(&saved.id));
+    let deleted = BTreeSet::from_iter(stored.definitions.topics.iter().filter(is_gone).map(|saved| &saved.name));
+    let kept = kept.cloned().map(|mut group| {
+        group.offsets.retain(|offset| !deleted.contains(&offset.topic));
+        group
+    });
+    let all = kept.chain(point.groups.iter().cloned()).chain(shares.into_iter().flatten());
     all.filter(|group| !group.offsets.is_empty()).map(|group| (group.name.clone(), group)).collect()
 }
 
@@ -66,4 +72,31 @@ pub(super) fn enter(
 
 fn has_changed(copy: &LogCopy<'_>) -> bool {
     copy.before != Some(copy.log)
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_tier::backup::{Configs, GroupOffset};
+
+    use super::*;
+
+    #[test]
+    fn an_unread_group_keeps_no_offset_of_a_deleted_topic() {
+        let mut stored = Snapshot::default();
+        let offset = GroupOffset { topic: "orders".to_owned(), partition: 0, offset: 50, metadata: String::new() };
+        let group = Group { name: "billing".to_owned(), is_share_group: false, offsets: vec![offset] };
+        stored.groups.insert(group.name.clone(), group);
+        assert_eq!(groups(&stored, &Point::default(), None), stored.groups);
+        stored.definitions.topics.push(Topic {
+            name: "orders".to_owned(),
+            id: "1".to_owned(),
+            replication_factor: 1,
+            configs: Configs::new(),
+            retention: Configs::new(),
+            origin_id: None,
+            link_configs: Configs::new(),
+            partitions: Vec::new(),
+        });
+        assert!(groups(&stored, &Point::default(), None).is_empty());
+    }
 }
