@@ -98,7 +98,8 @@ impl CatchUpWatch {
             is_offered && store.index != source.index && !store.hangs() && !store.storage.is_full()
         };
         let targets = Vec::from_iter(self.stores.online().filter(takes).filter_map(|store| {
-            let space = directories.open[usize::from(store.index)].space()?;
+            let space =
+                directories.open[usize::from(store.index)].space().filter(|space| store.storage.takes_moves(space))?;
             Some((store.index, space.usable_bytes.saturating_sub(config.reserve_for_moves_bytes())))
         }));
         let (id, target) = next_relocation(replicas, &targets, config.wal_file_bytes)?;

@@ -173,8 +173,8 @@ impl Emptying<'_> {
             request(cluster, node, targets, (&mut self.requests, &mut self.refusals)).await?;
             if !unplaced.is_empty() {
                 let text = format!("no other directory of node {node} takes {}", partitions::named(&unplaced));
-                let problem =
-                    Problem::error(Code::Disk, text).fix("free space on the other disks of the node, or add one");
+                let problem = Problem::error(Code::Disk, text)
+                    .fix("free space or inodes on the other disks of the node, or add one");
                 return Err(Failure::new(problem, Exit::Refused));
             }
             self.show(&left, directories.iter().find(|other| other.error_code != 0)).await;
@@ -205,7 +205,16 @@ impl Emptying<'_> {
                 .fix("see chronik-server cluster status. The node's log names the files, and the way out");
             return Err(Failure::new(problem, Exit::Unhealthy));
         }
-        let unknown = Vec::from_iter(all.intersection(&self.seen).filter(|id| code_of(id) != Some(ErrorCode::None)));
+        let mut unknown =
+            Vec::from_iter(all.intersection(&self.seen).filter(|id| code_of(id) != Some(ErrorCode::None)));
+        // An offline directory lists no replicas. Others may have been deleted, or have left the node.
+        if directories.iter().any(|directory| directory.error_code != 0) {
+            let unlisted = Vec::from_iter(self.seen.difference(&all));
+            let found = partitions::refresh(cluster, unlisted.iter().copied()).await?;
+            let is_here =
+                |id: &&PartitionId| found.get(*id).is_some_and(|partition| partition.replicas.contains(&node));
+            unknown.extend(unlisted.into_iter().filter(is_here));
+        }
         let is_denied = unknown.iter().any(|id| code_of(id) == Some(ErrorCode::TopicAuthorizationFailed));
         if unknown.is_empty() || (may_wait && !is_denied) {
             return Ok(unknown.is_empty());

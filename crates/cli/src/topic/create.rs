@@ -56,7 +56,9 @@ fn explain(topic: &CreatableTopicResult, code: i16) -> Failure {
     let mut failure = refusal(what, code, topic.error_message.as_deref());
     let fix = match ErrorCode::from_code(code) {
         Some(ErrorCode::TopicAlreadyExists) => "to accept an existing topic: --if-not-exists",
-        Some(ErrorCode::InvalidReplicationFactor) => "--replicas can be at most the number of running brokers",
+        Some(ErrorCode::InvalidReplicationFactor) => {
+            "--replicas can be at most the number of running brokers that take replicas"
+        }
         _ => return failure,
     };
     failure.problem.fix = fix.to_owned();

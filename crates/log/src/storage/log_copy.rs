@@ -17,6 +17,7 @@ use chronik_state::ids::{LogId, Offset, TimestampMs, TopicId};
 use thiserror::Error;
 
 use super::Storage;
+use super::space::has_inodes_for_move;
 use crate::checkpoint::Row;
 use crate::disk::{IoClass, OpenMode, as_class, create_log_directory, unscheduled};
 use crate::errors::{ReadError, UpkeepError};
@@ -35,7 +36,7 @@ const ATTEMPTS_MAX: usize = 5;
 /// The reason why a copy cannot go on. The original is whole.
 #[derive(Debug, Error)]
 pub enum LogCopyError {
-    #[error("the target has less free space than the rest of the replica and `disk_reserve` need")]
+    #[error("the target has less free space than the rest of the replica and `disk_reserve` need, or too few inodes")]
     NoSpace,
     #[error(
         "its present disk has no space for its newest records, which go to their segment before a move. Fix: free \
@@ -450,7 +451,7 @@ impl Storage {
     /// Returns whether the disk would keep its reserve with so many bytes more. True if it does not report its space.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         let needed = bytes.saturating_add(self.shared.options.disk_reserve_bytes);
-        !self.disk_space().is_ok_and(|space| space.usable_bytes < needed)
+        !self.disk_space().is_ok_and(|space| space.usable_bytes < needed || !has_inodes_for_move(&space))
     }
 
     /// Removes the files of the copies that the last run has not finished. Call it before a log is created.

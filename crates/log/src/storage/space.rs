@@ -45,6 +45,12 @@ impl Storage {
             || space.usable_inodes.is_some_and(|count| count < RESERVE_INODES)
     }
 
+    /// Returns whether a replica may move to a disk with this `space`: its next files leave the reserve of inodes, and the disk of the
+    /// write-ahead log is not full.
+    pub fn takes_moves(&self, space: &chronik_disk::DiskSpace) -> bool {
+        has_inodes_for_move(space) && !self.wal_disk_space().is_some_and(|space| self.is_too_little(&space))
+    }
+
     /// Whether half of what is kept free is taken, too. The rest is for what a node has to write to go on and to start again, and for what
     /// makes room; whoever else may append when the disk is full does not now. Takes no lock.
     pub fn is_scarce(&self) -> bool {
@@ -60,4 +66,8 @@ impl Storage {
     pub fn ask_for_space_check(&self) {
         self.shared.catch_up_space.is_check_wanted.store(true, Ordering::Relaxed);
     }
+}
+
+pub(super) fn has_inodes_for_move(space: &chronik_disk::DiskSpace) -> bool {
+    space.usable_inodes.is_none_or(|count| count >= 2 * RESERVE_INODES)
 }

@@ -133,7 +133,7 @@ pub struct Own {
     pub directory_faults: Vec<(String, chronik_state::health::DirectoryFault)>,
     pub hanging_replicas: Vec<(String, i32)>,
     pub replicas_without_space: Vec<(String, i32, chronik_state::health::Shortage)>,
-    /// All its directories are cordoned.
+    /// All its online directories that take replicas are cordoned.
     pub is_cordoned: bool,
     /// All partitions together.
     pub log_bytes: u64,
@@ -564,7 +564,11 @@ async fn ask_own(
         };
         own.disk_total_bytes = online().filter_map(|result| known(result.total_bytes)).reduce(u64::saturating_add);
         own.disk_free_bytes = online().filter_map(|result| known(result.usable_bytes)).reduce(u64::saturating_add);
-        own.is_cordoned = !response.results.is_empty() && response.results.iter().all(|result| result.is_cordoned);
+        // The first directory repeats no space, so there that field says that it takes no replicas.
+        let skipped = response.results.first().is_some_and(|first| repeats_space(&first.unknown_tagged_fields));
+        let mut taking =
+            response.results.iter().skip(skipped.into()).filter(|result| result.error_code == 0).peekable();
+        own.is_cordoned = taking.peek().is_some() && taking.all(|result| result.is_cordoned);
         let partitions = response.results.iter().flat_map(|result| &result.topics).flat_map(|topic| &topic.partitions);
         own.log_bytes = partitions.filter_map(|partition| known(partition.partition_size)).fold(0, u64::saturating_add);
     }

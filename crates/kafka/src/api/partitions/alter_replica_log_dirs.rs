@@ -107,7 +107,9 @@ fn request_move(
     let needed_bytes = replica.log.size_bytes().saturating_add(apis.config.reserve_for_moves_bytes());
     if !apis.config.moves_between_disks(image) {
         ErrorCode::PolicyViolation
-    } else if !is_requested && space.is_some_and(|space| space.usable_bytes < needed_bytes) {
+    } else if !is_requested
+        && space.is_some_and(|space| space.usable_bytes < needed_bytes || !target.storage.takes_moves(&space))
+    {
         ErrorCode::KafkaStorageError
     } else {
         stores.moves.request(replica.id, target.index);
