@@ -10,7 +10,7 @@ from harness.context import equal, eventually
 from harness.disks import give, layout, start_with_records, with_tmpfs
 from harness.records import produce_all
 from harness.registry import breadth, case
-from harness.status import wait_for_problem
+from harness.status import problems, wait_for_problem
 
 OWN = {"fresh": True, "only_chronik": True}
 RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
@@ -68,3 +68,5 @@ def a_node_with_one_cordoned_and_one_offline_disk_is_noted(cx):
     configure(cx, f"cordoned.log.dirs={first}")
     second.rename(cx.directory / "away")
     wait_for_problem(cx, "NODE_CORDONED")
+    first.rename(cx.directory / "also-away")
+    eventually(lambda: "NODE_CORDONED" not in problems(cx), "a node without disks is not cordoned")

@@ -241,6 +241,8 @@ fn explain(id: &PartitionId, code: i16, message: Option<&str>) -> Failure {
 
 fn not_finished(id: &PartitionId) -> Failure {
     let problem = Problem::error(Code::NoLeader, format!("the election for {} has not ended", partitions::named([id])))
-        .fix("run the command again, or look at the cluster: chronik-server cluster status");
+        .fix(
+            "run the command again. A full or hanging disk keeps a replica from leading: chronik-server cluster status",
+        );
     Failure::new(problem, Exit::StillRunning)
 }

@@ -564,11 +564,10 @@ async fn ask_own(
         };
         own.disk_total_bytes = online().filter_map(|result| known(result.total_bytes)).reduce(u64::saturating_add);
         own.disk_free_bytes = online().filter_map(|result| known(result.usable_bytes)).reduce(u64::saturating_add);
-        // The first directory repeats no space, so there that field says that it takes no replicas.
-        let skipped = response.results.first().is_some_and(|first| repeats_space(&first.unknown_tagged_fields));
-        let mut taking =
-            response.results.iter().skip(skipped.into()).filter(|result| result.error_code == 0).peekable();
-        own.is_cordoned = taking.peek().is_some() && taking.all(|result| result.is_cordoned);
+        // The first directory is `data_dir`, which also counts as cordoned if it takes no replicas.
+        let working = Vec::from_iter(response.results.iter().filter(|result| result.error_code == 0));
+        let has_disk = working.len() > 1 || response.results.len() == 1;
+        own.is_cordoned = has_disk && working.iter().all(|result| result.is_cordoned);
         let partitions = response.results.iter().flat_map(|result| &result.topics).flat_map(|topic| &topic.partitions);
         own.log_bytes = partitions.filter_map(|partition| known(partition.partition_size)).fold(0, u64::saturating_add);
     }

@@ -1,5 +1,6 @@
 //! The problems of single directories.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -135,6 +136,15 @@ impl Examination {
         self.directories
             .iter()
             .any(|(id, problem)| *id == node && matches!(problem.code, "DISK_FULL" | "CATCH_UP_PAUSED"))
+    }
+
+    /// Returns the advice for nodes that are to copy replicas, if one of them has an offline disk.
+    pub(super) fn disk_obstacle(&self, nodes: &BTreeSet<BrokerId>) -> Option<String> {
+        let (id, _) =
+            self.directories.iter().find(|(id, problem)| nodes.contains(id) && problem.code == "DISK_OFFLINE")?;
+        Some(format!(
+            "bring back the offline disk of node {id}: until then, its replicas catch up only on its other disks, if it has any"
+        ))
     }
 
     pub(super) fn has_directory_fault(&self, node: BrokerId) -> bool {

@@ -210,6 +210,7 @@ fn offline(examination: &Examination) -> Option<Problem> {
         true => "wait until the nodes with these replicas are unfenced. An unclean election makes the partitions available sooner, \
                  but loses records: chronik-server cluster elect --unclean --all"
             .to_string(),
+        false if awaits_disk => format!("{}, and bring back each offline disk, to make the partitions available again", bring_up(examination, &missing)),
         false => format!("{}, to make the partitions available again", bring_up(examination, &missing)),
     };
     Some(Problem {
@@ -327,7 +328,7 @@ pub(super) fn copy_obstacle(examination: &Examination, ids: &BTreeSet<BrokerId>)
     full.or_else(|| examination.wal_obstacle(ids)).or_else(|| {
         let id = ids.iter().find(|id| examination.has_full_directory(**id))?;
         Some(format!("free space on the full disk of node {id}: the replicas on that disk wait until then"))
-    })
+    }).or_else(|| examination.disk_obstacle(ids))
 }
 
 /// Producers are refused by each leader on the node, followers there fall behind.
@@ -475,7 +476,7 @@ fn bring_back(examination: &Examination, condition: Condition) -> String {
     let is_full = |id: &BrokerId| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some()) || examination.has_full_directory(*id);
     let (full, slow): (BTreeSet<_>, BTreeSet<_>) = behind.into_iter().partition(is_full);
     match (full.is_empty(), slow.is_empty()) {
-        (true, _) => format!("{} catching up; if the problem persists, check disk and network there", are(&slow)),
+        (true, _) => examination.disk_obstacle(&slow).unwrap_or_else(|| format!("{} catching up; if the problem persists, check disk and network there", are(&slow))),
         (false, true) => format!("free space on the disk of {}, which cannot catch up until then", nodes_text(&full)),
         (false, false) => {
             format!("free space on the disk of {}, which cannot catch up until then; {} catching up", nodes_text(&full), are(&slow))

@@ -2,6 +2,7 @@
 
 use chronik_state::metadata::Reassignment;
 use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
+use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
 use chronik_state::metadata::record::{NO_LEADER, Record};
 
 use crate::cluster::{Cluster, RESTORE_COPIES_MS, remove};
@@ -82,6 +83,23 @@ fn partitions_whose_only_copy_is_given_up_are_named_and_start_empty() {
         assert!(cluster.is_at_rest());
         assert_eq!((cluster.leaders().iter().sum::<u64>(), cluster.replicas().iter().sum::<u64>()), (12, 18));
     }
+}
+
+#[test]
+fn an_outdated_copy_is_not_given_up_while_the_others_lack_their_disks() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(1, 3, |_| 1);
+    cluster.kill(3);
+    for id in [1, 2] {
+        let (log, partition) = cluster.image().partitions().next().unwrap();
+        let change = ReplicaChange { log, partition_epoch: partition.partition_epoch, event: ReplicaEvent::Fail };
+        let epoch = cluster.image().broker(id).unwrap().epoch;
+        cluster.decide(|controller| controller.change_replicas(id, epoch, &[change])).unwrap();
+    }
+    let replace = |accept_data_loss| Command::ReplaceNode { id: 3, accept_data_loss };
+    assert_eq!(cluster.command(replace(false)).unwrap_err().kind, RefusalKind::DataLoss);
+    cluster.command(replace(true)).unwrap();
+    assert_eq!(cluster.assignment()[0].0, NO_LEADER, "the disks may still return");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chronik_client::members::MemberReport;
 use chronik_client::{Cluster, Topics};
 use chronik_operations::moves::MoveSizes;
-use chronik_state::metadata::members::lack_of_space;
+use chronik_state::metadata::members::{lack_of_disk, lack_of_space};
 use tokio::time::Instant;
 
 use super::plan::Plan;
@@ -58,11 +58,17 @@ pub(super) async fn follow(
         let down: BTreeSet<i32> = targets.filter(|id| !running.contains_key(id)).collect();
         let sizes = MoveSizes::ask(cluster, &moves).await;
         let paused = sizes.paused_nodes(&moves).into_iter().map(lack_of_space);
+        let lacks_disk = |id: &PartitionId, node: &i32| {
+            running.contains_key(node) && now.get(id).is_some_and(|it| it.offline.contains(node))
+        };
+        let diskless =
+            moves.iter().flat_map(|(id, moving)| moving.target().into_iter().filter(move |node| lacks_disk(id, node)));
+        let diskless = BTreeSet::from_iter(diskless).into_iter().map(lack_of_disk);
         let report = MemberReport {
             partitions_done: ended.len() as u64,
             partitions_left: (plan.len() - ended.len()) as u64,
             bytes_left: moves.iter().map(|(id, moving)| sizes.progress(id, moving).left_bytes).sum(),
-            obstacles: down.iter().map(|id| format!("node {id} is down")).chain(paused).collect(),
+            obstacles: down.iter().map(|id| format!("node {id} is down")).chain(paused).chain(diskless).collect(),
             ..MemberReport::default()
         };
         progress.show("moving", &report);

@@ -301,7 +301,13 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
         // It has no records, but was to start the partition empty.
         None => *held.eligible_leaders == [id],
     };
-    let partitions: Vec<LogId> = held().filter(|(_, partition)| depends(partition)).map(|(log, _)| log).collect();
+    // The complete replicas have lost their disks. These may return, so their records are not given up with this one.
+    let has_last_disk = |held: &Partition| {
+        let mut complete = held.replicas.iter().filter(|other| **other != id && held.relies_on(**other));
+        broker.raft_id().is_some() && !held.offline.contains(&id) && complete.all(|other| held.offline.contains(other))
+    };
+    let partitions: Vec<LogId> =
+        held().filter(|(_, partition)| depends(partition) || has_last_disk(partition)).map(|(log, _)| log).collect();
     if !partitions.is_empty() && !force.accept_data_loss && upheld(Rule::DataLossNeedsConsent) {
         let refusal = Refusal::new(
             format!("giving up the data directory of node {id} loses records"),

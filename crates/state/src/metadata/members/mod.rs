@@ -27,7 +27,7 @@ pub use command::{Command, LogEnds};
 pub use enrol::Enrolment;
 pub use join::Applicant;
 pub use plan::{FreeDisks, Plan, PlannedMove, Sizes, plan};
-pub use progress::{Progress, lack_of_space, progress};
+pub use progress::{Progress, lack_of_disk, lack_of_space, progress};
 pub use quorum::{Quorum, QuorumChange, next_quorum_change};
 pub use reconciler::{Milestone, Reconciler, Timeouts};
 pub use refusal::{Refusal, RefusalKind};

@@ -33,7 +33,7 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
     let missing_bytes = |log: LogId, partition: &Partition, id: BrokerId| {
         replica_bytes(log, partition.leader).saturating_sub(replica_bytes(log, id))
     };
-    let (mut down, mut leaderless) = (BTreeSet::new(), 0);
+    let (mut down, mut leaderless, mut unclean, mut diskless) = (BTreeSet::new(), 0, 0, BTreeSet::new());
     // A planned move replaces the one that is under way, as after a cancelled removal.
     let planned: BTreeSet<LogId> = remaining.iter().flat_map(|plan| &plan.moves).map(|planned| planned.log).collect();
     for (log, partition) in image.partitions().filter(|(log, held)| held.moving.is_none() || !planned.contains(log)) {
@@ -45,6 +45,9 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
         progress.bytes_left +=
             partition.target().filter(is_copied).map(|id| missing_bytes(log, partition, id)).sum::<u64>();
         leaderless += usize::from(partition.leader == NO_LEADER);
+        let has_arrived = partition.moving.is_some() && partition.target().all(|id| partition.in_sync.contains(&id));
+        unclean += usize::from(has_arrived && partition.recovering);
+        diskless.extend(partition.target().filter(|id| partition.offline.contains(id)));
         down.extend(partition.target().filter(|id| partition.moving.is_some() && !image.is_active(*id)));
     }
     if let Some(plan) = remaining {
@@ -76,6 +79,13 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
             progress.obstacles.push(format!("node {id} is down: start it, replace it, or remove it with --force"));
         }
     }
+    progress.obstacles.extend(diskless.into_iter().map(lack_of_disk));
+    if unclean > 0 {
+        progress.obstacles.push(format!(
+            "{unclean} moves wait for their old replicas, which may have the records that an unclean election has given up. \
+             To end one without them, run `cluster move` for its partition and its new nodes: chronik-server cluster move --list"
+        ));
+    }
     if leaderless > 0 {
         progress
             .obstacles
@@ -87,4 +97,9 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
 /// Returns the obstacle of a node whose replicas do not catch up, because a disk is nearly full.
 pub fn lack_of_space(id: BrokerId) -> String {
     format!("replicas on node {id} lack the disk space to catch up: free space there, or give them to another node")
+}
+
+/// Returns the obstacle of a node whose new replicas are offline.
+pub fn lack_of_disk(id: BrokerId) -> String {
+    format!("replicas on node {id} have no disk: see chronik-server cluster status")
 }
