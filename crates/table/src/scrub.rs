@@ -64,6 +64,8 @@ struct Round {
     bytes: u64,
     failed_reads: u32,
     failed_checks: u32,
+    /// A file of this round's snapshot is missing or cut off, which the writer reports.
+    has_lost_file: bool,
 }
 
 struct Scrubbed<'a> {
@@ -135,6 +137,7 @@ impl Round {
             bytes: 0,
             failed_reads: 0,
             failed_checks: 0,
+            has_lost_file: false,
         }
     }
 
@@ -153,7 +156,7 @@ impl Round {
         let has_failed = self.failed_checks > 0 || self.failed_reads > 0;
         if self.pending.is_empty() {
             (self.began_ms, self.sequence, self.bytes) = (now_ms(), record.head.sequence, 0);
-            self.pending = table.files().await?;
+            (self.pending, self.has_lost_file) = (table.files().await?, false);
             // A node that restarts often would never reach the last files.
             self.pending.sort_by_cached_key(|_| names::new_id());
         }
@@ -161,7 +164,11 @@ impl Round {
         while self.bytes < end_bytes {
             let Some((url, bytes)) = self.pending.last().cloned() else { break };
             match table.check(&url, bytes).await {
-                Err(Fault::Lost(..)) if table.has_writer() || self.sequence != record.head.sequence => {}
+                Err(Fault::Lost(..)) if self.sequence != record.head.sequence => {}
+                Err(Fault::Lost(..)) if table.has_writer() => {
+                    self.has_lost_file = true;
+                    table.wake_writer();
+                }
                 checked => checked?,
             }
             self.pending.pop();
@@ -169,7 +176,9 @@ impl Round {
             (self.bytes, self.failed_reads) = (self.bytes.saturating_add(bytes.max(table.pace.file_bytes_min)), 0);
         }
         if self.pending.is_empty() {
-            tables.checked_ms.lock().insert(table.name.to_owned(), self.began_ms);
+            if !self.has_lost_file {
+                tables.checked_ms.lock().insert(table.name.to_owned(), self.began_ms);
+            }
             let pause = reading_time(self.bytes).saturating_mul(PAUSE_FACTOR);
             self.due = Instant::now() + pause.clamp(table.pace.pause_min, PAUSE_MAX);
         }
@@ -202,7 +211,7 @@ impl Round {
                 }
                 return;
             }
-            Fault::Lost(..) if table.has_writer() => return,
+            Fault::Lost(..) if table.has_writer() => return table.wake_writer(),
             Fault::Unreadable(..) if self.failed_reads < FAILED_READS_MAX => return,
             Fault::Lost(url, cause) | Fault::Unreadable(url, cause) | Fault::Damaged(url, cause) => (url, cause),
         };
@@ -257,6 +266,11 @@ impl Round {
 }
 
 impl Scrubbed<'_> {
+    /// The writer looks for lost files in a turn, and its next one may be an hour away.
+    fn wake_writer(&self) {
+        self.context.tables.urgent.send_modify(|names| _ = names.insert(self.name.to_owned()));
+    }
+
     /// Checks the metadata file and the manifests of the current snapshot, and returns the Parquet files that a writer has added to it.
     async fn files(&self) -> Result<Vec<(String, u64)>, Fault> {
         let location = &self.record.head.metadata_location;

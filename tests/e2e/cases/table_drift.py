@@ -10,7 +10,7 @@ from harness.context import equal, eventually
 from harness.registry import case
 from harness.schema_registry import Registry, framed
 from harness.table_readers import Readers
-from harness.tables import PLACEHOLDER, body, rebuild, resume, send, until
+from harness.tables import PLACEHOLDER, body, configure, rebuild, resume, send, until
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
 UPSERT = {"chronik.table": "upsert", "chronik.table.interval.ms": "50"}
@@ -139,6 +139,19 @@ def keys_that_name_another_schema_by_its_guid_stop_a_table(cx):
         guid = uuid.UUID(registry("GET", f"/subjects/{topic}-key/versions/latest")["guid"])
         send(cx, topic, [(b"\1" + guid.bytes + b"\2", kind)])
         until(cx.broker, topic, rows=1, state=state)
+
+
+@case(**OWN)
+def a_lost_file_is_reported_before_the_next_interval(cx):
+    send(cx, topic := cx.topic(1, UPSERT), [("key", "value")])
+    until(cx.broker, topic, rows=1)
+    configure(cx.broker, topic, {"chronik.table.interval.ms": "3600000"})
+    cx.broker.stop()
+    cx.broker.start()
+    eventually(lambda: until(cx.broker, topic, state="running")["checked_ms"], "the files are checked", timeout_s=90)
+    for file in (cx.broker.data_dir / "tables").rglob("*.parquet"):
+        file.unlink()
+    assert "is missing" in until(cx.broker, topic, state="waiting")["reason"]
 
 
 @case(**OWN)

@@ -126,6 +126,10 @@ impl Table {
     /// Returns the reported rows that a rebuild with the scope `auto` cannot find again once the topic has lost records.
     pub fn doubtful_rows(&self, key_scope: KeyScope) -> u64 {
         let OpenFlaws { stale_rows, guessed_rows, .. } = self.open_flaws(key_scope);
+        // A first copy that has not ended may still meet the gap for its inherited ones.
+        let is_first_copy = self.head.complete_ms == 0 && self.acknowledged_sequence == 0;
+        let guessed_rows =
+            if is_first_copy { guessed_rows.max(self.head.totals.flaws.guessed_rows) } else { guessed_rows };
         if key_scope == KeyScope::Auto { stale_rows.saturating_add(guessed_rows) } else { 0 }
     }
 

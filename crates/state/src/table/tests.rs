@@ -27,6 +27,24 @@ fn applied(mut image: Image, records: &[Record]) -> Image {
 }
 
 #[test]
+fn a_first_copy_of_a_compacted_topic_stops_when_it_is_switched_off() {
+    let config = |name: &str, value: &str| {
+        let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: "t".into() };
+        Record::Config(ConfigRecord { resource, name: name.into(), value: Some(value.into()) })
+    };
+    for (policy, complete_ms, phase) in
+        [("compact", 0, Phase::Stopped), ("compact", 1, Phase::Running), ("delete", 0, Phase::Running)]
+    {
+        let head = Head { topic_id: LOG.topic, sequence: 1, complete_ms, ..Head::default() };
+        let table = TableRecord { name: "t".into(), table: Some(Table { head, ..Table::default() }.into()) };
+        let image = applied(image_with_table(), &[Record::Table(table), config("cleanup.policy", policy)]);
+        let mut records = vec![config(TABLE_CONFIG, "none")];
+        image.add_stops_of_tables(&mut records);
+        assert_eq!(applied(image, &records).tables().table("t").unwrap().phase, phase, "{policy} {complete_ms}");
+    }
+}
+
+#[test]
 fn a_table_outlives_its_topic_in_snapshots_and_copies() {
     let with_topic = image_with_table();
     let without = applied(with_topic.clone(), &[Record::RemoveTopic(RemoveTopicRecord { topic_id: LOG.topic })]);
@@ -62,7 +80,7 @@ fn a_pending_rebuild_never_becomes_a_deletion() {
         })
     };
     let decided = |image: Image, mut records: Vec<Record>| {
-        image.add_stops_of_rebuilds(&mut records);
+        image.add_stops_of_tables(&mut records);
         applied(image, &records)
     };
     let phase = |image: &Image| image.tables().table("t").unwrap().phase;

@@ -20,6 +20,8 @@ pub type TopicEnds = BTreeMap<TopicId, Vec<Option<Offset>>>;
 /// Follows the name of a table in its line of [`Tables::troubles`].
 pub const LACKS_DELETED_TOPIC: &str = "lacks records of its deleted topic";
 
+const FIRST_COPY_STOPPED: &str = "the table was switched off during its first copy, and compaction has not waited for it since. It may \
+                                  lack records, and keep the rows of deleted keys. `table rebuild` begins again; `table resume` goes on";
 const REBUILD_STOPPED: &str = "the table was switched off, or its topic deleted, before its rebuild began. Its files stay as they are, and may \
                                lack later records. Switch it on and run `table rebuild` again, or accept it with `table resume`";
 
@@ -127,24 +129,32 @@ impl Image {
     }
 
     /// Stops the tables that `records` switch off while their rebuild is pending. Their writer would take it for `table delete`.
-    pub fn add_stops_of_rebuilds(&self, records: &mut Vec<Record>) {
+    /// Also stops those whose first copy cannot be continued.
+    pub fn add_stops_of_tables(&self, records: &mut Vec<Record>) {
         let switched_off = records.iter().filter_map(|record| match record {
             Record::RemoveTopic(removed) => Some(&*self.topic_by_id(removed.topic_id)?.name),
-            Record::Config(ConfigRecord { resource, name, value })
-                if name == TABLE_CONFIG && resource.kind == ConfigResourceKind::Topic =>
-            {
-                value.as_deref().and_then(Mode::of_config).is_none().then_some(resource.name.as_str())
-            }
-            _ => None,
+            _ => switched_off_by(record),
         });
         let stop = |name: &str| {
             let table = self.tables().table(name).filter(|table| table.phase == Phase::Deleting)?;
-            let trouble = Some(Reason::plain(REBUILD_STOPPED).into());
-            let stopped = Table { phase: Phase::Stopped, trouble, ..Table::clone(table) };
-            Some(Record::Table(TableRecord { name: name.into(), table: Some(stopped.into()) }))
+            Some(stopped(name, table, REBUILD_STOPPED))
         };
-        let stops = Vec::from_iter(switched_off.filter(|name| self.tables().is_enabled(name)).filter_map(stop));
+        let mut stops = Vec::from_iter(switched_off.filter(|name| self.tables().is_enabled(name)).filter_map(stop));
+        stops.extend(self.stops_of_first_copies(records));
         records.extend(stops);
+    }
+
+    /// Stops the tables of compacted topics that `records` switch off during their first copy. That copy takes each gap for one from
+    /// before its beginning, which holds only while compaction waits for it.
+    fn stops_of_first_copies(&self, records: &[Record]) -> Vec<Record> {
+        let stop = |record: &Record| {
+            let name = switched_off_by(record).filter(|name| self.tables().is_enabled(name))?;
+            let table =
+                self.tables().table(name).filter(|table| table.head.sequence > 0 && table.head.complete_ms == 0)?;
+            let is_compacted = self.topic(name)?.configs.get("cleanup.policy")?.contains("compact");
+            (is_compacted && table.phase == Phase::Running).then(|| stopped(name, table, FIRST_COPY_STOPPED))
+        };
+        records.iter().filter_map(stop).collect()
     }
 
     /// Adds the key scope `topic` for the upsert tables whose topics get partitions by `records`: their keys will move.
@@ -171,4 +181,16 @@ impl Image {
             && KeyScope::of(&topic.configs) == KeyScope::Auto
             && (topic.partitions.len() == 1 || is_measured)
     }
+}
+
+/// Returns the topic whose table this config switches off.
+fn switched_off_by(record: &Record) -> Option<&str> {
+    let Record::Config(ConfigRecord { resource, name, value }) = record else { return None };
+    let is_mode = name == TABLE_CONFIG && resource.kind == ConfigResourceKind::Topic;
+    (is_mode && value.as_deref().and_then(Mode::of_config).is_none()).then_some(resource.name.as_str())
+}
+
+fn stopped(name: &str, table: &Table, reason: &'static str) -> Record {
+    let stopped = Table { phase: Phase::Stopped, trouble: Some(Reason::plain(reason).into()), ..table.clone() };
+    Record::Table(TableRecord { name: name.into(), table: Some(stopped.into()) })
 }
