@@ -119,7 +119,7 @@ pub async fn run(
         let found = Vec::from_iter(others.into_iter().filter(|topic| ages.expiring.contains(&topic.id)));
         retention::warn_after_copy(&found, "retention.ms", observer);
         let found = Box::pin(retention::found_oversized(cluster, &contents.topics, &ages)).await?;
-        retention::warn_after_copy(&found, "retention.bytes", observer);
+        retention::warn_of_size(found, observer);
         let mut lacks = groups::restore(cluster, &contents.groups, options.is_whole()).await?;
         if retention::reports_expiry(options, options.until_ms.is_some()) {
             let until_ms = options.until_ms.filter(|_| tail.adoption_number.is_none());

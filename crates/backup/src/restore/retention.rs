@@ -6,8 +6,8 @@ use chronik_client::{Cluster, OffsetQuery};
 use chronik_log::batch::batches;
 use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::offsets;
-use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::backup::sources::ENTRY_MARK;
+use chronik_state::backup::{LINEAGE_CONFIG, RESTORE_CONFIG};
 use chronik_state::link::MIRROR_CONFIG;
 use chronik_tier::backup::{Partition, Topic};
 use chronik_units::text::listed;
@@ -87,16 +87,14 @@ pub(super) fn is_oversized(topic: &Topic) -> bool {
     exceeds_size(topic, bytes, segment_bytes.unwrap_or(DEFAULT_SEGMENT_BYTES))
 }
 
-/// Returns the other topics that do so with their records from the journal, or with the cluster's size of segments. A compacted
-/// one shrinks before retention applies.
+/// Returns the other topics that do so with their records from the journal, or with the cluster's size of segments.
 pub(super) async fn found_oversized<'a>(
     cluster: &Cluster,
     topics: &'a [Topic],
     ages: &Ages,
 ) -> Result<Vec<&'a Topic>, Error> {
     let bytes = |topic: &Topic| ages.bytes_max.get(&topic.id).copied().unwrap_or(0);
-    let is_large =
-        |topic: &&Topic| exceeds_size(topic, bytes(topic), 0) && !is_oversized(topic) && !topic.is_compacted();
+    let is_large = |topic: &&Topic| exceeds_size(topic, bytes(topic), 0) && !is_oversized(topic);
     let large = Vec::from_iter(topics.iter().filter(is_large));
     let names = Vec::from_iter(large.iter().map(|topic| topic.name.as_str()));
     let described = patiently(cluster, async || Ok(configs::describe(cluster, TOPIC, &names).await?)).await?;
@@ -158,6 +156,20 @@ pub(super) fn warn_after_copy(topics: &[&Topic], config: &str, observer: &dyn Ob
     let remedy =
         format!("set {config}=-1 on the topic now, or restore into a new topic with {source} --set {config}=-1");
     warn(topics.iter().copied(), &remedy, observer);
+}
+
+/// Warns of the topics of [`found_oversized`]. The leaders of a compacted one do not always wait for its compaction.
+pub(super) fn warn_of_size(topics: Vec<&Topic>, observer: &dyn Observer) {
+    let (compacted, others): (Vec<_>, Vec<_>) = topics.into_iter().partition(|topic| topic.is_compacted());
+    warn_after_copy(&others, "retention.bytes", observer);
+    if !compacted.is_empty() {
+        observer.remark(&format!(
+            "warning: {}: the restored records exceed retention.bytes until they are compacted. Retention does not wait for that \
+             on a nearly full disk, on a node of version 0.20.5 or earlier, or without {LINEAGE_CONFIG}: then set retention.bytes=-1 \
+             on the topic now",
+            listed("topic", &Vec::from_iter(compacted.iter().map(|topic| topic.name.as_str())))
+        ));
+    }
 }
 
 /// Warns that a mirror starts where its source does, which undoes a restore from before a deletion there.

@@ -114,7 +114,8 @@ impl LogMaintenance {
         let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.epoch_as_leader().is_some());
         let held_from = |id| {
             let (partition, image) = (self.partitions.partition(id)?, self.metadata.image());
-            (!partition.awaits_compaction(&image, now_ms)).then(|| partition.held_from(&image, now_ms))
+            let waits = self.settings.cleaner_enabled && partition.awaits_compaction(&image, now_ms);
+            (!waits).then(|| partition.held_from(&image, now_ms))
         };
         let applied = self.storage.retention_before(now_ms, |id| if leads(id) { held_from(id) } else { None });
         let partitions = self.storage.log_ids().into_iter().filter_map(|id| self.partitions.partition(id));
