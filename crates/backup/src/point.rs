@@ -182,7 +182,8 @@ impl Point {
             (true, true) => ClosedOffsets::Pending,
             (true, false) => ClosedOffsets::Final,
         };
-        self.closed.iter().map(of_node).max().unwrap_or_default()
+        let unread = (!self.has_all_groups).then_some(ClosedOffsets::Changing);
+        self.closed.iter().map(of_node).chain(unread).max().unwrap_or_default()
     }
 
     /// Returns whether compaction may have removed a record of these logs in favour of one after the point.

@@ -43,11 +43,20 @@ impl QueueFigures {
         field(vec![0])
     }
 
+    /// The same for a copy of the group, which also needs its position in a partition that has had no record since it began.
+    pub fn stored_question() -> TaggedFields {
+        field(vec![1])
+    }
+
+    pub fn stored_are_asked_for(fields: &TaggedFields) -> bool {
+        fields.iter().any(|field| field.tag() == TAG && field.data()[..] == [1])
+    }
+
     pub fn are_asked_for(fields: &TaggedFields) -> bool {
         fields.iter().any(|field| field.tag() == TAG && field.data().is_empty())
     }
 
-    /// True for both questions.
+    /// True for all three questions.
     pub fn unread_are_asked_for(fields: &TaggedFields) -> bool {
         fields.iter().any(|field| field.tag() == TAG)
     }

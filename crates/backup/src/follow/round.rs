@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use chronik_operations::ErrorKind;
 use chronik_operations::groups::read_shares;
 use chronik_state::backup::copy::{base_is_doubtful, base_serves};
 use chronik_state::backup::hold::HoldBackoff;
@@ -337,7 +338,7 @@ impl<'a> Rounds<'a> {
     /// Also returns the share groups if they could be read. They come first, so that they skip no record after a restore.
     async fn take_point(&mut self) -> Result<(Point, Option<Vec<Group>>), Error> {
         let cluster = &self.context.quick;
-        let shares = if self.may_have_shares { read_shares(cluster).await.ok() } else { None };
+        let shares = if self.may_have_shares { Some(read_shares(cluster).await) } else { None };
         let mut point =
             match point::take(cluster, self.backoff.next_ms(self.context.options.hold_ms), &is_saved).await? {
                 Ok(point) => point,
@@ -352,7 +353,12 @@ impl<'a> Rounds<'a> {
         if point.has_all_groups {
             self.denied_groups.clone_from(&point.denied_groups);
         }
-        let Some((shares, denied)) = shares else { return Ok((point, None)) };
+        if let Some(Err(error)) = shares.as_ref().filter(|_| self.may_have_shares)
+            && matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unreachable)
+        {
+            point.inexact.get_or_insert_with(|| format!("the share groups cannot be read: {}", error.summary()));
+        }
+        let Some(Ok((shares, denied))) = shares else { return Ok((point, None)) };
         self.denied_shares = denied;
         Ok((point, Some(shares)))
     }
@@ -389,10 +395,14 @@ impl<'a> Rounds<'a> {
             let may_be_copy = !saved.link_configs.is_empty()
                 || self.definitions.lineages.contains_key(&id_of(topic))
                 || self.definitions.seen_restoring.contains(&id_of(topic));
-            // Only a link fills the partitions that are added after the topic's first entry.
-            let is_copy = may_be_copy && (logs.is_none() || saved.link_configs.contains_key(MIRROR_CONFIG));
+            // Only a link fills the partitions that are added to such a topic.
+            let lineage = self.definitions.lineages.get(&id_of(topic)).filter(|it| it.last_epoch(0).is_some());
+            let is_added = |position: usize| match lineage {
+                _ if saved.link_configs.contains_key(MIRROR_CONFIG) => false,
+                Some(lineage) => lineage.last_epoch(position).is_none(),
+                None => logs.is_some_and(|logs| position >= logs.len()),
+            };
             let expects_purges = !is_late && self.definitions.purged_by_streams.contains(&id_of(topic));
-            let began_empty = !is_copy && entry.head.base_id.is_some();
             for (position, partition) in topic.partitions.iter().enumerate() {
                 let key = (id_of(topic), partition.index);
                 let mut copy = match restored.get(&key) {
@@ -412,6 +422,7 @@ impl<'a> Rounds<'a> {
                         self.checked_ends.entry(key).or_insert(copy.log.end_offset);
                     }
                     let is_awaited = self.context.monitor.drains.borrow().is_awaited(key);
+                    let began_empty = (!may_be_copy || is_added(position)) && entry.head.base_id.is_some();
                     let is_followed = began_empty || copy.before.is_some_and(|log| log.end_offset > 0 || is_late);
                     copy.aim(*end, is_new_leader, is_awaited || (is_followed && !expects_purges));
                     let is_settled = !is_new_leader && partition.leader_epoch == end.leader_epoch;

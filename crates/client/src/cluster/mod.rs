@@ -107,7 +107,8 @@ impl Cluster {
         let mut attempts = self.attempts();
         loop {
             if let Some(result) = attempts.run(self.ask_once(to, request, versions, &code)).await {
-                return result;
+                // The next question must not go to a broker that has failed this one.
+                return result.inspect_err(|_| self.forget(to));
             }
             self.forget(to);
         }
@@ -119,7 +120,7 @@ impl Cluster {
         let mut attempts = self.attempts();
         loop {
             if let Some(result) = attempts.run(self.reach(to)).await {
-                return result;
+                return result.inspect_err(|_| self.forget(to));
             }
             self.forget(to);
         }
@@ -189,7 +190,14 @@ impl Cluster {
             To::Broker(id) => self.reach_broker(id).await,
             To::Controller => self.reach_broker(self.controller().await?).await,
             To::Leader { topic, partition } => self.reach_broker(self.leader(topic, partition).await?).await,
-            To::Coordinator(group) => self.reach_broker(self.coordinator(group).await?).await,
+            To::Coordinator(group) => match self.reach_broker(self.coordinator(group).await?).await {
+                // The known coordinator has left the cluster, and the next attempt asks for its successor.
+                Err(ClusterError::UnknownBroker(id)) => {
+                    let (address, code) = (format!("broker {id}"), ErrorCode::CoordinatorNotAvailable.code());
+                    Err(ClusterError::Refused { api: ApiKey::FindCoordinator, address, code, message: None })
+                }
+                reached => reached,
+            },
         }
     }
 

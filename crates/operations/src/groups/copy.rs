@@ -175,11 +175,11 @@ async fn committed(cluster: &Cluster, group: &str, wanted: Wanted<'_>) -> Result
 }
 
 async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, OperationError> {
-    // Without its offset, the copy of the group would apply `share.auto.offset.reset` to an added partition.
+    // Without its offset, the copy of the group would apply `share.auto.offset.reset` to an added or idle partition.
     let groups = vec![message!(DescribeShareGroupOffsetsRequestGroup {
         group_id: group.into(),
         topics: None,
-        unknown_tagged_fields: QueueFigures::unread_question()
+        unknown_tagged_fields: QueueFigures::stored_question()
     })];
     let request = message!(DescribeShareGroupOffsetsRequest { groups });
     let asked = cluster.ask(To::Coordinator(group), &request, Versions::new(0, 0), |response| {

@@ -41,7 +41,7 @@ pub enum ClosedOffsets {
     Final,
     /// An open transaction has some. It can still commit its records in other topics, and the removal drops these offsets.
     Pending,
-    /// The coordinator has not applied the closing, so it still takes the offsets of transactions.
+    /// The coordinator has not answered, or has not applied the closing and so still takes the offsets of transactions.
     Changing,
 }
 

@@ -67,9 +67,10 @@ async fn describe(request: &Request<'_, ShareApis>, asked: &AskedGroup) -> Resul
         true => apis.share_partitions.figures(group_id, &entries).await,
         false => BTreeMap::new(),
     };
+    let lists_idle = QueueFigures::stored_are_asked_for(&asked.unknown_tagged_fields);
     let partition = |id: LogId| {
         let lag = lags.get(&id).copied();
-        let entry = entries.get(&id).filter(|entry| !entry.is_initial || lag != Some(0));
+        let entry = entries.get(&id).filter(|entry| lists_idle || !entry.is_initial || lag != Some(0));
         message!(Partition {
             partition_index: id.partition,
             start_offset: entry.map_or(UNKNOWN, |entry| entry.progress.start_offset()),
