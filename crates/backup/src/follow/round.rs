@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use chronik_operations::ErrorKind;
+use chronik_client::{ClusterError, ErrorCode};
+use chronik_operations::OperationError;
 use chronik_operations::groups::read_shares;
 use chronik_state::backup::copy::{base_is_doubtful, base_serves};
 use chronik_state::backup::hold::HoldBackoff;
@@ -354,7 +355,7 @@ impl<'a> Rounds<'a> {
             self.denied_groups.clone_from(&point.denied_groups);
         }
         if let Some(Err(error)) = shares.as_ref().filter(|_| self.may_have_shares)
-            && matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unreachable)
+            && !is_switched_off(error)
         {
             point.inexact.get_or_insert_with(|| format!("the share groups cannot be read: {}", error.summary()));
         }
@@ -395,11 +396,11 @@ impl<'a> Rounds<'a> {
             let may_be_copy = !saved.link_configs.is_empty()
                 || self.definitions.lineages.contains_key(&id_of(topic))
                 || self.definitions.seen_restoring.contains(&id_of(topic));
-            // Only a link fills the partitions that are added to such a topic.
+            // Only a link fills a partition that is added to such a topic, or that the last point has seen after the restore.
             let lineage = self.definitions.lineages.get(&id_of(topic)).filter(|it| it.last_epoch(0).is_some());
-            let is_added = |position: usize| match lineage {
+            let is_own = |position: usize, checked_epoch: Option<i32>| match lineage {
                 _ if saved.link_configs.contains_key(MIRROR_CONFIG) => false,
-                Some(lineage) => lineage.last_epoch(position).is_none(),
+                Some(lineage) => lineage.last_epoch(position).is_none_or(|last_epoch| checked_epoch > Some(last_epoch)),
                 None => logs.is_some_and(|logs| position >= logs.len()),
             };
             let expects_purges = !is_late && self.definitions.purged_by_streams.contains(&id_of(topic));
@@ -422,7 +423,8 @@ impl<'a> Rounds<'a> {
                         self.checked_ends.entry(key).or_insert(copy.log.end_offset);
                     }
                     let is_awaited = self.context.monitor.drains.borrow().is_awaited(key);
-                    let began_empty = (!may_be_copy || is_added(position)) && entry.head.base_id.is_some();
+                    let began_empty = (!may_be_copy || is_own(position, self.checked_epochs.get(&key).copied()))
+                        && entry.head.base_id.is_some();
                     let is_followed = began_empty || copy.before.is_some_and(|log| log.end_offset > 0 || is_late);
                     copy.aim(*end, is_new_leader, is_awaited || (is_followed && !expects_purges));
                     let is_settled = !is_new_leader && partition.leader_epoch == end.leader_epoch;
@@ -623,6 +625,12 @@ fn enter_damage(last: &mut Entry, error: Error) -> Result<String, Error> {
     (last.check, last.damage) =
         (None, Some(Damage { number: last.head.number + 1, cause: cause.clone(), last_good_ms }));
     Ok(cause)
+}
+
+/// Returns whether the cluster does not serve share groups, which then cannot change.
+fn is_switched_off(error: &OperationError) -> bool {
+    matches!(error, OperationError::Cluster(ClusterError::Version { .. }))
+        || error.code() == Some(ErrorCode::UnsupportedVersion)
 }
 
 /// Returns the reason why a copy makes its point inexact.
