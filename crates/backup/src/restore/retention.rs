@@ -165,7 +165,7 @@ pub(super) fn warn_of_size(topics: Vec<&Topic>, observer: &dyn Observer) {
     if !compacted.is_empty() {
         observer.remark(&format!(
             "warning: {}: the restored records exceed retention.bytes until they are compacted. Retention does not wait for that \
-             on a nearly full disk, on a node of version 0.20.5 or earlier, or without {LINEAGE_CONFIG}: then set retention.bytes=-1 \
+             on a nearly full disk, without the log cleaner, on a node of version 0.20.5 or earlier, or without {LINEAGE_CONFIG}: then set retention.bytes=-1 \
              on the topic now",
             listed("topic", &Vec::from_iter(compacted.iter().map(|topic| topic.name.as_str())))
         ));

@@ -12,15 +12,14 @@ use chronik_state::partition::compaction::Demand;
 use super::Partition;
 
 impl Partition {
-    /// Returns whether retention has to leave the log alone. It waits for no pass that cannot run. This reads files of a restored log.
+    /// Returns whether retention has to leave the log alone. A fault may pass, and the cleaner reports it. This reads files of a restored log.
     pub(crate) fn awaits_compaction(&self, image: &Image, now_ms: TimestampMs) -> bool {
         let settings = self.settings();
         let may_lose_keys = settings.compact && settings.delete && settings.retention_bytes.is_some();
         may_lose_keys
             && image.allows_compaction()
-            && !self.log.has_damage()
             && !self.log.disk_is_filling()
-            && (settings.is_restoring || self.is_first_pass_due(image, now_ms).unwrap_or(false))
+            && (settings.is_restoring || self.is_first_pass_due(image, now_ms).unwrap_or(true))
     }
 
     /// Returns whether the cleaner is about to compact restored records.
