@@ -46,9 +46,11 @@ impl Unchanged {
     }
 }
 
-/// Returns whether JSON without a schema has [`DELETED`].
+/// Returns whether JSON without a schema has [`DELETED`], also within Connect's envelope.
 pub(crate) fn marks_deletion(json: &str) -> bool {
-    json.contains(DELETED) && matches!(property(json, &[DELETED.to_owned()]), Some("true" | "\"true\""))
+    let path = || ["payload", DELETED].map(str::to_owned);
+    let is_true = |path: &[String]| matches!(property(json, path), Some("true" | "\"true\""));
+    json.contains(DELETED) && (is_true(&path()[1..]) || is_true(&path()))
 }
 
 /// Gets the scalars of a row, column by column.

@@ -297,3 +297,14 @@ fn a_rewritten_delete_event_has_no_values() {
         }
     }
 }
+
+#[test]
+fn a_deleted_row_in_an_envelope_lends_no_value() {
+    let mut table = Table::new(UPSERT);
+    let event =
+        |a: &str, is_deleted: bool| json!({"schema": null, "payload": {"a": a, "__deleted": is_deleted}}).to_string();
+    table.send_bytes(event("", true));
+    table.commit();
+    table.send_bytes(event(TEXT, false));
+    assert!(completed(&mut table, Some(0))["_error"].is_string());
+}
