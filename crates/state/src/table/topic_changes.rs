@@ -152,7 +152,8 @@ impl Image {
             let table =
                 self.tables().table(name).filter(|table| table.head.sequence > 0 && table.head.complete_ms == 0)?;
             let is_compacted = self.topic(name)?.configs.get("cleanup.policy")?.contains("compact");
-            (is_compacted && table.phase == Phase::Running).then(|| stopped(name, table, FIRST_COPY_STOPPED))
+            let is_copying = matches!(table.phase, Phase::Running | Phase::Resuming);
+            (is_compacted && is_copying).then(|| stopped(name, table, FIRST_COPY_STOPPED))
         };
         records.iter().filter_map(stop).collect()
     }
