@@ -321,11 +321,26 @@ fn an_unclean_election_below_level_6_counts_as_declared() {
 
 #[test]
 fn a_move_that_ends_in_an_unclean_election_declares_it() {
+    let mut cluster = moving_without_leader();
+    assert_eq!(cluster.report(1, FIRST, 0..10), 1);
+    let unclean_epoch = partition(&cluster.controller).unclean_epoch;
+    assert_eq!(kept(Verdict::Diverged { epoch: 0, end_offset: 10 }, unclean_epoch), None);
+}
+
+#[test]
+fn only_an_operator_elects_an_empty_replica_of_a_move() {
+    let mut cluster = moving_without_leader();
+    assert_eq!([cluster.report(1, &[], 0..0), cluster.wait(3_600_000)], [NO_LEADER; 2]);
+    assert_eq!(cluster.elect_unclean(), Ok(1));
+    assert_eq!(kept(Verdict::Diverged { epoch: 0, end_offset: 0 }, partition(&cluster.controller).unclean_epoch), None);
+}
+
+/// The only replica, 3, is fenced, and a move adds replica 1.
+fn moving_without_leader() -> Cluster {
     let mut cluster = Cluster::new(&[3], 1).with("unclean.leader.election.enable", "true");
     cluster.fence(3);
     send(&mut cluster.controller, &[1, 3]);
-    assert_eq!(cluster.report(1, &[], 0..0), 1);
-    assert_eq!(kept(Verdict::Diverged { epoch: 0, end_offset: 0 }, partition(&cluster.controller).unclean_epoch), None);
+    cluster
 }
 
 #[test]
