@@ -162,6 +162,11 @@ impl MoveSizes {
         adding.filter(|node| self.0.get(node).is_some_and(|sizes| sizes.has_paused_replicas)).collect()
     }
 
+    /// Returns whether the disk of this replica does not answer. It may still be in sync.
+    pub fn hangs(&self, id: &PartitionId, node: i32) -> bool {
+        self.0.get(&node).is_some_and(|sizes| sizes.hanging.contains(id))
+    }
+
     /// Puts the new replicas of all `moves` on the disks of their nodes, and returns the first that does not fit and `is_new`.
     /// Those that are under way come first, and then the largest.
     pub fn misfit(&self, moves: &Moves, is_new: impl Fn(&PartitionId, i32) -> bool) -> Option<Misfit> {

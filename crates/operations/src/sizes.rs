@@ -1,12 +1,12 @@
 //! The sizes of replicas on the disk of a node (KIP-113).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use chronik_client::catch_up_space::{bytes_for_moves, paused_replicas, with_bytes_for_moves};
 use chronik_client::messages::DescribeLogDirsRequest;
 use chronik_client::messages::describe_log_dirs_request::DescribableLogDirTopic;
-use chronik_client::{Cluster, ClusterError, To, Versions, message};
+use chronik_client::{Cluster, ClusterError, To, Versions, disk_silence, message};
 
 const DESCRIBE_LOG_DIRS: Versions = Versions::new(2, 4);
 const WITHOUT_TAGS: Versions = Versions::new(1, 1);
@@ -24,6 +24,8 @@ pub struct Sizes {
     pub disk_free_bytes: Vec<u64>,
     /// Replicas do not catch up, because a disk is nearly full.
     pub has_paused_replicas: bool,
+    /// The replicas whose disk does not answer, and is not offline yet.
+    pub hanging: BTreeSet<(String, i32)>,
 }
 
 impl Sizes {
@@ -41,7 +43,13 @@ impl Sizes {
             }
             response => response.ok()?,
         };
+        let silent =
+            response.results.iter().filter(|directory| disk_silence(&directory.unknown_tagged_fields).is_some());
+        let hanging = silent
+            .flat_map(|directory| &directory.topics)
+            .flat_map(|topic| topic.partitions.iter().map(|found| (topic.name.to_string(), found.partition_index)));
         let mut sizes = Sizes {
+            hanging: hanging.collect(),
             bytes: BTreeMap::new(),
             disk_free_bytes: bytes_for_moves(&response.unknown_tagged_fields).unwrap_or_default(),
             has_paused_replicas: response.results.iter().any(|it| paused_replicas(&it.unknown_tagged_fields).is_some()),

@@ -56,7 +56,8 @@ def the_empty_replica_of_a_move_leads_only_by_a_command(cx):
     cluster, topic = cx.cluster, placed_topic(cx, [[3]], {"unclean.leader.election.enable": "true"})
     produce_all(cx.producer(), topic, [(None, b"only copy")])
     cluster[3].stop()
-    commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 1, "--timeout", "3s", code=STILL_RUNNING)
+    move = ["cluster", "move", "-t", topic, "-p", 0, "--to", 1, "--timeout", "3s"]
+    eventually(lambda: "no leader can copy" in commands.run(cx, *move, code=STILL_RUNNING).error, "the command names the obstacle", timeout_s=60)
     assert "would start empty" in commands.run(cx, "cluster", "elect", "--unclean", "--topic", topic, "--dry-run").out
     cluster[3].start()
     wait_for_replicas(cluster, topic, [1])

@@ -17,6 +17,7 @@ from harness.registry import Skipped, breadth, case
 from harness.starts import assert_refused
 from harness.status import problems, wait_for_problem, wait_for_status
 from harness.store import Directory
+from harness.topics import placed_topic
 
 OWN = {"fresh": True, "only_chronik": True}
 SMALL = {"disk_timeout": "3s", "disk_reserve": "32MiB"}
@@ -361,3 +362,19 @@ def an_idle_node_with_one_disk_notices_its_hang_and_its_failure(cx):
     frozen.run("mount", "-o", "remount,abort", node.disk.mounted)
     assert node.process.wait(60) != 0
     node.kill()
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
+def a_move_deletes_no_replica_for_one_on_a_hanging_disk(cx):
+    cluster = ElasticCluster(cx)
+    disk = cluster[3].disk = disk_at(*give(cluster[3], "second"))
+    cluster.start()
+    write_to_each(cx, topic := placed_topic(cx, [[2, 3]]), [0], b"a")
+    disk.freeze()
+    try:
+        wait_for_problem(cx, "DISK_HANGS")
+        refused = commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 3, "--yes", code=commands.REFUSED)
+    finally:
+        disk.thaw()
+    assert "on node 3 does not answer" in refused.error, refused

@@ -64,11 +64,21 @@ pub(super) async fn follow(
         let diskless =
             moves.iter().flat_map(|(id, moving)| moving.target().into_iter().filter(move |node| lacks_disk(id, node)));
         let diskless = BTreeSet::from_iter(diskless).into_iter().map(lack_of_disk);
+        let leaderless = Vec::from_iter(moves.keys().filter(|id| now.get(*id).is_some_and(|it| it.leader.is_none())));
+        let leaderless = (!leaderless.is_empty()).then(|| {
+            format!("no leader can copy {}: see chronik-server cluster status", partitions::named(leaderless))
+        });
         let report = MemberReport {
             partitions_done: ended.len() as u64,
             partitions_left: (plan.len() - ended.len()) as u64,
             bytes_left: moves.iter().map(|(id, moving)| sizes.progress(id, moving).left_bytes).sum(),
-            obstacles: down.iter().map(|id| format!("node {id} is down")).chain(paused).chain(diskless).collect(),
+            obstacles: down
+                .iter()
+                .map(|id| format!("node {id} is down"))
+                .chain(paused)
+                .chain(diskless)
+                .chain(leaderless)
+                .collect(),
             ..MemberReport::default()
         };
         progress.show("moving", &report);

@@ -7,6 +7,7 @@
 
 pub(crate) mod arguments;
 mod follow;
+mod hangs;
 mod plan;
 mod space;
 mod throttle;
@@ -107,6 +108,7 @@ async fn start(arguments: &MoveArguments, file: Option<&Plan>, cluster: &Cluster
     let mut moving = plan.clone();
     moving.retain(|id, target| moves.contains_key(id) || present[id] != *target);
     space::check(cluster, &moving, &present, &moves).await?;
+    hangs::check(cluster, &moving, &present).await?;
     let (mut exit, mut refused, mut ended) = (Exit::Done, BTreeMap::new(), BTreeMap::new());
     if !arguments.dry_run {
         refused = begin(arguments, cluster, &moving, &present, &moves).await?;
