@@ -248,7 +248,7 @@ impl Metadata {
     ) -> Result<R, SubmitError> {
         let with_tables = |controller: &Controller, offset| {
             let mut decision = decide(controller, offset);
-            controller.image().add_stops_of_tables(&mut decision.records);
+            controller.add_stops_of_tables(&mut decision.records);
             decision
         };
         if self.follows { Err(SubmitError::ReadOnly) } else { self.decide(reactor, with_tables).await }

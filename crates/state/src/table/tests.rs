@@ -1,9 +1,9 @@
 use super::*;
 use crate::ids::{LogId, Offset, TopicId};
-use crate::metadata::Image;
 use crate::metadata::record::{
     ConfigRecord, ConfigResource, ConfigResourceKind, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
+use crate::metadata::{Controller, ControllerSettings, Image};
 use crate::rule::{Rule, without};
 
 const LOG: LogId = LogId { topic: TopicId([1; 16]), partition: 0 };
@@ -37,10 +37,16 @@ fn a_first_copy_of_a_compacted_topic_stops_when_it_is_switched_off() {
     {
         let head = Head { topic_id: LOG.topic, sequence: 1, complete_ms, ..Head::default() };
         let table = TableRecord { name: "t".into(), table: Some(Table { head, ..Table::default() }.into()) };
-        let image = applied(image_with_table(), &[Record::Table(table), config("cleanup.policy", policy)]);
-        let mut records = vec![config(TABLE_CONFIG, "none")];
-        image.add_stops_of_tables(&mut records);
-        assert_eq!(applied(image, &records).tables().table("t").unwrap().phase, phase, "{policy} {complete_ms}");
+        let by_default = applied(image_with_table(), &[Record::Table(table)]);
+        let by_topic = applied(by_default.clone(), &[config("cleanup.policy", policy)]);
+        for (image, default) in [(by_topic, "delete"), (by_default, policy)] {
+            let mut settings = ControllerSettings::default();
+            settings.configs.insert("log.cleanup.policy".into(), default.into());
+            let mut records = vec![config(TABLE_CONFIG, "none")];
+            Controller::new(settings, image.clone()).add_stops_of_tables(&mut records);
+            let table = applied(image, &records).tables().table("t").cloned().unwrap();
+            assert_eq!(table.phase, phase, "{policy} {default} {complete_ms}");
+        }
     }
 }
 
@@ -80,7 +86,7 @@ fn a_pending_rebuild_never_becomes_a_deletion() {
         })
     };
     let decided = |image: Image, mut records: Vec<Record>| {
-        image.add_stops_of_tables(&mut records);
+        Controller::new(ControllerSettings::default(), image.clone()).add_stops_of_tables(&mut records);
         applied(image, &records)
     };
     let phase = |image: &Image| image.tables().table("t").unwrap().phase;

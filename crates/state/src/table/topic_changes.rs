@@ -11,7 +11,7 @@ use super::{
 };
 use crate::ids::{Offset, TopicId};
 use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
-use crate::metadata::{Image, Topic};
+use crate::metadata::{Controller, Image, Topic};
 use crate::rule::{Rule, upheld};
 
 /// The end of each partition of some topics; `None` if its leader has not answered.
@@ -77,6 +77,23 @@ impl Table {
     }
 }
 
+impl Controller {
+    /// Stops the tables that `records` switch off, if they could not simply go on later.
+    pub fn add_stops_of_tables(&self, records: &mut Vec<Record>) {
+        let mut stops = self.image().stops_of_rebuilds(records);
+        stops.extend(records.iter().filter_map(|record| self.stop_of_first_copy(switched_off_by(record)?)));
+        records.extend(stops);
+    }
+
+    /// A first copy takes each gap for one from before its beginning, which holds only while compaction waits for it.
+    fn stop_of_first_copy(&self, name: &str) -> Option<Record> {
+        let (topic, tables) = (self.image().topic(name)?, self.image().tables());
+        let table = tables.table(name).filter(|table| table.head.sequence > 0 && table.head.complete_ms == 0)?;
+        let is_copying = tables.is_enabled(name) && matches!(table.phase, Phase::Running | Phase::Resuming);
+        (is_copying && self.topic_settings(&topic.configs).compact).then(|| stopped(name, table, FIRST_COPY_STOPPED))
+    }
+}
+
 impl Image {
     /// Adds the missed offsets of the tables whose topics `records` delete. `ends` are final from level 13 on.
     pub fn add_deletion_of_tables(&self, records: &mut Vec<Record>, ends: &TopicEnds) {
@@ -129,8 +146,7 @@ impl Image {
     }
 
     /// Stops the tables that `records` switch off while their rebuild is pending. Their writer would take it for `table delete`.
-    /// Also stops those whose first copy cannot be continued.
-    pub fn add_stops_of_tables(&self, records: &mut Vec<Record>) {
+    fn stops_of_rebuilds(&self, records: &[Record]) -> Vec<Record> {
         let switched_off = records.iter().filter_map(|record| match record {
             Record::RemoveTopic(removed) => Some(&*self.topic_by_id(removed.topic_id)?.name),
             _ => switched_off_by(record),
@@ -139,23 +155,7 @@ impl Image {
             let table = self.tables().table(name).filter(|table| table.phase == Phase::Deleting)?;
             Some(stopped(name, table, REBUILD_STOPPED))
         };
-        let mut stops = Vec::from_iter(switched_off.filter(|name| self.tables().is_enabled(name)).filter_map(stop));
-        stops.extend(self.stops_of_first_copies(records));
-        records.extend(stops);
-    }
-
-    /// Stops the tables of compacted topics that `records` switch off during their first copy. That copy takes each gap for one from
-    /// before its beginning, which holds only while compaction waits for it.
-    fn stops_of_first_copies(&self, records: &[Record]) -> Vec<Record> {
-        let stop = |record: &Record| {
-            let name = switched_off_by(record).filter(|name| self.tables().is_enabled(name))?;
-            let table =
-                self.tables().table(name).filter(|table| table.head.sequence > 0 && table.head.complete_ms == 0)?;
-            let is_compacted = self.topic(name)?.configs.get("cleanup.policy")?.contains("compact");
-            let is_copying = matches!(table.phase, Phase::Running | Phase::Resuming);
-            (is_compacted && is_copying).then(|| stopped(name, table, FIRST_COPY_STOPPED))
-        };
-        records.iter().filter_map(stop).collect()
+        switched_off.filter(|name| self.tables().is_enabled(name)).filter_map(stop).collect()
     }
 
     /// Adds the key scope `topic` for the upsert tables whose topics get partitions by `records`: their keys will move.
