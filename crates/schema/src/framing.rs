@@ -57,6 +57,11 @@ impl<'a> Framed<'a> {
         };
         Some(Self { id, header_rest: header.map(|_| rest), body: if header.is_some() { data } else { rest } })
     }
+
+    /// Returns the bytes after the id.
+    pub fn body(&self) -> &'a [u8] {
+        self.body
+    }
 }
 
 impl SchemaId {

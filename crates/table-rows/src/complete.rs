@@ -17,7 +17,9 @@ use crate::layout::{Layout, Leaf, parquet_schema};
 use crate::limits::{CHUNKS_MAX, DEPTH_MAX};
 use crate::mapping::{ERROR_FIELD_ID, Mapping, RAW_FIELD_ID};
 use crate::merge::Route;
-use crate::placeholder::{DELETED, Unchanged, has_placeholder, marks_deletion, properties, property};
+use crate::placeholder::{
+    DELETED, Unchanged, has_placeholder, marks_deletion, properties, property, raw_marks_deletion,
+};
 
 /// The rows whose earlier values are in memory together. These come from one row group.
 const ROWS_MAX: usize = 1024;
@@ -126,12 +128,13 @@ impl Completer {
         let level_of = |leaf: usize, column: i32| targets[leaf].iter().find(|level| level.id == Some(column)).copied();
         let rounding = leaves.iter().zip(&targets).filter(|(leaf, _)| may_round(&leaf.kind));
         let rounding = BTreeSet::from_iter(rounding.flat_map(|(_, path)| path).filter_map(|level| level.id));
-        let deleted = self.mapping.fields.iter().find(|field| field.name == DELETED).map(|field| field.id);
+        // The field has a column for each of its types.
+        let is_mark = |id: &i32| self.mapping.origins.get(id).is_some_and(|origin| origin.name == DELETED);
+        let marks = Vec::from_iter(self.mapping.fields.iter().map(|field| field.id).filter(is_mark));
         let gather = |leaf: usize| {
             let needs_source = |column: i32| match leaves[leaf].id {
-                ERROR_FIELD_ID => true,
-                _ if deleted.and_then(|id| level_of(leaf, id)).is_some() => true,
-                RAW_FIELD_ID => rounding.contains(&column),
+                ERROR_FIELD_ID | RAW_FIELD_ID => true,
+                _ if marks.iter().any(|id| level_of(leaf, *id).is_some()) => true,
                 _ => level_of(leaf, column).is_some(),
             };
             let values = stubs.iter().flat_map(|stub| &stub.values).filter(|(value, _)| needs_source(value.column));
@@ -140,7 +143,7 @@ impl Completer {
         };
         let columns = stubs.iter().flat_map(|stub| &stub.values).map(|(value, _)| value.column);
         let (mut first_leaves, mut by_leaf) = (BTreeMap::new(), BTreeMap::new());
-        for column in BTreeSet::from_iter(columns.chain([ERROR_FIELD_ID, RAW_FIELD_ID]).chain(deleted)) {
+        for column in BTreeSet::from_iter(columns.chain([ERROR_FIELD_ID, RAW_FIELD_ID]).chain(marks.iter().copied())) {
             let first = (0..leaves.len()).find_map(|index| level_of(index, column).map(|level| (index, level)));
             let (index, level) = first.ok_or_else(|| FileError::other_type(column))?;
             first_leaves.insert(
@@ -149,9 +152,15 @@ impl Completer {
             );
             by_leaf.insert(index, gather(index)?);
         }
-        let deletions = deleted.map(|id| &by_leaf[&first_leaves[&id].index]);
+        let of_column = |id: i32| &by_leaf[&first_leaves[&id].index];
+        let is_deleted = |row: &RowPlace| {
+            marks.iter().any(|id| of_column(*id).is_true(*row))
+                || matches!(of_column(RAW_FIELD_ID).first_value(*row), Some(Cell::Bytes(raw)) if raw_marks_deletion(raw))
+        };
+        let sources = stubs.iter().flat_map(|stub| &stub.values).filter_map(|(_, source)| *source);
+        let deleted = BTreeSet::from_iter(BTreeSet::from_iter(sources).into_iter().filter(is_deleted));
         let completions =
-            Vec::from_iter(stubs.iter().map(|stub| self.complete(stub, &first_leaves, &by_leaf, deletions)));
+            Vec::from_iter(stubs.iter().map(|stub| self.complete(stub, &first_leaves, &by_leaf, &deleted)));
         let mut chunks = Vec::new();
         for (index, leaf) in leaves.iter().enumerate() {
             let gathered = by_leaf.remove(&index).map_or_else(|| gather(index), Ok)?;
@@ -180,7 +189,7 @@ impl Completer {
         stub: &Stub,
         first_leaves: &BTreeMap<i32, FirstLeaf>,
         by_leaf: &BTreeMap<usize, Gathered>,
-        deletions: Option<&Gathered>,
+        deleted: &BTreeSet<RowPlace>,
     ) -> Completion {
         let (mut completion, mut unknown) = (Completion::default(), Vec::<String>::new());
         let errors = &by_leaf[&first_leaves[&ERROR_FIELD_ID].index];
@@ -199,7 +208,7 @@ impl Completer {
             let is_schemaless = names == ["_text"];
             let source = source.filter(|row| match is_schemaless {
                 true => !marks_deletion(gathered.text(*row)),
-                false => !deletions.is_some_and(|deletions| deletions.is_true(*row)),
+                false => !deleted.contains(row),
             });
             names.retain(|name| path.is_empty() || *name != "_text");
             names.extend(path.iter().map(String::as_str));

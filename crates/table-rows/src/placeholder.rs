@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use chronik_schema::{RecordError, Scalar};
+use chronik_schema::{Framed, RecordError, Scalar};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -51,6 +51,12 @@ pub(crate) fn marks_deletion(json: &str) -> bool {
     let path = || ["payload", DELETED].map(str::to_owned);
     let is_true = |path: &[String]| matches!(property(json, path), Some("true" | "\"true\""));
     json.contains(DELETED) && (is_true(&path()[1..]) || is_true(&path()))
+}
+
+/// Returns whether a value in `_raw` is JSON with [`DELETED`], which its schema may lack.
+pub(crate) fn raw_marks_deletion(value: &[u8]) -> bool {
+    let json = Framed::read(value, None).map_or(value, |framed| framed.body());
+    str::from_utf8(json).is_ok_and(marks_deletion)
 }
 
 /// Gets the scalars of a row, column by column.
@@ -171,7 +177,9 @@ impl Search {
     fn visit(&mut self, json: &str, path: &mut Vec<String>, depth: usize) {
         let has_text = [PLACEHOLDER, AS_BASE64, AS_HEX, AS_UUID].into_iter().any(|form| json.contains(form));
         let may_have_numbers = || json.contains('[') && json.split(',').nth(PLACEHOLDER.len() - 1).is_some();
-        if self.has_stray || !(has_text || may_have_numbers()) {
+        // Some writers escape ASCII, such as the `=` of Base64.
+        let has_escapes = || json.split("\\u00").skip(1).any(|rest| rest.starts_with(['2', '3', '4', '5', '6', '7']));
+        if self.has_stray || !(has_text || may_have_numbers() || has_escapes()) {
             return;
         }
         if depth > DEPTH_MAX {

@@ -169,8 +169,9 @@ impl RowWriter {
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();
         self.unchanged = shredder.into_unchanged()?;
+        let may_be_undeclared = plan.is_text() || keeps_raw;
         self.marks_deletion |=
-            !self.unchanged.is_empty() && plan.is_text() && str::from_utf8(text).is_ok_and(marks_deletion);
+            !self.unchanged.is_empty() && may_be_undeclared && str::from_utf8(text).is_ok_and(marks_deletion);
         Ok(Value::Written { keeps_raw })
     }
 

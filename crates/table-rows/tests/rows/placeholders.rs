@@ -308,3 +308,41 @@ fn a_deleted_row_in_an_envelope_lends_no_value() {
     table.send_bytes(event(TEXT, false));
     assert!(completed(&mut table, Some(0))["_error"].is_string());
 }
+
+#[test]
+fn a_deleted_row_lends_no_value_if_its_schema_lacks_the_mark() {
+    for (is_deleted, header) in [(true, &[][..]), (true, &[0, 0, 0, 0, 1]), (false, &[])] {
+        let mut table = Table::new(UPSERT);
+        table.register(Format::Json, "{'properties':{'a':{'type':'string'}}}");
+        table.send_bytes([header, json!({"a": "", "__deleted": is_deleted}).to_string().as_bytes()].concat());
+        table.commit();
+        table.send_bytes(json!({"a": TEXT, "__deleted": is_deleted}).to_string());
+        assert_eq!(table.writer.marks_deletion(), is_deleted);
+        assert_eq!(completed(&mut table, Some(0))["_error"].is_string(), is_deleted, "{header:?}");
+    }
+}
+
+#[test]
+fn a_deleted_row_lends_no_value_if_the_mark_has_changed_its_type() {
+    let mut table = Table::new(UPSERT);
+    table.register(Format::Avro, &avro("a: 'string'; __deleted: 'string'"));
+    table.register(Format::Avro, &avro("a: 'string'; __deleted: 'boolean'"));
+    table.send(1, json!({"a": "large", "__deleted": "false"}));
+    table.commit();
+    table.send(2, json!({"a": "", "__deleted": true}));
+    table.commit();
+    table.files.remove(0);
+    table.send(2, json!({"a": TEXT, "__deleted": false}));
+    assert!(completed(&mut table, Some(0))["_error"].is_string());
+}
+
+#[test]
+fn a_placeholder_with_escapes_is_one() {
+    for escaped in [r"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ\u003d\u003d", r"\u005f_debezium_unavailable_value"] {
+        let mut table = Table::new(UPSERT);
+        table.send_bytes(r#"{"a":"large"}"#);
+        table.commit();
+        table.send_bytes(format!(r#"{{"a":"{escaped}"}}"#));
+        assert_eq!(completed(&mut table, Some(0))["_text"], r#"{"a":"large"}"#);
+    }
+}
