@@ -18,6 +18,7 @@ use crate::error::Trouble;
 use crate::open::OpenTable;
 use crate::owner;
 use crate::progress;
+use crate::set_back;
 use crate::tables::{Tables, address};
 
 impl OpenTable<'_> {
@@ -41,6 +42,7 @@ impl OpenTable<'_> {
             }
         }
         let Some(&(partition, offset)) = differing.first() else { return Ok(()) };
+        set_back::note_topic(self.context, topic.id).await?;
         let mut head = self.head();
         differing.into_iter().for_each(|(partition, offset)| head.offsets[partition] = offset);
         self.context.tables.report(&self.name, self.record.id, Report::Commit(head)).await?;

@@ -37,9 +37,27 @@ pub(crate) async fn note(context: &Context, evidence: Evidence, birth: u64) -> R
     if known.is_of_this_process || (matches!(evidence, Evidence::Mark) && known.birth == birth) {
         return Ok(());
     }
+    let notes = SetBacks { birth, all: known.all.clone(), is_of_this_process: true };
+    *slot = Some(save(context, notes, None).await?);
+    Ok(())
+}
+
+/// Adds the present state of a topic whose table has rows that its logs lack. A table in the data directory has no other evidence.
+pub(crate) async fn note_topic(context: &Context, topic_id: TopicId) -> Result<(), Trouble> {
+    let mut slot = context.set_backs.lock().await;
+    let known = cached(context, &mut slot).await?;
+    if !known.is_of_this_process {
+        *slot = Some(save(context, SetBacks { all: known.all.clone(), ..*known }, Some(topic_id)).await?);
+    }
+    Ok(())
+}
+
+/// Stores `notes` with the present state of one topic, or of all.
+async fn save(context: &Context, notes: SetBacks, only: Option<TopicId>) -> Result<Rc<SetBacks>, Trouble> {
+    let SetBacks { birth, mut all, is_of_this_process } = notes;
     let image = context.tables.handles.metadata.image();
-    let mut all = Vec::from_iter(known.all.iter().copied().filter(|it| image.topic_by_id(it.log.topic).is_some()));
-    all.extend(image.set_backs());
+    all.retain(|it| image.topic_by_id(it.log.topic).is_some());
+    all.extend(image.set_backs().into_iter().filter(|it| only.is_none_or(|id| id == it.log.topic)));
     // Of two notes with one offset, the later covers the earlier.
     all.sort_by_key(|it| (it.log, it.table_offset, -it.leader_epoch));
     all.dedup_by_key(|it| (it.log, it.table_offset));
@@ -50,8 +68,7 @@ pub(crate) async fn note(context: &Context, evidence: Evidence, birth: u64) -> R
     let path = context.tables.handles.config.data_dir.clone();
     let written = on_another_thread(move || replace_local(&path, FILE, text.as_bytes())).await;
     written.map_err(|error| Trouble::Wait(format!("{FILE} in the data directory cannot be written: {error}")))?;
-    *slot = Some(Rc::new(SetBacks { birth, all, is_of_this_process: true }));
-    Ok(())
+    Ok(Rc::new(SetBacks { birth, all, is_of_this_process }))
 }
 
 async fn cached(context: &Context, slot: &mut Option<Rc<SetBacks>>) -> Result<Rc<SetBacks>, Trouble> {

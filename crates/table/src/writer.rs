@@ -29,6 +29,7 @@ use crate::open::OpenTable;
 use crate::owner;
 use crate::replaced::Replaced;
 use crate::rewrite::Settled;
+use crate::set_back;
 use crate::strangers;
 use crate::tables::{Tables, address};
 
@@ -238,6 +239,9 @@ impl Writer {
                              stay. If this cluster is a copy of another, give it another `tables.url`. If no other cluster \
                              needs the table, delete {mark}"
                         )));
+                    }
+                    if has_other_rows {
+                        set_back::note_topic(context, record.head.topic_id).await?;
                     }
                     if has_other_rows || rival.is_some() {
                         self.replaced.next_id = None;

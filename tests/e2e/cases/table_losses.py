@@ -85,6 +85,25 @@ def a_moved_directory_has_lost_nothing_for_a_rebuild(cx):
     equal(tables.until(node, topic, rows=3, behind_offsets=0)["bad_rows"], 0)
 
 
+@case(**OWN)
+def a_rebuild_remembers_that_the_logs_were_set_back_beside_their_table(cx):
+    node, topic = tables.single_node(cx), cx.topic(configs=UPSERT)
+    send(cx, topic, BEFORE)
+    tables.until(node, topic, rows=2, behind_offsets=0)
+    node.stop()
+    shutil.copytree(node.data_dir, snapshot := cx.directory / "snapshot", ignore=shutil.ignore_patterns("tables"))
+    node.start()
+    send(cx, topic, [*LOST, (b"lost", body("lost"))])
+    tables.until(node, topic, rows=3, behind_offsets=0)
+    node.stop()
+    (node.data_dir / "tables").rename(snapshot / "tables")
+    set_back(node.data_dir, snapshot)
+    tables.until(node.start(), topic, state="stopped")
+    send(cx, topic, AFTER)
+    rebuild(cx, topic)
+    check(node, topic)
+
+
 def check_takeover(cx, replace):
     node = tables.single_node(cx, Directory(cx))
     repeated, late, rebuilt, new = *(cx.topic(configs=UPSERT) for _ in range(3)), cx.topic()
