@@ -7,9 +7,9 @@ from harness.share import Group, Member, produce_jobs, queue
 from harness.store import Directory
 
 
-def restored_offsets(cx, journal, group, prefix):
+def restored_offsets(cx, journal, group, prefix, *arguments):
     """Returns the start offset and the lag of the group's copy."""
-    journal.backups("restore", group.topic, "--prefix", prefix)
+    journal.backups("restore", group.topic, "--prefix", prefix, *arguments)
     copy = Group(cx, prefix + group.topic)
     copy.name = prefix + group.name
     return copy.offsets()
@@ -23,6 +23,15 @@ def a_group_keeps_its_position_in_an_idle_partition(cx):
     Member(group).fetch(wait_ms=500)
     journal.wait()
     eventually(lambda: restored_offsets(cx, journal, group, cx.name("copy") + ".") == [(3, 0)], "the copy has the position")
+
+
+@case(fresh=True, only_chronik=True)
+def the_first_point_after_the_first_group_has_it(cx):
+    journal = Journal(cx, Directory(cx), interval="4s").start()
+    group = queue(cx, 5)
+    journal.wait()
+    group.reset(2)
+    equal(restored_offsets(cx, journal, group, "copy.", "--until", journal.wait()), [(2, 3)])
 
 
 @breadth

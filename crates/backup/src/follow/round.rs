@@ -350,6 +350,10 @@ impl<'a> Rounds<'a> {
         }
         self.backoff.on_point(point.is_hold_unbroken);
         self.may_have_shares = point.metadata.topics.contains_key(SHARE_GROUP_STATE);
+        if self.may_have_shares && shares.is_none() {
+            // The first share group has appeared since the last point.
+            return Box::pin(self.take_point()).await;
+        }
         self.definitions.refresh(self.context, &mut point, &self.snapshot.definitions).await?;
         if point.has_all_groups {
             self.denied_groups.clone_from(&point.denied_groups);
