@@ -156,6 +156,12 @@ impl MoveSizes {
         Progress { total_bytes: self.whole_bytes(id, moving).saturating_mul(moving.adding.len() as u64), left_bytes }
     }
 
+    /// Returns the bytes that the new replicas have.
+    pub fn copied_bytes(&self, moves: &Moves) -> u64 {
+        let sizes = moves.iter().flat_map(|(id, moving)| moving.adding.iter().map(|node| self.bytes(id, *node)));
+        sizes.fold(0, u64::saturating_add)
+    }
+
     /// Returns the nodes that get a replica by these moves, and have replicas that wait for space.
     pub fn paused_nodes(&self, moves: &Moves) -> BTreeSet<i32> {
         let adding = moves.values().flat_map(|moving| moving.adding.iter().copied());

@@ -288,6 +288,8 @@ pub(super) struct Moving {
     pub(super) examples: Vec<String>,
     /// Where they go.
     pub(super) to: BTreeSet<BrokerId>,
+    /// The leader of each of them, by its name.
+    pub(super) leaders: BTreeMap<String, Option<BrokerId>>,
 }
 
 /// Which nodes keep partitions from being whole.
@@ -474,6 +476,7 @@ impl Examination {
         if !partition.adding.is_empty() {
             self.counts.moving += 1;
             self.moving.to.extend(partition.adding);
+            self.moving.leaders.insert(format!("{}-{}", partition.topic, partition.partition), partition.leader);
             if self.moving.examples.len() < problems::EXAMPLES_MAX {
                 self.moving.examples.push(format!("{}-{}", partition.topic, partition.partition));
             }

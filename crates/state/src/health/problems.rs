@@ -307,13 +307,24 @@ fn moving(examination: &Examination) -> Option<Problem> {
         severity: Severity::Note,
         code: "MOVING_PARTITIONS",
         title: format!("{partitions} ({}{}) moving to {}", moving.examples[0], if count > 1 { ", …" } else { "" }, nodes_text(&moving.to)),
-        fix: copy_obstacle(examination, &moving.to).unwrap_or_else(|| {
+        fix: copy_obstacle(examination, &moving.to).or_else(|| source_obstacle(examination)).unwrap_or_else(|| {
             "no action needed: a move ends when the new replicas have all records; LAG shows how far they are behind. To list \
              the moves: chronik-server cluster move --list. For the progress of a rebalance: chronik-server cluster list-nodes"
                 .to_string()
         }),
         count,
         examples: moving.examples.clone(),
+    })
+}
+
+/// Returns the advice for a move whose records no leader can send.
+fn source_obstacle(examination: &Examination) -> Option<String> {
+    examination.moving.leaders.iter().find_map(|(name, leader)| match leader {
+        None => Some(format!("give {name} a leader: its move waits until then")),
+        Some(id) if examination.damaged.get(name)?.contains(id) => {
+            Some(format!("mend the damaged records of {name} on node {id}: its move cannot copy them"))
+        }
+        Some(_) => None,
     })
 }
 

@@ -282,6 +282,18 @@ fn a_move_to_a_node_with_a_full_directory_names_it() {
 }
 
 #[test]
+fn a_move_without_an_intact_leader_needs_action() {
+    for (leader, damaged, advice) in [(None, 2, "give orders-0 a leader"), (Some(1), 1, "mend the damaged"), (Some(1), 2, "no action")] {
+        let mut examination = Examination::new(Some(1), nodes(&[Up, Up, Up]));
+        examination.partition(&PartitionFacts { adding: &[3], ..partition(0, leader, &[1, 2]) });
+        examination.damaged("orders", 0, damaged);
+        let health = examination.finish();
+        let moving = health.problems.iter().find(|problem| problem.code == "MOVING_PARTITIONS").unwrap();
+        assert!(moving.fix.starts_with(advice), "{moving:?}");
+    }
+}
+
+#[test]
 fn the_fuller_of_two_disks_is_named() {
     for (wal_free_bytes, words) in [(1 << 30, "its `wal_dir` has 1.0 GiB free"), (40 << 30, "its data directory has 40 GiB free")] {
         let mut facts = nodes(&[Up, Up, Up]);

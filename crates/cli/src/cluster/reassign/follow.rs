@@ -19,6 +19,8 @@ use crate::partitions::{self, PartitionId};
 
 /// A node's metadata may be this much behind the list of moves, which comes from the metadata leader.
 const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
+/// Moves that copy nothing for so long wait for something, although no obstacle is known.
+const STANDSTILL: Duration = Duration::from_secs(15);
 
 /// How the move of a partition has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,6 +38,7 @@ pub(super) async fn follow(
 ) -> Result<(Exit, BTreeMap<PartitionId, End>), Failure> {
     let mut ended = BTreeMap::<PartitionId, End>::new();
     let (mut progress, mut differs_since) = (Progress::new(), BTreeMap::new());
+    let (mut last_copied, mut copied_at) = (None, Instant::now());
     let is_done = async || {
         let open: Vec<&PartitionId> = plan.keys().filter(|id| !ended.contains_key(*id)).collect();
         let now = partitions::refresh(cluster, open.iter().copied()).await?;
@@ -68,7 +71,7 @@ pub(super) async fn follow(
         let leaderless = (!leaderless.is_empty()).then(|| {
             format!("no leader can copy {}: see chronik-server cluster status", partitions::named(leaderless))
         });
-        let report = MemberReport {
+        let mut report = MemberReport {
             partitions_done: ended.len() as u64,
             partitions_left: (plan.len() - ended.len()) as u64,
             bytes_left: moves.iter().map(|(id, moving)| sizes.progress(id, moving).left_bytes).sum(),
@@ -81,6 +84,15 @@ pub(super) async fn follow(
                 .collect(),
             ..MemberReport::default()
         };
+        let copied = (ended.len(), sizes.copied_bytes(&moves));
+        if last_copied.replace(copied) != Some(copied) || report.bytes_left == 0 || !report.obstacles.is_empty() {
+            copied_at = Instant::now();
+        } else if copied_at.elapsed() >= STANDSTILL {
+            let names = partitions::named(moves.keys());
+            report.obstacles.push(format!(
+                "the new replicas of {names} do not grow: check any throttle, and chronik-server cluster status"
+            ));
+        }
         progress.show("moving", &report);
         Ok(false)
     };
