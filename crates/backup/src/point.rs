@@ -49,12 +49,14 @@ pub(crate) struct Point {
 }
 
 /// A partition as its leader has reported it.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct End {
     pub(crate) leader: i32,
     pub(crate) leader_epoch: i32,
     pub(crate) start_offset: i64,
     pub(crate) end_offset: i64,
+    /// The first offset of the oldest open transaction.
+    pub(crate) stable_offset: Option<i64>,
     pub(crate) is_confirmed: bool,
 }
 
@@ -162,6 +164,7 @@ pub(crate) async fn take_without_hold(cluster: &Cluster, reason: &str) -> Result
             leader_epoch: partition.leader_epoch,
             start_offset: start.min(end)?,
             end_offset: end?,
+            stable_offset: None,
             is_confirmed: true,
         };
         Some(((id_of(topic), partition.index), end))
@@ -186,14 +189,16 @@ impl Point {
         self.closed.iter().map(of_node).chain(unread).max().unwrap_or_default()
     }
 
-    /// Returns whether compaction may have removed a record of these logs in favour of one after the point.
+    /// Returns whether compaction may have removed a record of these logs in favour of one that the point lacks: a later one, or
+    /// one of a transaction that was open then.
     pub(crate) async fn is_overtaken(&self, cluster: &Cluster, logs: &[LogKey]) -> bool {
         let ends = || logs.iter().filter_map(|log| self.ends.get_key_value(log));
         let leaders = Vec::from_iter(ends().map(|(_, end)| end.leader).collect::<BTreeSet<_>>());
         let compacted = compacted_ends(cluster, &leaders).await;
         // Each replica compacts by itself, so only the same leader can tell.
         ends().any(|(log, end)| {
-            compacted.get(log).is_none_or(|now| now.leader_epoch != end.leader_epoch || now.end_offset > end.end_offset)
+            let stable_offset = end.stable_offset.unwrap_or(end.end_offset);
+            compacted.get(log).is_none_or(|now| now.leader_epoch != end.leader_epoch || now.end_offset > stable_offset)
         })
     }
 }
@@ -267,6 +272,7 @@ fn ends_of(replies: &Replies) -> BTreeMap<LogKey, End> {
                 leader_epoch,
                 start_offset: found.start_offset.min(end_offset),
                 end_offset,
+                stable_offset: found.stable_offset,
                 is_confirmed: false,
             };
             let known = ends.entry((id, found.index)).or_insert(end);

@@ -141,6 +141,9 @@ pub struct LedPartition {
     pub start_offset: i64,
     #[prost(int64, tag = "4")]
     pub end_offset: i64,
+    /// The last stable offset, if an open transaction keeps it below the high watermark. Nodes up to 0.20.5 do not tell it.
+    #[prost(int64, optional, tag = "5")]
+    pub stable_offset: Option<i64>,
 }
 
 /// The offsets of one group in one topic.

@@ -285,6 +285,29 @@ def an_overtaken_point_is_replaced(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_transaction_that_was_open_at_the_point_can_overtake_it(cx):
+    backups = Backups(cx, S3(cx))
+    first, table = (cx.topic(name=name, configs=COMPACT) for name in "ab")
+    fill(cx, first, 9)
+    deliver(cx.producer(), table, key="x", value="old")
+    committed_later, still_open = (transactions.producer(cx) for _ in range(2))
+    for writer, key in (committed_later, "x"), (still_open, "y"):
+        writer.begin_transaction()
+        deliver(writer, table, key=key, value="new")
+    process = backups.start_held("PUT", "create")
+    committed_later.commit_transaction(30)
+
+    def values(topic):
+        return [record.value for record in records(cx, topic)]
+
+    eventually(lambda: (compact(cx, cx.broker), values(table))[1] == [b"new"], "the old value is gone")
+    backups.store.heal()
+    equal(process.wait(60), 0)
+    assert backups("restore", table, "--prefix", "r")["exact"]
+    equal(values(f"r{table}"), [b"new"])
+
+
+@case(fresh=True, only_chronik=True)
 def a_leader_checks_restored_batches(cx):
     topic, ordinary = cx.topic(configs={UNFINISHED: "test", "retention.ms": "-1"}), cx.topic()
     assert "Only a restore" in commands.run(cx, "topic", "set", ordinary, "--config", f"{UNFINISHED}=x", code=FAILED).error

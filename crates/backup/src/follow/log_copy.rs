@@ -316,7 +316,11 @@ mod tests {
     fn copy(start_offset: i64, end_offset: i64, is_confirmed: bool) -> LogCopy<'static> {
         let last_batch = BatchView::parse(&batch(4, "a")).ok().map(|batch| (batch.leader_epoch(), batch.crc()));
         let mut copy = LogCopy::new("t", (1, 0), Some(Log { start_offset: 0, end_offset: 5, last_batch }));
-        copy.aim(End { leader: 1, leader_epoch: 1, start_offset, end_offset, is_confirmed }, true, true);
+        copy.aim(
+            End { leader: 1, leader_epoch: 1, start_offset, end_offset, stable_offset: None, is_confirmed },
+            true,
+            true,
+        );
         copy
     }
 
@@ -344,8 +348,13 @@ mod tests {
         stored.take(&[batch(4, "a"), batch(5, "b")].concat());
         let mut ahead = stored.successor().unwrap();
         assert_eq!(ahead.take(&batch(6, "c")), batch(6, "c"));
-        let end =
-            |leader_epoch, end_offset| End { leader: 1, leader_epoch, start_offset: 0, end_offset, is_confirmed: true };
+        let end = |leader_epoch, end_offset| End {
+            leader: 1,
+            leader_epoch,
+            end_offset,
+            is_confirmed: true,
+            ..End::default()
+        };
         assert_eq!([end(1, 7), end(1, 6), end(2, 9)].map(|end| ahead.precedes(&end, None)), [true, false, false]);
         assert!(!ahead.precedes(&end(1, 7), Some(100)));
         let mut next = LogCopy::new("t", (1, 0), Some(stored.log));
@@ -360,7 +369,7 @@ mod tests {
         for (last_epoch, ends_history) in [(epoch, false), (epoch - 1, true)] {
             let mut copy = LogCopy::restored("t", (1, 0), Log { end_offset: 5, ..Log::default() }, last_epoch);
             copy.aim(
-                End { leader: 1, leader_epoch: 9, start_offset: 0, end_offset: 6, is_confirmed: true },
+                End { leader: 1, leader_epoch: 9, end_offset: 6, is_confirmed: true, ..End::default() },
                 true,
                 true,
             );
@@ -448,9 +457,9 @@ mod tests {
             copy.on_compacted_end(Some(&End {
                 leader: 1,
                 leader_epoch,
-                start_offset: 0,
                 end_offset,
                 is_confirmed: true,
+                ..End::default()
             }));
             copy.on_expiry(None);
             (copy.is_overtaken, copy.ends_history)

@@ -98,8 +98,14 @@ async fn led(apis: &TransactionApis, name: Option<&str>) -> Led {
             let Some(leader_epoch) = partition.epoch_as_leader().filter(|_| partition.high_watermark_is_known()) else {
                 continue;
             };
+            // Read first, so that it covers each transaction that is open at the end offset, or begins later.
+            let stable_offset = partition.last_stable_offset();
             let (start_offset, end_offset) = (partition.start_offset(), partition.high_watermark());
-            led.push((partition, LedPartition { index: *index, leader_epoch, start_offset, end_offset }));
+            let stable_offset = (stable_offset < end_offset).then_some(stable_offset);
+            led.push((
+                partition,
+                LedPartition { index: *index, leader_epoch, start_offset, end_offset, stable_offset },
+            ));
             turns.step().await;
         }
     }
@@ -173,7 +179,13 @@ async fn final_ends(apis: &TransactionApis) -> Led {
                 let start_offset = end.offset - i64::from(end.has_open_transaction);
                 led.push((
                     partition,
-                    LedPartition { index: *index, leader_epoch, start_offset, end_offset: end.offset },
+                    LedPartition {
+                        index: *index,
+                        leader_epoch,
+                        start_offset,
+                        end_offset: end.offset,
+                        stable_offset: None,
+                    },
                 ));
             }
             turns.step().await;
