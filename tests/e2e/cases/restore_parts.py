@@ -3,7 +3,7 @@
 import signal
 
 from harness import commands
-from harness.backups import Backups, destroy
+from harness.backups import Backups, commit, destroy
 from harness.context import equal, eventually
 from harness.journal import produce_lines
 from harness.registry import breadth, case
@@ -42,7 +42,9 @@ def a_restore_names_a_part_that_the_journal_has_skipped_since_its_base(cx):
 def the_configs_of_a_group_follow_its_new_name(cx):
     backups = start(cx)
     commands.run(cx, "setting", "set", "--group", "billing", "consumer.session.timeout.ms=55000")
+    commit(cx, "billing", "orders", 1)
     backups("create")
+    assert "the configs of group `bare.billing`" in backups.run("restore", "orders", "--prefix", "bare.").error
     commands.run(cx, "setting", "unset", "--group", "billing", "consumer.session.timeout.ms")
     assert "can slow clients" in backups.run("restore", "orders", "--prefix", "copy.", "--include", "settings,quotas").error
     equal(["55000" in commands.run(cx, "setting", "list", "--group", name).out for name in ("billing", "copy.billing")], [False, True])

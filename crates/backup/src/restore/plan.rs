@@ -13,7 +13,7 @@ use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::{
     BackupError, Contents, Manifest, Partition, Repository, Summary, Topic, first_after, has_earlier, has_marker_at,
 };
-use chronik_units::text::listed;
+use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
@@ -268,6 +268,8 @@ async fn reduce(
         topic.replication_factor = options.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
     }
     contents.groups.retain(|group| options.restores(Part::Groups) && !group.offsets.is_empty());
+    let is_same_cluster = metadata.cluster_id.as_deref() == Some(&*summary.cluster_id);
+    warn_of_group_configs(options, &contents, is_same_cluster, observer);
     contents.settings.retain(|_| options.restores(Part::Settings));
     retired::adapt_settings(&mut contents.settings, observer);
     let restored: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
@@ -456,6 +458,30 @@ fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error
         });
     }
     Ok(())
+}
+
+/// A share group without its configs discards its dead letters, and may deliver aborted records.
+fn warn_of_group_configs(
+    options: &RestoreOptions,
+    contents: &Contents,
+    is_same_cluster: bool,
+    observer: &dyn Observer,
+) {
+    let keeps_names = options.group_prefix.as_ref().or(options.prefix.as_ref()).is_none_or(String::is_empty);
+    let is_chosen = options.restores(Part::Settings) || options.transfer.skip.contains(&Part::Settings);
+    if is_chosen || (is_same_cluster && keeps_names) {
+        return;
+    }
+    let restored = BTreeSet::from_iter(contents.groups.iter().map(|group| group.name.as_str()));
+    let configured = contents.settings.iter().filter(|saved| saved.resource_type == GROUP && !saved.configs.is_empty());
+    let names = Vec::from_iter(configured.map(|saved| saved.name.as_str()).filter(|name| restored.contains(name)));
+    if !names.is_empty() {
+        observer.remark(&harmless(&format!(
+            "warning: the restore leaves out the configs of {}, such as a dead-letter topic. Set them before the consumers start, \
+             or add --include settings",
+            listed("group", &names)
+        )));
+    }
 }
 
 fn warn(options: &RestoreOptions, summary: &Summary, topics: &[Topic], nodes: i16, observer: &dyn Observer) {
