@@ -354,9 +354,16 @@ impl Plan {
         matches!(self.encoding, Encoding::Text)
     }
 
-    /// Returns whether the columns cannot show which message type a value has, or show a binary number as text.
-    pub(crate) fn needs_raw(&self, value: &[u8]) -> bool {
-        matches!(self.encoding, Encoding::Registered { has_twin: true, .. }) || (self.is_text() && value.contains(&0))
+    /// Returns whether the columns cannot show which message type a value has, or that it is JSON's null and no empty object,
+    /// or show a binary number as text.
+    pub(crate) fn needs_raw(&self, value: &[u8], payload: &[u8]) -> bool {
+        match self.encoding {
+            Encoding::Registered { has_twin, .. } => {
+                has_twin || (payload == b"null" && matches!(self.tree, Type::Struct(_)))
+            }
+            Encoding::Text => value.contains(&0),
+            Encoding::Connect | Encoding::Change => false,
+        }
     }
 
     fn lacks_field(&self, name: &str) -> bool {

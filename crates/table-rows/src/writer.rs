@@ -164,7 +164,7 @@ impl RowWriter {
         if self.options.unwraps_debezium && shredder.is_deletion()? {
             return Ok(Value::Deletion);
         }
-        let keeps_raw = shredder.is_lossy() || plan.needs_raw(value);
+        let keeps_raw = shredder.is_lossy() || plan.needs_raw(value, text);
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();

@@ -147,7 +147,7 @@ impl Field {
             () if field.is_map() && kind.as_message().is_some_and(is_entry) => Shape::Map,
             () if field.is_map() || field.is_list() => Shape::List { is_packed: is_packed(field) },
             () if field.is_required() => Shape::Required,
-            () if field.supports_presence() => Shape::Optional,
+            () if field.supports_presence() && !has_implicit_presence(field) => Shape::Optional,
             () => Shape::Implicit,
         };
         let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic());
@@ -181,17 +181,25 @@ pub(super) fn is_group(field: &FieldDescriptor) -> bool {
 /// In an edition, a feature of the field or of its file gives a message the encoding of a group.
 fn is_delimited(field: &FieldDescriptor) -> bool {
     const FEATURE_DELIMITED: i32 = 2;
-    let encoding = |options: DynamicMessage| {
-        let number = options
-            .get_field_by_name("features")?
-            .as_message()?
-            .get_field_by_name("message_encoding")?
-            .as_enum_number();
+    let is_in_map = field.is_map() || field.parent_message().is_map_entry();
+    field.kind().as_message().is_some() && !is_in_map && feature(field, "message_encoding") == Some(FEATURE_DELIMITED)
+}
+
+/// In an edition, a feature gives a field the rule of proto3: it cannot be unset, and its default is not encoded.
+fn has_implicit_presence(field: &FieldDescriptor) -> bool {
+    const FEATURE_IMPLICIT: i32 = 2;
+    let is_plain = field.kind().as_message().is_none() && field.containing_oneof().is_none();
+    is_plain && feature(field, "field_presence") == Some(FEATURE_IMPLICIT)
+}
+
+/// Returns the value that a field, or else its file, gives a feature. An edition is stored as proto2.
+fn feature(field: &FieldDescriptor, name: &str) -> Option<i32> {
+    let value = |options: DynamicMessage| {
+        let number = options.get_field_by_name("features")?.as_message()?.get_field_by_name(name)?.as_enum_number();
         number.filter(|&number| number != 0)
     };
-    let (file, is_in_map) = (field.parent_file(), field.is_map() || field.parent_message().is_map_entry());
-    (file.syntax() == Syntax::Proto2 && field.kind().as_message().is_some() && !is_in_map)
-        && encoding(field.options()).or_else(|| encoding(file.options())) == Some(FEATURE_DELIMITED)
+    let file = Some(field.parent_file()).filter(|file| file.syntax() == Syntax::Proto2)?;
+    value(field.options()).or_else(|| value(file.options()))
 }
 
 pub(super) fn is_null_value(enumeration: &EnumDescriptor) -> bool {

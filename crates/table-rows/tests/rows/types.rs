@@ -199,3 +199,27 @@ fn a_subject_types_the_payload_beside_a_null_schema_unless_it_describes_both() {
         assert_eq!(table.values(), json!([row]));
     }
 }
+
+#[test]
+fn the_features_of_an_edition_decide_whether_a_field_can_be_unset() {
+    let (implicit, explicit) = ("features.field_presence = IMPLICIT", "features.field_presence = EXPLICIT");
+    let rest = "oneof o { int32 c = 3; } N d = 4; } message N { int32 n = 1; }";
+    for text in [
+        format!("edition = '2023'; option {implicit}; message M {{ int32 a = 1; int32 b = 2 [{explicit}]; {rest}"),
+        format!("edition = '2024'; message M {{ int32 a = 1 [{implicit}]; int32 b = 2; {rest}"),
+    ] {
+        let mut table = Table::of(Format::Protobuf, std::slice::from_ref(&text));
+        table.send_bytes([0, 0, 0, 0, 1, 0]);
+        let row = &table.values()[0];
+        assert_eq!(json!([row["a"], row["b"], row["c"], row["d"]]), json!([0, null, null, null]), "{text}");
+    }
+}
+
+#[test]
+fn a_null_in_the_place_of_an_object_is_kept() {
+    let mut table = Table::of(Format::Json, &["{'type':'object','properties':{'a':{'type':'string'}}}".to_owned()]);
+    table.send_bytes("null");
+    table.send_bytes("{}");
+    let rows = table.values();
+    assert_eq!(json!([rows[0]["_raw"], rows[1]["_raw"]]), json!(["null", null]));
+}
