@@ -65,8 +65,9 @@ def a_move_that_does_not_fit_is_refused_or_pauses(cx):
     eventually(lambda: "node 2 has no space" in move(cx, big, "--dry-run", code=None).error, "the command refuses the move")
     move(cx, big, code=REFUSED)
     reassign(cx.cluster[1], big, [2])
-    assert f"{big}-0" in wait_for_problem(cx, "CATCH_UP_PAUSED")["title"]
-    assert "free space" in problems(cx)["MOVING_PARTITIONS"]["fix"]
+    # One status has to say both: the first pause can end at the next look at the space.
+    paused = eventually(lambda: "CATCH_UP_PAUSED" in (found := problems(cx)) and found, "the replica pauses", timeout_s=60)
+    assert f"{big}-0" in paused["CATCH_UP_PAUSED"]["title"] and "free space" in paused["MOVING_PARTITIONS"]["fix"], paused
     waits = "replicas on node 2 lack the disk space"
     eventually(lambda: waits in move(cx, big, "--timeout", "3s", code=STILL_RUNNING).error, "the command names the obstacle", timeout_s=60)
     eventually(lambda: waits in str(commands.run(cx, "cluster", "rebalance", "--dry-run")), "a plan names it too")
