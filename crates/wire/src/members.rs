@@ -116,6 +116,9 @@ pub struct MemberReport {
     /// The settings of the metadata leader that a new node should share, as TOML.
     #[prost(string, tag = "14")]
     pub shared_settings: String,
+    /// The last command, which this metadata leader has served a moment ago, has cancelled a rebalance.
+    #[prost(bool, tag = "15")]
+    pub is_rebalance_cancelled: bool,
     /// From here on: the observations of the node that answers DescribeCluster.
     #[prost(message, repeated, tag = "20")]
     pub unreachable: Vec<UnreachableNode>,

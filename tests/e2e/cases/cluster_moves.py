@@ -4,16 +4,13 @@ import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import commands, disk, placement, wire
+from harness import disk, placement, wire
 from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, Flow, order, read_all, verdict
 from harness.load import bench
 from harness.moves import PARTITIONS, two_copies, wait_for_replicas
 from harness.probe import Probe
-from harness.records import produce_all
 from harness.registry import breadth, case
-from harness.status import wait_for_problem
-from harness.topics import placed_topic
 from kafka import KafkaAdminClient, TopicPartition
 from kafka.errors import NoReassignmentInProgressError
 
@@ -172,18 +169,3 @@ def gone(node, topic, topic_id):
 
 def sorted_replicas(partition):
     return tuple(sorted(partition.replicas))
-
-
-@breadth
-@case(nodes=3, only_chronik=True, timeout_s=240)
-def a_move_from_a_damaged_replica_says_that_it_waits(cx):
-    cluster, topic = cx.cluster, placed_topic(cx, [[3]])
-    for value in b"first", b"the intact value", b"last":
-        produce_all(cx.producer(), topic, [(None, value)])
-    cluster[3].stop()
-    for path in (cluster[3].data_dir / "topics").rglob("*.log"):
-        path.write_bytes(path.read_bytes().replace(b"the intact value", b"the BROKEN value"))
-    cluster[3].start()
-    move = ["cluster", "move", "-t", topic, "-p", 0, "--to", 1, "--timeout", "25s"]
-    eventually(lambda: "do not grow" in commands.run(cx, *move, code=9).error, "the command says that it waits", timeout_s=120)
-    assert "mend the damaged records" in wait_for_problem(cx, "MOVING_PARTITIONS")["fix"]

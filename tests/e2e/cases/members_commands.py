@@ -269,7 +269,10 @@ def a_rebalance_is_planned_cancelled_and_followed_through_a_change_of_the_leader
         terminal.ends(INTERRUPTED, "detached: the cluster continues")
     slow = document(cluster, "rebalance", "--timeout", "2s", code=STILL_RUNNING)
     equal((slow["status"], slow["changed"], slow["throttle_bytes_per_second"]), ("running", False, 1024), "the state")
-    says(cluster.command("rebalance", "--cancel").stdout, "was cancelled")
+    with Terminal(cluster[1], "rebalance") as terminal:
+        terminal.shows("rebalancing: .* left")
+        says(cluster.command("rebalance", "--cancel").stdout, "was cancelled")
+        terminal.ends(FAILED, "cancelled by another command")
     eventually(lambda: all(sorted(ids) == before[0] for ids in cluster.assignment(topic).values()), "no replica moves")
     says(cluster.command("rebalance", "--cancel").stdout, "no rebalance is under way")
 

@@ -8,7 +8,7 @@ use chronik_state::metadata::hearing::Hearing;
 use tracing::{debug, warn};
 
 use crate::control::Control;
-use crate::messages::{ConnectedPeers, HearingReport, HeartbeatRequest, StoredReplica};
+use crate::messages::{ConnectedPeers, DamagedReplica, HearingReport, HeartbeatRequest, StoredReplica};
 
 /// How often all partitions are examined while a node reports a fault.
 const REPLACE_EVERY: Duration = Duration::from_secs(1);
@@ -39,6 +39,10 @@ pub(super) fn note_reports(control: &Control, heartbeat: &HeartbeatRequest) {
     let full_replicas = heartbeat.full_replicas.iter().filter_map(StoredReplica::log).collect();
     sessions.survey.conditions.note_full_replicas(heartbeat.node_id, full_replicas);
     sessions.survey.conditions.note_reserve(heartbeat.node_id, heartbeat.has_follower_space);
+    sessions
+        .survey
+        .conditions
+        .note_damaged(heartbeat.node_id, heartbeat.damaged.iter().filter_map(DamagedReplica::log));
     sessions.connectivity.note(heartbeat.node_id, heartbeat.connected.clone().map(|peers| peers.node_ids));
     sessions.connectivity.note_space(heartbeat.node_id, heartbeat.has_metadata_space);
 }

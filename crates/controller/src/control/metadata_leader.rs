@@ -244,11 +244,8 @@ async fn relieve(control: &Control, id: BrokerId, silence: &DiskSilence) -> Resu
 
 /// Damaged replicas that are in sync, where the others are enough.
 fn replicas_to_withdraw(image: &Image, request: &HeartbeatRequest) -> Vec<LogId> {
-    let log = |damaged: &DamagedReplica| {
-        Some(LogId { topic: TopicId(damaged.topic_id.as_slice().try_into().ok()?), partition: damaged.partition })
-    };
     let leaves = |damaged: &DamagedReplica| {
-        let partition = log(damaged).and_then(|id| image.partition(id.topic, id.partition));
+        let partition = damaged.log().and_then(|id| image.partition(id.topic, id.partition));
         let resigns = |partition| {
             chronik_state::partition::damage::resigns(partition, request.node_id, |other| image.is_active(other))
         };
@@ -256,7 +253,7 @@ fn replicas_to_withdraw(image: &Image, request: &HeartbeatRequest) -> Vec<LogId>
             partition.can_spare(request.node_id) || (damaged.is_unreplicated && resigns(partition))
         })
     };
-    request.damaged.iter().filter(|damaged| leaves(damaged)).filter_map(log).collect()
+    request.damaged.iter().filter(|damaged| leaves(damaged)).filter_map(DamagedReplica::log).collect()
 }
 
 /// Once it has applied its own registration.

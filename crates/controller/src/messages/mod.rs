@@ -17,6 +17,7 @@ mod tier;
 mod voters;
 
 use chronik_consensus::Message as RaftMessage;
+use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::LevelRange;
 use prost::Message;
 
@@ -406,6 +407,12 @@ pub(crate) struct DamagedReplica {
     /// A replica with all committed records never got the damaged ones.
     #[prost(bool, tag = "3")]
     pub(crate) is_unreplicated: bool,
+}
+
+impl DamagedReplica {
+    pub(crate) fn log(&self) -> Option<LogId> {
+        Some(LogId { topic: TopicId(self.topic_id.as_slice().try_into().ok()?), partition: self.partition })
+    }
 }
 
 /// A disk has too little free space for its node to take records.

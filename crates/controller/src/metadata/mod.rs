@@ -27,6 +27,7 @@ use chronik_runtime::reactor::{Position, Reactor};
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::stores::FIRST_STORE;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
+use chronik_state::metadata::fitness::DamagedReplicas;
 use chronik_state::metadata::record::Record;
 use chronik_state::metadata::succession::NotFollowed;
 use chronik_state::metadata::{CHRONIK_VERSION, Controller, Decision, Image, LevelRange};
@@ -224,6 +225,12 @@ impl Metadata {
     /// Returns the broker epoch of this process; −1 until it has registered.
     pub fn broker_epoch(&self) -> i64 {
         self.broker_epoch.load(Ordering::Acquire)
+    }
+
+    /// Returns the replicas whose nodes have reported damage. Only the metadata leader knows them.
+    pub fn damaged_replicas(&self) -> DamagedReplicas {
+        let reported = |cluster: &Arc<Cluster>| cluster.sessions.lock().survey.conditions.damaged().clone();
+        self.cluster.as_ref().map(reported).unwrap_or_default()
     }
 
     /// Sends the next heartbeat early, if the node is a member of a cluster.

@@ -11,6 +11,9 @@ use crate::metadata::hearing::{Hearing, unheard};
 use crate::metadata::{Image, Partition};
 use crate::rule::{Rule, upheld};
 
+/// The replicas that have reported damaged records. They stay in sync where their partitions cannot spare them.
+pub type DamagedReplicas = BTreeSet<(LogId, BrokerId)>;
+
 /// How well a replica can lead its partition, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fitness {
@@ -31,6 +34,7 @@ pub struct Conditions {
     full_replicas: BTreeMap<BrokerId, BTreeSet<LogId>>,
     /// The nodes whose followers take records even on a full disk, because half of its reserve is left.
     with_reserve: BTreeSet<BrokerId>,
+    damaged: DamagedReplicas,
     /// The time since which the records of one active node do not reach another.
     cuts: BTreeMap<(BrokerId, BrokerId), TimestampMs>,
     /// The nodes that most others do not hear.
@@ -65,6 +69,17 @@ impl Conditions {
         self.has_changed |= if has_reserve { self.with_reserve.insert(id) } else { self.with_reserve.remove(&id) };
     }
 
+    /// Notes all replicas of a node that have damaged records.
+    pub fn note_damaged(&mut self, id: BrokerId, logs: impl Iterator<Item = LogId>) {
+        self.damaged.retain(|(_, node)| *node != id);
+        self.damaged.extend(logs.map(|log| (log, id)));
+    }
+
+    /// Returns the damaged replicas by the last report of each node.
+    pub fn damaged(&self) -> &DamagedReplicas {
+        &self.damaged
+    }
+
     /// Brings the cuts up to date. A cut has lasted after `patience_ms`, within which the reports of all nodes arrive.
     pub fn review(&mut self, image: &Image, patience_ms: i64, now_ms: TimestampMs) {
         let counts = |id: &BrokerId| image.is_active(*id) && self.hearing.contains_key(id);
@@ -74,6 +89,7 @@ impl Conditions {
         self.full.retain(|id| image.broker(*id).is_some());
         self.full_replicas.retain(|id, _| image.broker(*id).is_some());
         self.with_reserve.retain(|id| image.broker(*id).is_some());
+        self.damaged.retain(|(_, id)| image.broker(*id).is_some());
         self.unheard.clear();
         if !self.cuts.is_empty() && upheld(Rule::UnheardLeadNothing) {
             self.unheard = unheard(&Vec::from_iter(image.active_brokers().map(|broker| broker.id)), &self.hearing);

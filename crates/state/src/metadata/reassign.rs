@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, LogId, PartitionIndex};
 use crate::metadata::elect::{Edit, Policy};
+use crate::metadata::fitness::DamagedReplicas;
 use crate::metadata::image::Partition;
 use crate::metadata::record::{MoveOriginRecord, Record};
 use crate::metadata::{Controller, Decision, MetadataError};
@@ -27,11 +28,20 @@ pub struct Reassignment {
 impl Controller {
     /// Moves partitions, or begins to: each is there once all its replicas are in sync. Answers stand in the order of the request.
     pub fn reassign_partitions(&self, wanted: &[Reassignment]) -> Decision<Vec<Result<(), MetadataError>>> {
+        self.reassign_by_damage(wanted, &DamagedReplicas::new())
+    }
+
+    /// The same, but it refuses to keep only damaged replicas: the others are needed to mend them.
+    pub fn reassign_by_damage(
+        &self,
+        wanted: &[Reassignment],
+        damaged: &DamagedReplicas,
+    ) -> Decision<Vec<Result<(), MetadataError>>> {
         // Each upon what was decided before it: a partition may be named twice.
         let mut decided = self.clone();
         let mut records = Vec::new();
         let reassign = |wanted: &Reassignment| {
-            if let Some(record) = decided.reassign(wanted)? {
+            if let Some(record) = decided.reassign(wanted, damaged)? {
                 // The operator's assignment replaces the one that the cluster would move it back to.
                 if let Record::PartitionChange(change) = &record {
                     let log = LogId { topic: change.topic_id, partition: change.partition };
@@ -47,7 +57,7 @@ impl Controller {
         Decision { records, reply }
     }
 
-    fn reassign(&self, wanted: &Reassignment) -> Result<Option<Record>, MetadataError> {
+    fn reassign(&self, wanted: &Reassignment, damaged: &DamagedReplicas) -> Result<Option<Record>, MetadataError> {
         let Reassignment { topic: name, partition: index, .. } = wanted;
         let unknown = MetadataError::UnknownTopicOrPartition;
         let topic = self.image.topic(name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
@@ -62,6 +72,13 @@ impl Controller {
                 if let Some(team) = self.image.team_of(topic).filter(|_| replicas.len() < partition.original().count())
                 {
                     team.check_replicas(name, replicas.len())?;
+                }
+                let is_damaged = |id: &BrokerId| damaged.contains(&(LogId { topic: topic.id, partition: *index }, *id));
+                if replicas.iter().all(is_damaged) && partition.original().any(|id| !replicas.contains(&id)) {
+                    return Err(MetadataError::InvalidReplicaAssignment(format!(
+                        "The records of {name}:{index} are damaged on {replicas:?}, so another replica may have the only intact \
+                         ones. Fix: start its node and wait for the repair; `cluster status` names the other ways"
+                    )));
                 }
                 edit.reassign(replicas);
                 if edit.is_leaderless() && self.allows_unclean_elections(topic) && !self.compares_logs() {

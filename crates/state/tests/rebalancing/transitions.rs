@@ -1,9 +1,10 @@
 //! Changes that are called off, and directories that are given up.
 
-use chronik_state::metadata::Reassignment;
+use chronik_state::metadata::fitness::DamagedReplicas;
 use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
 use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
 use chronik_state::metadata::record::{NO_LEADER, Record};
+use chronik_state::metadata::{Controller, Reassignment};
 
 use crate::cluster::{Cluster, RESTORE_COPIES_MS, remove};
 
@@ -103,6 +104,25 @@ fn an_outdated_copy_is_not_given_up_while_the_others_lack_their_disks() {
 }
 
 #[test]
+fn no_copy_is_dropped_or_given_up_for_damaged_ones() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(1, 3, |_| 1);
+    cluster.kill(3);
+    let log = cluster.image().partitions().next().unwrap().0;
+    let topic = cluster.image().topic_by_id(log.topic).unwrap().name.clone();
+    let replace = Command::ReplaceNode { id: 3, accept_data_loss: false };
+    for (nodes, is_refused) in [(&[1, 2][..], true), (&[1], false)] {
+        let damaged = DamagedReplicas::from_iter(nodes.iter().map(|id| (log, *id)));
+        let controller = Controller::new(Default::default(), cluster.image().clone());
+        let replaced = controller.change_members_by_logs(&replace, None, &[], &LogEnds::new(), &damaged);
+        let wanted =
+            Reassignment { topic: topic.clone(), partition: 0, replicas: Some(vec![1, 2]), may_change_count: true };
+        let moved = controller.reassign_by_damage(&[wanted], &damaged);
+        assert_eq!([replaced.reply.is_err(), moved.reply[0].is_err()], [is_refused; 2], "{nodes:?}");
+    }
+}
+
+#[test]
 fn an_outdated_copy_is_preferred_to_an_empty_replacement() {
     let mut cluster = Cluster::new(3, 0);
     cluster.create(1, 2, |_| 1);
@@ -128,7 +148,9 @@ fn the_longest_remaining_log_leads_after_a_loss() {
         let log = cluster.image().partitions().next().unwrap().0;
         let ends: LogEnds = [(log, 1), (log, 2)].into_iter().zip(ends).collect();
         let replace = Command::ReplaceNode { id: 3, accept_data_loss: true };
-        cluster.decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends)).unwrap();
+        cluster
+            .decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends, &Default::default()))
+            .unwrap();
         assert_eq!(cluster.assignment()[0].0, leader);
     }
 }
@@ -187,7 +209,9 @@ fn a_replica_that_is_down_is_preferred_to_one_that_has_just_begun() {
     [2, 1].into_iter().for_each(|id| cluster.kill(id));
     let (replace, ends) =
         (Command::ReplaceNode { id: 1, accept_data_loss: true }, LogEnds::from([((log, 3), (0, 10))]));
-    cluster.decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends)).unwrap();
+    cluster
+        .decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends, &Default::default()))
+        .unwrap();
     cluster.start(2);
     cluster.report_logs(&[(2, 90), (3, 10)]);
     assert_eq!(cluster.leaders(), [0, 1, 0]);

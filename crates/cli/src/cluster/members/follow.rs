@@ -39,6 +39,9 @@ pub(super) fn phase(command: &MemberCommand, report: &MemberReport) -> Result<Op
     let in_stage = |node: &MemberNode| Ok(Some(format!("node {id} is {}", stage(node))));
     match (command.action(), find(report, id).map(|node| (node, node.stage()))) {
         (Action::Describe | Action::CancelRebalance, _) => Ok(None),
+        (Action::Rebalance, _) if report.is_rebalance_cancelled => {
+            Err(reversed("the rebalance was cancelled".to_owned()))
+        }
         (Action::Rebalance, _) | (Action::RemoveNode, None) => Ok(rebalancing),
         (Action::RemoveNode, Some((node, Stage::Leaving))) => in_stage(node),
         (Action::RemoveNode, Some(_)) => Err(reversed(format!("the removal of node {id} was cancelled"))),

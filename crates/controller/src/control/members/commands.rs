@@ -1,7 +1,7 @@
 //! Serves the commands of operators on the metadata leader.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chronik_runtime::blocking::on_another_thread;
 use chronik_state::ids::BrokerId;
@@ -24,6 +24,8 @@ use crate::metadata::SubmitError;
 const NAME_BYTES_MAX: usize = 253;
 /// A refused directory asks again many times within this.
 const REFUSAL_HOLDS: Duration = Duration::from_secs(5);
+/// A command that follows a rebalance asks many times within this.
+const CANCELLATION_HOLDS: Duration = Duration::from_secs(30);
 
 /// Carries out a command from any thread. The request has been forwarded already, if there is a metadata leader.
 pub(crate) async fn execute(cluster: Option<&Cluster>, request: MemberCommand) -> MemberReport {
@@ -73,12 +75,15 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
         };
         let decide = |controller: &Controller| {
             let lately = heard(control, controller.image());
-            let decided =
-                controller.change_members_by_logs(&command, request.throttle_bytes_per_second, &lately, &ends);
+            let (throttle, damaged) = (request.throttle_bytes_per_second, control.metadata.damaged_replicas());
+            let decided = controller.change_members_by_logs(&command, throttle, &lately, &ends, &damaged);
             has_changed = !decided.records.is_empty();
             Decision { records: if request.dry_run { Vec::new() } else { decided.records }, reply: decided.reply }
         };
         control.metadata.submit_planned(&control.reactor, decide).await.map_err(unavailable)?.map_err(explain)?;
+        if !request.dry_run && (has_changed || command != Command::CancelRebalance) {
+            control.members.cancelled_at.set((command == Command::CancelRebalance).then(Instant::now));
+        }
         if has_changed && !request.dry_run {
             info!(?command, "command of an operator committed");
         }
@@ -91,6 +96,7 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
     let mut report = MemberReport {
         metadata_leader: control.node_config.node_id,
         has_changed,
+        is_rebalance_cancelled: control.members.cancelled_at.get().is_some_and(|at| at.elapsed() < CANCELLATION_HOLDS),
         throttle_bytes_per_second: throttle.unwrap_or(control.config.move_bytes_per_second),
         shared_settings: if shares_settings { control.config.shared_settings.clone() } else { String::new() },
         obstacles: refused_directories(control),

@@ -11,7 +11,7 @@ pub(super) mod scaling;
 pub(super) mod sizes;
 mod superseded;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -27,6 +27,8 @@ pub(super) struct Members {
     reconciler: RefCell<Reconciler>,
     /// The last refusal of a directory for each reserved number, for the operator who waits for that node.
     refused: RefCell<BTreeMap<BrokerId, (Instant, Refusal)>>,
+    /// The time at which the last command has cancelled a rebalance, for the operator who waits for that.
+    cancelled_at: Cell<Option<Instant>>,
     /// Locked while a command is served, so that many clients cannot make the node plan many times at once.
     serving: tokio::sync::Mutex<()>,
 }
@@ -41,6 +43,7 @@ impl Members {
         Members {
             reconciler: Reconciler::new(timeouts).into(),
             refused: RefCell::default(),
+            cancelled_at: Cell::default(),
             serving: Default::default(),
         }
     }

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use chronik_state::metadata::{MetadataError, Reassignment, topic_name};
+use chronik_state::metadata::{Controller, MetadataError, Reassignment, topic_name};
 use chronik_wire::members::MemberCommand;
 use chronik_wire::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -85,7 +85,9 @@ async fn reassign(request: &Request<'_, PartitionApis>, wanted: &[Reassignment])
         );
         return vec![Err(error.into()); wanted.len()];
     }
-    match apis.metadata.submit_planned(request.thread(), |controller| controller.reassign_partitions(wanted)).await {
+    let damaged = apis.metadata.damaged_replicas();
+    let decide = |controller: &Controller| controller.reassign_by_damage(wanted, &damaged);
+    match apis.metadata.submit_planned(request.thread(), decide).await {
         Ok(results) => {
             let results = Vec::from_iter(results.into_iter().map(|result| result.map_err(Failure::from)));
             request.note_team_refusals(&results, false);

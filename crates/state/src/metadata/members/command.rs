@@ -9,6 +9,7 @@ use super::{LEVEL, NO_DIRECTORY, Plan, Refusal, RefusalKind, Sizes, plan};
 use crate::health::bytes_text;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::metadata::elect::Edit;
+use crate::metadata::fitness::DamagedReplicas;
 use crate::metadata::record::{BrokerRecord, Endpoint, RebalanceRecord, Record, Transition};
 use crate::metadata::{CHRONIK_VERSION, Controller, Decision, Image, Partition};
 use crate::rule::{Rule, upheld};
@@ -46,7 +47,7 @@ impl Controller {
         throttle_bytes_per_second: Option<u64>,
         heard: &[BrokerId],
     ) -> Decision<Result<(), Refusal>> {
-        self.change_members_by_logs(command, throttle_bytes_per_second, heard, &LogEnds::new())
+        self.change_members_by_logs(command, throttle_bytes_per_second, heard, &LogEnds::new(), &DamagedReplicas::new())
     }
 
     /// The same, for a command that may give up records: `ends` says which of the other replicas has the most.
@@ -56,6 +57,7 @@ impl Controller {
         throttle_bytes_per_second: Option<u64>,
         heard: &[BrokerId],
         ends: &LogEnds,
+        damaged: &DamagedReplicas,
     ) -> Decision<Result<(), Refusal>> {
         let image = &self.image;
         let mut rebalance = image.rebalance();
@@ -64,13 +66,13 @@ impl Controller {
             Command::AddNode { id, ref endpoints, ref rack } => super::join::add_node(image, id, endpoints, rack),
             Command::RemoveNode { id, force, fewer_copies, accept_data_loss } => {
                 let broker = member(image, id)?;
-                let forced = force.then_some(Force { heard, ends, accept_data_loss });
+                let forced = force.then_some(Force { heard, ends, damaged, accept_data_loss });
                 remove_node(image, broker, fewer_copies, forced)
             }
             Command::RemoveNodes { ref ids, fewer_copies } => remove_nodes(image, ids, fewer_copies),
             Command::CancelRemoval { id } => cancel_removal(member(image, id)?),
             Command::ReplaceNode { id, accept_data_loss } => {
-                replace_node(image, member(image, id)?, Force { heard, ends, accept_data_loss })
+                replace_node(image, member(image, id)?, Force { heard, ends, damaged, accept_data_loss })
             }
             Command::Rebalance { copies } => start_rebalance(image, copies, &mut rebalance),
             Command::CancelRebalance => cancel_rebalance(image, &mut rebalance),
@@ -127,6 +129,7 @@ impl Controller {
 struct Force<'a> {
     heard: &'a [BrokerId],
     ends: &'a LogEnds,
+    damaged: &'a DamagedReplicas,
     accept_data_loss: bool,
 }
 
@@ -179,9 +182,12 @@ fn remove_node(image: &Image, broker: &BrokerRecord, fewer_copies: bool, forced:
         Some(force) => retire(image, broker, leaving, force),
         None if broker.transition == Some(leaving) => Ok(Vec::new()),
         // The loss of its records was accepted when its directory was retired.
-        None if broker.raft_id().is_none() => {
-            retire(image, broker, leaving, Force { heard: &[], ends: &LogEnds::new(), accept_data_loss: true })
-        }
+        None if broker.raft_id().is_none() => retire(
+            image,
+            broker,
+            leaving,
+            Force { heard: &[], ends: &LogEnds::new(), damaged: &DamagedReplicas::new(), accept_data_loss: true },
+        ),
         None => Ok(Vec::from([broker.with_transition(Some(leaving))])),
     }
 }
@@ -301,13 +307,16 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
         // It has no records, but was to start the partition empty.
         None => *held.eligible_leaders == [id],
     };
-    // The complete replicas have lost their disks. These may return, so their records are not given up with this one.
-    let has_last_disk = |held: &Partition| {
+    // The complete replicas have lost their disks, or are damaged. Their records are not given up with this one.
+    let has_last_copy = |log: LogId, held: &Partition| {
         let mut complete = held.replicas.iter().filter(|other| **other != id && held.relies_on(**other));
-        broker.raft_id().is_some() && !held.offline.contains(&id) && complete.all(|other| held.offline.contains(other))
+        let is_unusable = |other: &BrokerId| held.offline.contains(other) || force.damaged.contains(&(log, *other));
+        broker.raft_id().is_some() && !held.offline.contains(&id) && complete.all(is_unusable)
     };
-    let partitions: Vec<LogId> =
-        held().filter(|(_, partition)| depends(partition) || has_last_disk(partition)).map(|(log, _)| log).collect();
+    let partitions: Vec<LogId> = held()
+        .filter(|(log, partition)| depends(partition) || has_last_copy(*log, partition))
+        .map(|(log, _)| log)
+        .collect();
     if !partitions.is_empty() && !force.accept_data_loss && upheld(Rule::DataLossNeedsConsent) {
         let refusal = Refusal::new(
             format!("giving up the data directory of node {id} loses records"),

@@ -1,0 +1,53 @@
+"""Moves of partitions with damaged records neither wait in silence nor drop an intact copy."""
+
+from harness import commands, wire
+from harness.backups import records
+from harness.context import equal, eventually
+from harness.records import produce_all
+from harness.registry import breadth, case
+from harness.status import wait_for_problem
+from harness.topics import placed_topic
+
+VALUES = [b"first", b"the intact value", b"last"]
+STILL_RUNNING = 9
+
+
+def written_topic(cx, replicas):
+    """Returns a topic whose records node 3 has in a segment."""
+    topic = placed_topic(cx, [replicas])
+    for value in VALUES:
+        produce_all(cx.producer(), topic, [(None, value)])
+    commands.run(cx, "compact", "-d", cx.cluster[3].data_dir, bootstrap=False)
+    return topic
+
+
+def damage(node):
+    node.stop()
+    for path in (node.data_dir / "topics").rglob("*.log"):
+        path.write_bytes(path.read_bytes().replace(VALUES[1], b"the BROKEN value"))
+    node.start()
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def a_move_from_a_damaged_replica_says_that_it_waits(cx):
+    topic = written_topic(cx, [3])
+    damage(cx.cluster[3])
+    move = ["cluster", "move", "-t", topic, "-p", 0, "--to", 1, "--timeout", "25s"]
+    eventually(lambda: "do not grow" in commands.run(cx, *move, code=STILL_RUNNING).error, "the command says that it waits", timeout_s=120)
+    assert "mend the damaged records" in wait_for_problem(cx, "MOVING_PARTITIONS")["fix"]
+
+
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def the_only_intact_copy_is_neither_dropped_nor_given_up(cx):
+    cluster, topic = cx.cluster, written_topic(cx, [1, 3])
+    cluster[1].stop()
+    damage(cluster[3])
+    wait_for_problem(cx, "DAMAGED_REPLICAS")
+    replace = ["cluster", "replace-node", 1, "--dry-run"]
+    eventually(lambda: "--accept-data-loss" in commands.run(cx, *replace, code=None).error, "giving up node 1 needs consent", timeout_s=60)
+    refused = commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 3, "--yes", code=None)
+    assert refused.code != 0 and "damaged" in refused.error, refused
+    cluster[1].start()
+    eventually(lambda: wire.fetch_from_replica(cluster[3].port, topic, 0, 1)[0] == 0, "node 3 is repaired", timeout_s=60)
+    equal([record.value for record in records(cx, topic)], VALUES)
