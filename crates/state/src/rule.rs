@@ -55,9 +55,6 @@ rules! {
         /// A replica that is added joins only with all that was in the log by then: a leader that was alone answers for its own disk, whatever the
         /// high watermark says yet. Else what it answered so is on its disk only, and another may be elected.
         JoinsWithWhatWasThere,
-        /// A replica that a move adds joins only after it has synced the records with which it has caught up, also with `interval`.
-        /// Else the move deletes their synced copies, and a power cut takes records of any age.
-        AddedReplicasJoinSynced,
         /// The leader proposes only the incarnation that confirmed, and the controller agrees only to the one that is registered
         /// (KIP-903). Else a confirmation from before a crash puts a broker into the set that has lost what it confirmed.
         JoinsAsRegistered,

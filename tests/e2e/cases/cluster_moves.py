@@ -1,16 +1,19 @@
 """Partitions move between nodes, while records flow: by Kafka's own tool, and by a client that others wrote."""
 
 import json
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import disk, placement, wire
+from harness import commands, disk, placement, wire
 from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, Flow, order, read_all, verdict
 from harness.load import bench
 from harness.moves import PARTITIONS, two_copies, wait_for_replicas
 from harness.probe import Probe
+from harness.records import deliver
 from harness.registry import breadth, case
+from harness.topics import placed_topic
 from kafka import KafkaAdminClient, TopicPartition
 from kafka.errors import NoReassignmentInProgressError
 
@@ -169,3 +172,21 @@ def gone(node, topic, topic_id):
 
 def sorted_replicas(partition):
     return tuple(sorted(partition.replicas))
+
+
+@case(nodes=3, only_chronik=True)
+def a_move_with_interval_ends_under_load(cx):
+    topic, producer, has_moved = placed_topic(cx, [[1]], {"chronik.sync": "interval"}), cx.producer(linger_ms=0), threading.Event()
+
+    def load():
+        while not has_moved.is_set():
+            deliver(producer, topic, value="a")
+
+    with ThreadPoolExecutor() as pool:
+        loaded = pool.submit(load)
+        try:
+            commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 2)
+        finally:
+            has_moved.set()
+        loaded.result()
+    wait_for_replicas(cx.cluster, topic, [2])

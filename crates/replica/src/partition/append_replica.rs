@@ -130,7 +130,8 @@ impl Partition {
         if batches.is_empty() {
             return Ok(None);
         }
-        let durable = self.settings().confirms() == SyncPolicy::Commit;
+        // A replica that is out of sync copies old records, and a move deletes their synced copies once it has confirmed them.
+        let durable = self.settings().confirms() == SyncPolicy::Commit || self.catch_up().is_some();
         let sync = if durable { SyncClass::Commit } else { SyncClass::Interval };
         // A follower may fill the disk further than a producer, because its leader does not know this disk.
         if self.log.lacks_catch_up_space(CatchUp::Needed) {

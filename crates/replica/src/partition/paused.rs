@@ -14,6 +14,11 @@ impl Partition {
         }
     }
 
+    /// Returns `None` unless the metadata has this follower outside the in-sync set.
+    pub(super) fn catch_up(&self) -> Option<CatchUp> {
+        self.link.get().and_then(|link| *link.catch_up.lock())
+    }
+
     /// Returns whether the replica does not catch up, because its disk is nearly full.
     pub fn is_paused(&self) -> bool {
         self.pauses_at(false)
@@ -21,8 +26,7 @@ impl Partition {
 
     /// The same for one frame. `is_last` if that has all committed records which the replica lacks.
     pub(super) fn pauses_at(&self, is_last: bool) -> bool {
-        let catch_up = self.link.get().and_then(|link| *link.catch_up.lock());
-        catch_up.is_some_and(|it| self.log.lacks_catch_up_space(if is_last { it.ending() } else { it }))
+        self.catch_up().is_some_and(|it| self.log.lacks_catch_up_space(if is_last { it.ending() } else { it }))
     }
 }
 

@@ -12,6 +12,7 @@ use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::metadata::survey::LogReport;
 use chronik_state::partition::follower::{Follower, Following as Begins};
 use chronik_state::partition::leader::{AgreedPartition, Election, Leader, Proposal, Standing};
+use chronik_state::stores::CatchUp;
 use parking_lot::MutexGuard;
 
 use super::deferred::{Pace, RoleWait};
@@ -154,7 +155,9 @@ impl Partition {
     pub(crate) fn assign_at(self: &Arc<Self>, assignment: Assignment<'_>, pace: Pace) -> Option<RoleWait> {
         let was_alone = self.link.get().is_none();
         if assignment.agreed.replicas.len() > 1 {
-            self.link.get_or_init(|| Box::new(Link::to(assignment.queue)));
+            // The first frame of a new replica may come before `set_catch_up`.
+            let catch_up = (!assignment.agreed.in_sync.contains(&assignment.broker_id)).then_some(CatchUp::Needed);
+            self.link.get_or_init(|| Box::new(Link { catch_up: catch_up.into(), ..Link::to(assignment.queue) }));
         }
         if assignment.needs_copy_source() {
             // The first call reads a file.

@@ -114,6 +114,21 @@ fn feed(partition: &Arc<Partition>, session: SessionId, offset: i64, count: usiz
 }
 
 #[test]
+fn with_interval_a_follower_syncs_before_it_confirms_until_it_is_in_sync() {
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
+        let configs = ConfigMap::from([("chronik.sync".to_owned(), "interval".to_owned())]);
+        partition.configure(Arc::new(TopicSettings::resolve(&configs, BrokerLayers::of_node(&ConfigMap::new()))));
+        assign_with(fixture, &partition, (LEADER, 0), &[LEADER], None);
+        let session = follow(fixture, &partition);
+        let is_synced = |offset| feed(&partition, session, offset, 1).appended.unwrap().0.durable;
+        assert!(is_synced(0));
+        partition.set_catch_up(None);
+        assert!(!is_synced(1));
+    });
+}
+
+#[test]
 fn what_was_cut_does_not_count_as_durable_though_its_sync_comes_later() {
     on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
         let partition = partition(fixture);

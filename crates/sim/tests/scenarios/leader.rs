@@ -199,27 +199,6 @@ fn who_is_added_joins_with_what_was_there() {
     told(Rule::JoinsWithWhatWasThere, joins_without_what_will_be_answered, false, true);
 }
 
-/// A move gives node 2 a partition with `interval` and ten records. Returns whether it is proposed when it has written them, and when
-/// it has synced them while five more have come.
-fn joins_when_written_and_synced() -> [bool; 2] {
-    let mut controller = on(&[1]);
-    send(&mut controller, &[2]);
-    let mut election = election_of(agreed(&controller), 1, 10);
-    election.rules.confirmation = Confirmation::Written;
-    let (mut leader, _) = Leader::elect(election);
-    let session = asks(&mut leader, 0);
-    [(10, 0), (15, 10)].map(|(written_end_offset, durable_end_offset)| {
-        let _ = leader.on_append(written_end_offset, 0);
-        assert!(leader.on_sent(session, written_end_offset));
-        leader.on_ack(Ack { session, written_end_offset, durable_end_offset }, 0).propose.is_some()
-    })
-}
-
-#[test]
-fn an_added_replica_joins_when_its_copy_is_synced() {
-    told(Rule::AddedReplicasJoinSynced, joins_when_written_and_synced, [false, true], [true, false]);
-}
-
 /// Its disk remembers fifteen records as committed, and has ten.
 fn committed_by_what_the_disk_says() -> Offset {
     leader_of(agreed(&two_of_three()), 2, 15).0.high_watermark()

@@ -73,8 +73,7 @@ impl Controller {
                 {
                     team.check_replicas(name, replicas.len())?;
                 }
-                let is_damaged = |id: &BrokerId| damaged.contains(&(LogId { topic: topic.id, partition: *index }, *id));
-                if replicas.iter().all(is_damaged) && partition.original().any(|id| !replicas.contains(&id)) {
+                if partition.keeps_only_damaged(LogId { topic: topic.id, partition: *index }, replicas, damaged) {
                     return Err(MetadataError::InvalidReplicaAssignment(format!(
                         "The records of {name}:{index} are damaged on {replicas:?}, so another replica may have the only intact \
                          ones. Fix: start its node and wait for the repair; `cluster status` names the other ways"
@@ -94,6 +93,15 @@ impl Controller {
             None => {}
         }
         Ok(edit.finish().map(|after| Record::PartitionChange(partition.change_to(&after, topic.id, *index))))
+    }
+}
+
+impl Partition {
+    /// Returns whether a move to `target` would keep only damaged replicas, and delete one that may be able to mend them.
+    pub(super) fn keeps_only_damaged(&self, log: LogId, target: &[BrokerId], damaged: &DamagedReplicas) -> bool {
+        let may_mend = |id: &BrokerId| !self.adding().contains(id) || self.relies_on(*id);
+        target.iter().all(|id| damaged.contains(&(log, *id)))
+            && self.replicas.iter().any(|id| !target.contains(id) && may_mend(id))
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Cluster {
     pub(crate) now_ms: i64,
     /// Replicas that have caught up since this was last set to 0.
     pub(crate) copied: usize,
-    reconciler: Reconciler,
+    pub reconciler: Reconciler,
     /// A letter for the site of each node, from node 1 on.
     pub(crate) sites: &'static str,
     racks: i32,

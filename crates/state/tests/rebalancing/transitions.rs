@@ -123,6 +123,21 @@ fn no_copy_is_dropped_or_given_up_for_damaged_ones() {
 }
 
 #[test]
+fn a_removal_waits_until_the_remaining_replicas_are_repaired() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(1, 3, |_| 1);
+    let log = cluster.image().partitions().next().unwrap().0;
+    cluster.command(Command::RemoveNode { id: 3, force: false, fewer_copies: true, accept_data_loss: false }).unwrap();
+    for (damaged, replicas) in [(vec![(log, 1), (log, 2)], 3), (vec![(log, 1)], 2)] {
+        cluster.reconciler.note_damaged(damaged.into_iter().collect());
+        for _ in 0..5 {
+            cluster.step();
+        }
+        assert_eq!(cluster.image().partition(log.topic, 0).unwrap().replicas.len(), replicas);
+    }
+}
+
+#[test]
 fn an_outdated_copy_is_preferred_to_an_empty_replacement() {
     let mut cluster = Cluster::new(3, 0);
     cluster.create(1, 2, |_| 1);

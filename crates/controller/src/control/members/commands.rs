@@ -1,5 +1,6 @@
 //! Serves the commands of operators on the metadata leader.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -107,6 +108,12 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
     report
         .obstacles
         .extend(full.map(|id| format!("the disk of node {id} is too full to take records: free space there")));
+    let damaged = control.metadata.damaged_replicas().into_iter().filter(|_| image.has_member_changes());
+    report.obstacles.extend(BTreeSet::from_iter(damaged.map(|(_, id)| id)).into_iter().map(|id| {
+        format!(
+            "node {id} has damaged records, whose moves may wait for their repair: see chronik-server cluster status"
+        )
+    }));
     let (voters_max, lists_moves) = (control.config.voters_max, request.dry_run);
     Ok(on_another_thread(move || {
         report.nodes = report::nodes(&image, &quorum, voters_max);

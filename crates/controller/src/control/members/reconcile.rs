@@ -63,6 +63,7 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
         return Ok(());
     }
     let avoided = control.cluster.sessions.lock().survey.conditions.avoided(&image);
+    reconciler.borrow_mut().note_damaged(control.metadata.damaged_replicas());
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
         // On a copy: a step that has to wait for leaders is decided again.
         let mut next = reconciler.borrow().clone();

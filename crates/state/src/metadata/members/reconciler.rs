@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use super::{LEVEL, Plan, PlannedMove};
 use crate::ids::{BrokerId, LogId};
 use crate::metadata::elect::Edit;
+use crate::metadata::fitness::DamagedReplicas;
 use crate::metadata::record::{BrokerRecord, MoveOriginRecord, NO_LEADER, RebalanceRecord, Record, Transition};
 use crate::metadata::{Controller, Decision, Image, Partition};
 use crate::rule::{Rule, upheld};
@@ -55,6 +56,7 @@ pub struct Reconciler {
     /// A replacement changes the directory, and starts the time again.
     fenced_since_ms: BTreeMap<BrokerId, (Option<u64>, i64)>,
     execution: Option<Execution>,
+    damaged: DamagedReplicas,
 }
 
 #[derive(Debug, Clone)]
@@ -72,7 +74,7 @@ type Step = Decision<Option<Milestone>>;
 
 impl Reconciler {
     pub fn new(timeouts: Timeouts) -> Self {
-        Reconciler { timeouts, fenced_since_ms: BTreeMap::new(), execution: None }
+        Reconciler { timeouts, fenced_since_ms: BTreeMap::new(), execution: None, damaged: DamagedReplicas::new() }
     }
 
     /// Notes since when nodes are fenced. `now_ms` is of a monotonic clock.
@@ -82,6 +84,11 @@ impl Reconciler {
             (broker.id, known.copied().unwrap_or((broker.raft_id(), now_ms)))
         };
         self.fenced_since_ms = image.brokers().filter(|broker| broker.fenced).map(since).collect();
+    }
+
+    /// Takes the present reports of damage. A move that would keep only such replicas waits for their repair.
+    pub fn note_damaged(&mut self, damaged: DamagedReplicas) {
+        self.damaged = damaged;
     }
 
     /// Returns the nodes whose votes go to observers.
@@ -142,7 +149,7 @@ impl Reconciler {
         }
         if let Some(execution) = self.execution.as_mut().filter(|execution| execution.plan.fits(image)) {
             if !execution.waiting.is_empty() {
-                return plain(execution.start_moves(image));
+                return plain(execution.start_moves(image, &self.damaged));
             }
             if image.rebalance().is_active && execution.completes_rebalance() && image.own_moves().next().is_none() {
                 self.execution = None;
@@ -219,7 +226,7 @@ impl Execution {
         })
     }
 
-    fn start_moves(&mut self, image: &Image) -> Vec<Record> {
+    fn start_moves(&mut self, image: &Image, damaged: &DamagedReplicas) -> Vec<Record> {
         let mut incoming: BTreeMap<BrokerId, (usize, u64)> = BTreeMap::new();
         let count = |incoming: &mut BTreeMap<BrokerId, (usize, u64)>, id: BrokerId, bytes: u64| {
             let (replicas, total_bytes) = incoming.entry(id).or_default();
@@ -246,14 +253,18 @@ impl Execution {
                 self.is_incomplete = true;
                 return false;
             }
+            let has_log = |id: &BrokerId| image.broker(*id).is_some_and(|node| node.raft_id().is_some());
+            let drops_log = partition.replicas.iter().any(|id| !planned.to.contains(id) && has_log(id));
+            if drops_log && partition.keeps_only_damaged(log, &planned.to, damaged) {
+                return true;
+            }
             planned.added().for_each(|id| count(&mut incoming, id, planned.bytes));
             self.plan.bytes_in_flight.insert(log, planned.bytes);
             if image.move_origin(log).is_none() {
                 records.push(Record::MoveOrigin(MoveOriginRecord { log, replicas: planned.from.clone() }));
             }
             let mut edit = Edit::of(partition);
-            let has_log = |id: &BrokerId| image.broker(*id).is_some_and(|node| node.raft_id().is_some());
-            match partition.replicas.iter().any(|id| !planned.to.contains(id) && has_log(id)) {
+            match drops_log {
                 true => edit.reassign_unattended(&planned.to),
                 false => edit.reassign(&planned.to),
             }

@@ -190,7 +190,7 @@ impl Leader {
     /// and everything from before this leadership, in this leader epoch; its broker may be in sync; and the incarnation
     /// that confirmed is the one that is registered.
     pub(super) fn consider_expanding(&mut self, id: BrokerId, now_ms: TimestampMs, effects: &mut Effects) {
-        if self.pending.is_none() && self.may_join(id, now_ms) && self.probation_is_over(id, now_ms) && self.has_synced_copy(id) {
+        if self.pending.is_none() && self.may_join(id, now_ms) && self.probation_is_over(id, now_ms) {
             let in_sync = self.in_sync().chain([id]).collect();
             self.propose(in_sync, effects);
         }
@@ -205,16 +205,6 @@ impl Leader {
         let has_earlier = position >= self.epoch_start_offset || !upheld(Rule::JoinsFromEpochStart);
         let has_what_was_there = position >= replica.joins_from || !upheld(Rule::JoinsWithWhatWasThere);
         is_eligible && is_registered && has_committed && has_earlier && has_what_was_there && self.has_log_start(id)
-    }
-
-    /// With `interval`, a replica confirms records before it syncs them. One that a move has added first syncs all with which it has
-    /// caught up: those may be old, and the move then deletes their synced copies.
-    fn has_synced_copy(&mut self, id: BrokerId) -> bool {
-        let confirmation = self.rules.confirmation;
-        let Some(replica) = self.follower_mut(id).filter(|replica| replica.is_added) else { return true };
-        let Some(confirmed) = replica.confirmed else { return false };
-        let caught_up_offset = *replica.caught_up_offset.get_or_insert(confirmed.counted(confirmation));
-        confirmed.durable >= caught_up_offset || !upheld(Rule::AddedReplicasJoinSynced)
     }
 
     /// One that left for being slow has to keep up for longer than it may be slow: who is at the edge stays out rather

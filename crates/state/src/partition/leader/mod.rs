@@ -145,10 +145,6 @@ struct Replica {
     /// Where the log ended when it became a replica in this leadership. It has to have all before that to be in sync: a leader that was
     /// alone answered for its own disk only, and may be about to do so yet. A drain below the minimum raises it.
     joins_from: Offset,
-    /// A move has added it, and ends by deleting other replicas.
-    is_added: bool,
-    /// For such a replica: its position when it first could have joined in this session.
-    caught_up_offset: Option<Offset>,
     /// The ticks in a row at which it lacked more than `lag_max_records`.
     lagging_ticks: u8,
 }
@@ -436,8 +432,6 @@ impl Replica {
             mark: None,
             on_probation_since_ms: None,
             joins_from: 0,
-            is_added: false,
-            caught_up_offset: None,
             lagging_ticks: 0,
         }
     }

@@ -61,8 +61,6 @@ fn count_of_side(in_sync: usize, majority: usize, required: usize) -> usize {
 impl Leader {
     /// Takes over a new record, after its replicas and its minimum.
     pub(super) fn take_quorum(&mut self, agreed: AgreedQuorum) {
-        let adding = agreed.moving.as_deref().map_or(&[][..], |moving| &moving.adding);
-        self.followers.iter_mut().for_each(|replica| replica.is_added = adding.contains(&replica.broker_id));
         let is_used = agreed.quorum.is_wanted || agreed.quorum.voters.is_some();
         self.quorum = is_used.then(|| Box::new(QuorumState { agreed, due: VoterChange::Keep }));
         if is_used {

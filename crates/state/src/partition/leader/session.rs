@@ -172,7 +172,7 @@ impl Leader {
         let committed = if self.quorum.is_some() { self.high_watermark } else { 0 };
         let replica = self.follower_mut(asked.broker_id).expect("looked at in `refuse`");
         replica.joins_from = replica.joins_from.max(committed);
-        (replica.session, replica.caught_up_offset) = (Some(session), None);
+        replica.session = Some(session);
         replica.mark = Some((now_ms, log_end_offset));
         let confirmed = Confirmed { written: asked.log_end_offset, durable: asked.durable_end_offset };
         self.confirm(asked.broker_id, confirmed, now_ms, effects);
