@@ -90,8 +90,10 @@ impl Connection {
         let log = |copy: &PartitionCopy| (u128::from_be_bytes(copy.source.topic_id.0), copy.partition.id.partition);
         let mut logs = Vec::new();
         for (copy, asked, batches) in read.iter() {
-            if matches!(asked.step, Step::Fetch(offset) if SourceBatch::shows_gaps(&batches.described, offset)) {
-                logs.push(log(copy));
+            if let Step::Fetch(offset) = asked.step
+                && SourceBatch::shows_gaps(&batches.described, offset)
+            {
+                logs.push((log(copy), offset));
             }
         }
         if logs.is_empty() || !self.tells_expiries {

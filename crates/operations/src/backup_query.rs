@@ -52,21 +52,20 @@ pub async fn journal_status_of(cluster: &Cluster, node_id: i32) -> Option<Journa
 
 /// Asks for the expiries of these partitions. Returns none if the broker keeps none, or the user may not describe the cluster.
 pub async fn expiries(cluster: &Cluster, to: To<'_>, logs: &[(u128, i32)]) -> Result<Option<Expiries>, OperationError> {
-    Ok(ask(cluster, to, expiries_query(logs)).await?.ok().map(expiries_in))
+    Ok(ask(cluster, to, expiries_query(logs.iter().map(|log| (*log, 0)))).await?.ok().map(expiries_in))
 }
 
-/// The same over one connection.
-pub async fn expiries_of(node: &mut NodeClient, logs: &[(u128, i32)]) -> Result<Option<Expiries>, ClusterError> {
+/// The same over one connection, each with the end of its copy. The answer lacks a restored log that cannot tell for that offset.
+pub async fn expiries_of(node: &mut NodeClient, logs: &[((u128, i32), i64)]) -> Result<Option<Expiries>, ClusterError> {
     if node.version(ApiKey::ListTransactions, Versions::new(0, 0)).is_err() {
         return Ok(None);
     }
-    let response = node.ask(&request(expiries_query(logs)), Versions::new(0, 0)).await?;
+    let response = node.ask(&request(expiries_query(logs.iter().copied())), Versions::new(0, 0)).await?;
     Ok(backup::from_fields::<BackupReply>(&response.unknown_tagged_fields).map(expiries_in))
 }
 
-fn expiries_query(logs: &[(u128, i32)]) -> BackupQuery {
-    let logs =
-        logs.iter().map(|(id, index)| LogEnd { topic_id: id.to_be_bytes().to_vec(), index: *index, end_offset: 0 });
+fn expiries_query(logs: impl Iterator<Item = ((u128, i32), i64)>) -> BackupQuery {
+    let logs = logs.map(|((id, index), end_offset)| LogEnd { topic_id: id.to_be_bytes().to_vec(), index, end_offset });
     BackupQuery { action: Action::Expiries.into(), logs: logs.collect(), ..BackupQuery::default() }
 }
 

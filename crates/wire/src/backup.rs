@@ -21,7 +21,7 @@ pub struct BackupQuery {
     pub logs: Vec<LogEnd>,
 }
 
-/// A partition, and for [`Action::Save`] the end of its wanted records.
+/// A partition, and for [`Action::Save`] the end of its wanted records. For [`Action::Expiries`] the end of a mirror, or 0.
 #[derive(Clone, PartialEq, Message)]
 pub struct LogEnd {
     #[prost(bytes = "vec", tag = "1")]

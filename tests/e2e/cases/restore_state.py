@@ -1,11 +1,15 @@
 """Fences, mirrors and tables come back with their cluster, and go on with a restored source."""
 
+import time
+
+from confluent_kafka.admin import NewPartitions
 from harness import commands, tables
 from harness.backups import Backups, destroy
 from harness.commands import REFUSED
+from harness.compaction import COMPACT, compact, purge_tombstones
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
-from harness.links import POLICY_VIOLATION, Site, linked, start, wait_until_equal
+from harness.links import POLICY_VIOLATION, Site, linked, start, wait_for_round, wait_until_equal
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.store import Directory
@@ -206,3 +210,61 @@ def a_restore_expects_no_expiry_in_a_mirror(cx):
     west.start()
     assert "the link will delete" in backups.run("restore", "orders", "--include", "links", "--dry-run").error
     assert "retention will delete" not in backups.run("restore").error
+
+
+def replace_source(east, west, backups, topic):
+    """The mirror's cluster is down until the restore has ended."""
+    west.stop()
+    commands.run(east, "topic", "delete", topic, "--yes")
+    backups("restore", topic)
+    west.start()
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_compacted_mirror_is_stale_when_a_restore_undoes_the_compaction(cx):
+    east, west = linked(cx)
+    backups, topic = Backups(east, Directory(east)), east.topic(name="orders")
+    produce_all(east.producer(), topic, [("key", "first"), ("key", "second")])
+    wait_until_equal(east, west, topic)
+    backups("create")
+    commands.run(east, "topic", "set", topic, "cleanup.policy=compact")
+    eventually(lambda: (compact(west, west.broker), west.values(topic))[1] == ["second"], "the mirror is compacted", timeout_s=60)
+    replace_source(east, west, backups, topic)
+    west.wait_for_state(topic, "STALE")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_mirror_diverges_in_a_partition_that_its_restored_source_lacks(cx):
+    east, west = linked(cx)
+    backups, topic = Backups(east, Directory(east)), east.topic(name="orders")
+    east.write(topic, "saved")
+    backups("create")
+    east.admin().create_partitions([NewPartitions(topic, 2)])[topic].result(30)
+    east.wait_for_topic(topic, 2)
+    produce_all(east.producer(), topic, [(None, "lost")], partition=1)
+    wait_until_equal(east, west, topic)
+    replace_source(east, west, backups, topic)
+    west.wait_for_state(topic, "DIVERGED")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_restore_hides_no_expired_tombstone_from_a_mirror(cx):
+    east, west = linked(cx)
+    backups, topic = Backups(east, Directory(east)), east.topic(name="orders", configs=COMPACT)
+    # With the second record, the mirror stores that it has reached an end of its source.
+    for key in "deleted", "kept":
+        produce_all(east.producer(), topic, [(key, "a")])
+        wait_until_equal(east, west, topic)
+    west.link("pause", topic)
+    produce_all(east.producer(), topic, [("deleted", None), ("later", "c")])
+    purge_tombstones(east, east.broker, topic, 2)
+    # A link trusts the retention that it has seen within the last 10 s.
+    time.sleep(11)
+    backups("create")
+    commands.run(east, "topic", "delete", topic, "--yes")
+    backups("restore", topic)
+    wait_for_round(east, west)
+    west.link("resume", topic)
+    west.wait_for_state(topic, "STALE")

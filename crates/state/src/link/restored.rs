@@ -9,7 +9,7 @@ use super::ORIGIN_CONFIG;
 use super::authority::{moved_from, shared_with};
 use super::configs::config_record;
 use super::mirror::{LinkRecord, Links, Mark, Mirror, MirrorPartition, Source};
-use super::topics::{Finding, SourceCluster, make_mirror};
+use super::topics::{Finding, SourceCluster, SourceTopic, make_mirror};
 use crate::backup::{LINEAGE_CONFIG, Lineage, RESTORE_CONFIG};
 use crate::ids::{LogId, TopicId};
 use crate::metadata::elect::Edit;
@@ -104,6 +104,9 @@ impl Controller {
         let restored =
             source.topics.iter().filter_map(|topic| Some((&*topic.name, (topic.id, Lineage::of(&topic.own)?))));
         let restored: BTreeMap<&str, (TopicId, Lineage)> = restored.collect();
+        let keeps_all =
+            |topic: &&SourceTopic| topic.effective.get("cleanup.policy").is_some_and(|it| !it.contains("compact"));
+        let uncompacted = BTreeSet::from_iter(source.topics.iter().filter(keeps_all).map(|topic| topic.name.as_str()));
         let successor = |old: &Source| {
             restored.get(old.topic.as_str()).filter(|(new_id, lineage)| {
                 let is_same = lineage.cluster_id == old.cluster_id && lineage.topic_id == old.topic_id;
@@ -140,6 +143,10 @@ impl Controller {
                 records.push(config_record(&topic.name, ORIGIN_CONFIG, Some(&source.cluster_id)));
             }
             records.push(mirror_record(id, Mirror { source, ..Mirror::clone(mirror) }));
+            // A restore that undoes a compaction brings back records below the end of the mirror.
+            let lacks_records = !mirror.phase.is_open()
+                && self.topic_settings(&topic.configs).compact
+                && uncompacted.contains(mirror.source.topic.as_str());
             for (index, partition) in topic.partitions.iter() {
                 let log = LogId { topic: id, partition: *index };
                 let stored = image.links().partition(log);
@@ -149,9 +156,14 @@ impl Controller {
                     true => lineage.last_epoch(*index as usize).map(mark).into_iter().collect(),
                     false => stored.marks.clone(),
                 };
+                let has_copied = !mirror.phase.is_open() && stored.marks.iter().any(|mark| mark.has_batches);
+                let is_unrestored = lineage.last_epoch(0).is_some() && lineage.last_epoch(*index as usize).is_none();
+                let diverged_at = stored.diverged_at.or((has_copied && is_unrestored).then_some(0));
+                let is_stale = stored.is_stale || (has_copied && lacks_records);
+                let revision = stored.revision + 1;
                 records.push(partition_record(
                     log,
-                    MirrorPartition { revision: stored.revision + 1, marks, ..stored.clone() },
+                    MirrorPartition { revision, marks, diverged_at, is_stale, ..stored.clone() },
                 ));
                 if !mirror.phase.is_open() {
                     // This ends the copies that know the old source.

@@ -11,9 +11,10 @@ use chronik_replica::partition::Partition;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::readers::on_reader_thread;
 use chronik_runtime::turn::Turns;
-use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::backup::{Lineage, RESTORE_CONFIG};
 use chronik_state::group::Groups;
 use chronik_state::ids::{LogId, TopicId};
+use chronik_state::metadata::Topic;
 use chronik_state::metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use chronik_state::partition::compaction::Expiry;
 use chronik_state::partition::leader::Proof;
@@ -211,13 +212,26 @@ async fn expiries(request: &Request<'_, TransactionApis>, logs: Vec<LogEnd>) -> 
     let (image, mut replicas, mut turns) = (request.apis.metadata.image(), BTreeMap::new(), Turns::default());
     for log in logs {
         let id = LogId { topic: TopicId(log.topic_id[..].try_into().unwrap_or_default()), partition: log.index };
-        if image.topic_by_id(id.topic).is_some_and(|topic| request.access().sees_topic(&topic.name)) {
-            replicas.extend(request.apis.partitions.partition(id).map(|partition| (id, partition)));
+        if let Some(topic) = image.topic_by_id(id.topic).filter(|topic| request.access().sees_topic(&topic.name))
+            && let Some(partition) = request.apis.partitions.partition(id)
+        {
+            let is_restored = log.end_offset > 0 && is_restored_and_compacted(topic, &partition, log.end_offset);
+            replicas.insert(id, (partition, is_restored.then_some(log.end_offset)));
         }
         turns.step().await;
     }
-    on_reader_thread(IoClass::ColdRead, move || replicas.values().map(|replica| expiry_of(replica)).collect::<Vec<_>>())
-        .await
+    let known = |(replica, restored_offset): &(Arc<Partition>, Option<i64>)| {
+        Some(expiry_of(replica)).filter(|expiry| restored_offset.is_none_or(|offset| offset < expiry.end_offset))
+    };
+    on_reader_thread(IoClass::ColdRead, move || replicas.values().filter_map(known).collect::<Vec<_>>()).await
+}
+
+/// Such a log does not know which tombstones after `offset` had expired in its original.
+fn is_restored_and_compacted(topic: &Topic, partition: &Partition, offset: i64) -> bool {
+    let last_epoch =
+        Lineage::of(&topic.configs).and_then(|lineage| lineage.last_epoch(partition.id.partition as usize));
+    let is_restored = |last_epoch| partition.log.epochs().epoch_at(offset).is_some_and(|epoch| epoch <= last_epoch);
+    partition.settings().compact && last_epoch.is_some_and(is_restored)
 }
 
 fn expiry_of(partition: &Partition) -> LogExpiry {
