@@ -263,6 +263,11 @@ async fn reduce(
              cluster is a copy of the old one, ids in the restored records can name other schemas: compare the two before \
              consumers start",
         );
+    } else if registry.is_some() && !options.transfer.skip.contains(&Part::Schemas) {
+        observer.remark(
+            "warning: the backup has a schema registry, which this restore leaves out. If the records have schema ids, restore \
+             it with --include schemas before an application registers a schema",
+        );
     }
     for topic in &mut contents.topics {
         topic.replication_factor = options.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
