@@ -371,9 +371,13 @@ def a_move_deletes_no_replica_for_one_on_a_hanging_disk(cx):
     disk = cluster[3].disk = disk_at(*give(cluster[3], "second"))
     cluster.start()
     write_to_each(cx, topic := placed_topic(cx, [[2, 3]]), [0], b"a")
+    moving = placed_topic(cx, [[3]])
+    cluster[1].stop()
+    commands.run(cx, "cluster", "move", "-t", moving, "-p", 0, "--to", "1,2", "--no-wait")
     disk.freeze()
     try:
         wait_for_problem(cx, "DISK_HANGS")
+        commands.run(cx, "cluster", "move", "--cancel", "--all", code=commands.REFUSED)
         refused = commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 3, "--yes", code=commands.REFUSED)
     finally:
         disk.thaw()

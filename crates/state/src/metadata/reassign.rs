@@ -63,6 +63,15 @@ impl Controller {
         let topic = self.image.topic(name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
         let partition =
             topic.partitions.get(index).ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
+        let kept = wanted.replicas.clone().unwrap_or_else(|| partition.original().collect());
+        if !kept.is_empty()
+            && partition.keeps_only_damaged(LogId { topic: topic.id, partition: *index }, &kept, damaged)
+        {
+            return Err(MetadataError::InvalidReplicaAssignment(format!(
+                "The records of {name}:{index} are damaged on {kept:?}, so another replica may have the only intact ones. \
+                 Fix: start its node and wait for the repair; `cluster status` names the other ways"
+            )));
+        }
         let mut edit = Edit::of(partition);
         match &wanted.replicas {
             Some(replicas) => {
@@ -72,12 +81,6 @@ impl Controller {
                 if let Some(team) = self.image.team_of(topic).filter(|_| replicas.len() < partition.original().count())
                 {
                     team.check_replicas(name, replicas.len())?;
-                }
-                if partition.keeps_only_damaged(LogId { topic: topic.id, partition: *index }, replicas, damaged) {
-                    return Err(MetadataError::InvalidReplicaAssignment(format!(
-                        "The records of {name}:{index} are damaged on {replicas:?}, so another replica may have the only intact \
-                         ones. Fix: start its node and wait for the repair; `cluster status` names the other ways"
-                    )));
                 }
                 edit.reassign(replicas);
                 if edit.is_leaderless() && self.allows_unclean_elections(topic) && !self.compares_logs() {
@@ -97,11 +100,10 @@ impl Controller {
 }
 
 impl Partition {
-    /// Returns whether a move to `target` would keep only damaged replicas, and delete one that may be able to mend them.
+    /// Returns whether a move to `target` would keep only damaged replicas, and delete another. Even one that a move has added may have
+    /// copied the records before their damage.
     pub(super) fn keeps_only_damaged(&self, log: LogId, target: &[BrokerId], damaged: &DamagedReplicas) -> bool {
-        let may_mend = |id: &BrokerId| !self.adding().contains(id) || self.relies_on(*id);
-        target.iter().all(|id| damaged.contains(&(log, *id)))
-            && self.replicas.iter().any(|id| !target.contains(id) && may_mend(id))
+        target.iter().all(|id| damaged.contains(&(log, *id))) && self.replicas.iter().any(|id| !target.contains(id))
     }
 }
 

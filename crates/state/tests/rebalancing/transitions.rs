@@ -123,6 +123,21 @@ fn no_copy_is_dropped_or_given_up_for_damaged_ones() {
 }
 
 #[test]
+fn a_move_is_not_called_off_for_a_damaged_origin() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(1, 1, |_| 1);
+    let (log, origin) = cluster.image().partitions().next().map(|(log, held)| (log, held.leader)).unwrap();
+    let topic = cluster.image().topic_by_id(log.topic).unwrap().name.clone();
+    let to = |replicas| [Reassignment { topic: topic.clone(), partition: 0, replicas, may_change_count: true }];
+    cluster.decide(|controller| controller.reassign_partitions(&to(Some(vec![origin % 3 + 1]))))[0].as_ref().unwrap();
+    let controller = Controller::new(Default::default(), cluster.image().clone());
+    for back in [None, Some(vec![origin])] {
+        assert!(controller.reassign_by_damage(&to(back.clone()), &[(log, origin)].into()).reply[0].is_err());
+        assert!(controller.reassign_partitions(&to(back)).reply[0].is_ok());
+    }
+}
+
+#[test]
 fn a_removal_waits_until_the_remaining_replicas_are_repaired() {
     let mut cluster = Cluster::new(3, 0);
     cluster.create(1, 3, |_| 1);

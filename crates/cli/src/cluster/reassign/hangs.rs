@@ -21,7 +21,7 @@ pub(super) async fn check(cluster: &Cluster, wanted: &Plan, present: &Plan) -> R
     let Some((id, node)) = replicas.find(|(id, node)| sizes.hangs(id, *node)) else { return Ok(()) };
     let what = format!("the disk of {} on node {node} does not answer; nothing was changed", named([id]));
     let problem = Problem::error(Code::Refused, what)
-        .why("the move would keep that replica, and delete one on a disk that may work")
+        .why("the change would keep that replica, and delete one on a disk that may work")
         .fix("choose other nodes, or repeat the command when the disk answers or is offline");
     Err(Failure::new(problem, Exit::Refused))
 }

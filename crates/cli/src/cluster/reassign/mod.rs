@@ -86,6 +86,9 @@ async fn cancel(arguments: &MoveArguments, file: Option<&Plan>, cluster: &Cluste
     if moves.is_empty() {
         print::remark("none of these partitions is moving");
     }
+    let origins = Plan::from_iter(moves.iter().map(|(id, moving)| (id.clone(), moving.origin())));
+    let present = Plan::from_iter(moves.iter().map(|(id, moving)| (id.clone(), moving.replicas.clone())));
+    hangs::check(cluster, &origins, &present).await?;
     let mut refused = BTreeMap::new();
     if !arguments.dry_run {
         refused = requests::alter(cluster, &moves.keys().map(|id| (id, None)).collect::<Vec<_>>()).await?;
