@@ -86,6 +86,27 @@ fn probation_ends_when_the_partition_is_below_its_minimum() {
     told(Rule::ProbationEndsBelowMinimum, || [1, 2].map(joins_during_its_probation), [false, true], [false, false]);
 }
 
+#[test]
+fn with_interval_a_follower_that_is_one_sync_behind_joins_after_its_probation() {
+    let both = agreed(&two_of_three());
+    let mut election = election_of(both.clone(), 1, 10);
+    election.rules.confirmation = Confirmation::Written;
+    let (mut leader, _) = Leader::elect(election);
+    let session = asks(&mut leader, 0);
+    assert!(leader.on_sent(session, 10) && leader.on_tick(2_000).propose.is_some());
+    let (in_sync, partition_epoch) = (BTreeSet::from([1]), both.partition_epoch + 1);
+    let alone = AgreedPartition { in_sync, partition_epoch, min_in_sync_replicas: 1, ..both };
+    let _ = leader.on_partition(alone, 2_000);
+    let joined_ms = (11..100).find_map(|end_offset| {
+        let now_ms = 1_000 + 100 * end_offset;
+        let _ = leader.on_append(end_offset, now_ms);
+        assert!(leader.on_sent(session, end_offset));
+        let ack = Ack { session, written_end_offset: end_offset - 1, durable_end_offset: end_offset - 1 };
+        leader.on_ack(ack, now_ms).propose.map(|_| now_ms)
+    });
+    assert!(joined_ms.is_some_and(|at_ms| at_ms > 3_500), "{joined_ms:?}");
+}
+
 /// Node 2 confirms a record every 100 ms, and is always two seconds behind, of which one is allowed. Is it asked to leave?
 fn one_who_is_always_behind_leaves() -> bool {
     let controller = two_of_three();

@@ -68,7 +68,7 @@ impl Controller {
             && partition.keeps_only_damaged(LogId { topic: topic.id, partition: *index }, &kept, damaged)
         {
             return Err(MetadataError::InvalidReplicaAssignment(format!(
-                "The records of {name}:{index} are damaged on {kept:?}, so another replica may have the only intact ones. \
+                "The records of {name}:{index} are damaged on the replicas that stay, so another replica may have the only intact ones. \
                  Fix: start its node and wait for the repair; `cluster status` names the other ways"
             )));
         }
@@ -103,7 +103,11 @@ impl Partition {
     /// Returns whether a move to `target` would keep only damaged replicas, and delete another. Even one that a move has added may have
     /// copied the records before their damage.
     pub(super) fn keeps_only_damaged(&self, log: LogId, target: &[BrokerId], damaged: &DamagedReplicas) -> bool {
-        target.iter().all(|id| damaged.contains(&(log, *id))) && self.replicas.iter().any(|id| !target.contains(id))
+        // A new node has nothing yet. The original replicas stay until it has, but those that an earlier move was adding go at once.
+        let has_new_node = target.iter().any(|id| !self.replicas.contains(id));
+        let stays = |id: &&BrokerId| target.contains(id) || (has_new_node && !self.adding().contains(id));
+        self.replicas.iter().filter(stays).all(|id| damaged.contains(&(log, *id)))
+            && self.replicas.iter().any(|id| !stays(&id))
     }
 }
 

@@ -131,7 +131,7 @@ fn a_move_is_not_called_off_for_a_damaged_origin() {
     let to = |replicas| [Reassignment { topic: topic.clone(), partition: 0, replicas, may_change_count: true }];
     cluster.decide(|controller| controller.reassign_partitions(&to(Some(vec![origin % 3 + 1]))))[0].as_ref().unwrap();
     let controller = Controller::new(Default::default(), cluster.image().clone());
-    for back in [None, Some(vec![origin])] {
+    for back in [None, Some(vec![origin]), Some(vec![(origin + 1) % 3 + 1])] {
         assert!(controller.reassign_by_damage(&to(back.clone()), &[(log, origin)].into()).reply[0].is_err());
         assert!(controller.reassign_partitions(&to(back)).reply[0].is_ok());
     }

@@ -75,7 +75,7 @@ impl Controller {
                 replace_node(image, member(image, id)?, Force { heard, ends, damaged, accept_data_loss })
             }
             Command::Rebalance { copies } => start_rebalance(image, copies, &mut rebalance),
-            Command::CancelRebalance => cancel_rebalance(image, &mut rebalance),
+            Command::CancelRebalance => cancel_rebalance(image, &mut rebalance, damaged),
         });
         match outcome {
             Ok(mut records) => {
@@ -400,7 +400,7 @@ fn start_rebalance(image: &Image, copies: u16, rebalance: &mut RebalanceRecord) 
     Ok(Vec::new())
 }
 
-fn cancel_rebalance(image: &Image, rebalance: &mut RebalanceRecord) -> Outcome {
+fn cancel_rebalance(image: &Image, rebalance: &mut RebalanceRecord, damaged: &DamagedReplicas) -> Outcome {
     if !rebalance.is_active {
         check_no_removal(image, "there is no rebalance to cancel")?;
         return Ok(Vec::new());
@@ -410,9 +410,11 @@ fn cancel_rebalance(image: &Image, rebalance: &mut RebalanceRecord) -> Outcome {
     let call_off = |(log, partition): (LogId, &Partition)| {
         let mut edit = Edit::of(partition);
         let is_optional = partition.adding().iter().chain(partition.removing()).all(is_settled);
-        // A new replica stays if the in-sync set needs it.
-        let is_safe =
-            partition.original().filter(|id| partition.in_sync.contains(id)).count() >= partition.required_in_sync();
+        // A new replica stays if the in-sync set or a repair needs it.
+        let original = Vec::from_iter(partition.original());
+        let is_safe = original.iter().filter(|id| partition.in_sync.contains(id)).count()
+            >= partition.required_in_sync()
+            && !partition.keeps_only_damaged(log, &original, damaged);
         (is_optional && is_safe && edit.call_off_move()).then(|| edit.into_record(log))?
     };
     Ok(image.own_moves().filter_map(call_off).collect())

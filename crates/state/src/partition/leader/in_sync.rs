@@ -8,7 +8,7 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::{AgreedQuorum, Effects, Leader, Replica, Standing};
+use super::{AgreedQuorum, Confirmation, Effects, Leader, Replica, Standing};
 use crate::ids::{BrokerId, LeaderEpoch, TimestampMs};
 use crate::metadata::quorum::VoterChange;
 use crate::metadata::{Image, Partition};
@@ -190,7 +190,12 @@ impl Leader {
     /// and everything from before this leadership, in this leader epoch; its broker may be in sync; and the incarnation
     /// that confirmed is the one that is registered.
     pub(super) fn consider_expanding(&mut self, id: BrokerId, now_ms: TimestampMs, effects: &mut Effects) {
-        if self.pending.is_none() && self.may_join(id, now_ms) && self.probation_is_over(id, now_ms) {
+        // With `interval`, only a follower that is out of sync waits for its disk. Under load it reaches the high watermark only
+        // when that waits for it, which is after its probation.
+        let keeps_up = self.rules.confirmation == Confirmation::Written
+            && self.follower(id).is_some_and(|replica| !replica.in_sync && self.has_everything(replica, now_ms));
+        let may_join = self.may_join(id, now_ms);
+        if self.pending.is_none() && (may_join || keeps_up) && self.probation_is_over(id, now_ms) && may_join {
             let in_sync = self.in_sync().chain([id]).collect();
             self.propose(in_sync, effects);
         }
