@@ -195,7 +195,8 @@ impl Leader {
         let keeps_up = self.rules.confirmation == Confirmation::Written
             && self.follower(id).is_some_and(|replica| !replica.in_sync && self.has_everything(replica, now_ms));
         let may_join = self.may_join(id, now_ms);
-        if self.pending.is_none() && (may_join || keeps_up) && self.probation_is_over(id, now_ms) && may_join {
+        let is_welcome = self.pending.is_none() && (may_join || keeps_up) && self.probation_is_over(id, now_ms);
+        if is_welcome && may_join {
             let in_sync = self.in_sync().chain([id]).collect();
             self.propose(in_sync, effects);
         }
