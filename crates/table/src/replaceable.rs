@@ -1,17 +1,20 @@
 //! Refuses a rebuild for the known causes that would leave readers with a worse table than the present one.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use chronik_iceberg::TableMetadata;
 use chronik_runtime::blocking::on_another_thread;
 use chronik_schema::{Format, SchemaId};
 use chronik_schema_store::{Naming, Relation, ValueSchemas};
 use chronik_state::backup::Lineage;
 use chronik_state::metadata::Topic;
-use chronik_state::table::Command;
+use chronik_state::table::{Command, Table};
 use chronik_table_rows::{MAPPING_PROPERTY, Mapping};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::catalog::CatalogError;
 use crate::error::TableError;
 use crate::progress;
 use crate::tables::Tables;
@@ -59,8 +62,7 @@ impl Tables {
         {
             return Ok(());
         }
-        // A rebuild is the remedy for a table that cannot be loaded.
-        let Ok(Ok((_, json))) = timeout(LOAD_TIMEOUT, self.metadata_json(name)).await else { return Ok(()) };
+        let Some(json) = self.metadata_to_compare(name).await? else { return Ok(()) };
         let schemas = self.handles.schemas.value_schemas(name.into(), !(self.handles.enforces_acls)());
         match on_another_thread(move || has_lost_schemas(&json, schemas)).await {
             Ok(false) => Ok(()),
@@ -72,6 +74,23 @@ impl Tables {
             }
             Err(cause) => Err(format!("the schemas of the records cannot be read: {cause}")),
         }
+    }
+
+    /// Returns `None` for a table that is lost, damaged or at a former place, for which a rebuild is the remedy. An outage is none of these.
+    async fn metadata_to_compare(&self, name: &str) -> Result<Option<Bytes>, String> {
+        let is_here = |table: &Arc<Table>| {
+            let catalog = self.catalog(&self.catalog_of_readers);
+            catalog.is_ok_and(|catalog| catalog.warehouse().key_of(&table.head.metadata_location).is_ok())
+        };
+        let Some(table) = self.record(name).filter(is_here) else { return Ok(None) };
+        let cause = match timeout(LOAD_TIMEOUT, self.read_metadata(name, &table)).await {
+            Ok(Err(CatalogError::Unavailable(cause))) => cause,
+            Ok(read) => return Ok(read.ok().flatten().map(|(_, json)| json)),
+            Err(_) => format!("no answer within {} s", LOAD_TIMEOUT.as_secs()),
+        };
+        Err(format!(
+            "its columns cannot be compared with the schemas now ({cause}). Repeat the command when the table can be read"
+        ))
     }
 
     /// This node knows only its own disks.

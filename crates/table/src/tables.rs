@@ -261,7 +261,11 @@ impl Tables {
         self.record(topic).filter(|table| table.phase != Phase::Deleting && !table.head.metadata_location.is_empty())
     }
 
-    async fn read_metadata(&self, name: &str, table: &Table) -> Result<Option<(String, Bytes)>, CatalogError> {
+    pub(crate) async fn read_metadata(
+        &self,
+        name: &str,
+        table: &Table,
+    ) -> Result<Option<(String, Bytes)>, CatalogError> {
         let (catalog, location) = (self.catalog(&self.catalog_of_readers)?, &table.head.metadata_location);
         if catalog.is_built_in() && !self.is_isolated() {
             match catalog.warehouse().store().read(&catalog.warehouse().key_of(location)?).await {

@@ -133,6 +133,16 @@ def a_rebuild_is_refused_for_lost_schemas_and_damaged_records(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=400)
+def a_rebuild_is_refused_while_the_store_is_away(cx):
+    node = tables.single_node(cx, store := S3(cx))
+    send(cx, topic := cx.topic(configs=ON), [(None, b"a")])
+    tables.until(node, topic, rows=1)
+    store.fail("away")
+    assert "cannot be compared with the schemas" in tables.refused_rebuild(cx, topic)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=400)
 def old_rows_expire_unless_upkeep_is_off(cx):
     node = tables.single_node(cx, upkeep="false")
     topics = [cx.topic(configs={**ON, "chronik.table": mode, "chronik.table.retention.ms": "86400000", "retention.ms": "-1"}) for mode in ("append", "upsert")]
