@@ -82,6 +82,22 @@ def a_failover_without_the_registry_reuses_no_schema_id(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_restored_topic_gets_no_table_from_the_schemas_of_another_cluster(cx):
+    node, backups = cx.broker, Backups(cx, Directory(cx))
+    for name in "same", "other":
+        cx.topic(name=name, configs={"chronik.table": "append"})
+        Registry(node).register(f"{name}-value", avro(name, "a"))
+    backups("create")
+    destroy(cx, [node])
+    node.start()
+    for name in "same", "users":
+        Registry(node).register(f"{name}-value", avro(name, "a"))
+    backups("restore", "same")
+    assert "name other schemas in this cluster" in backups.run("restore", "other", code=commands.INCOMPLETE).out
+    equal(["chronik.table" in commands.run(cx, "topic", "describe", name).out for name in ("same", "other")], [True, False])
+
+
+@case(fresh=True, only_chronik=True)
 def a_restore_without_the_registry_reuses_no_schema_id(cx):
     node, backups, topic = cx.broker, Backups(cx, Directory(cx)), cx.topic()
     register(node, "First")

@@ -258,6 +258,10 @@ async fn reduce(
             Box::pin(schema_ids::warn(cluster, live.is_some(), repository, (saved, tail), observer)).await;
         }
     } else if live.is_some() {
+        if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
+            let guarded = schema_ids::guard_other_meanings(cluster, repository, (saved, tail), &mut contents.topics);
+            summary.lacks.extend(Box::pin(guarded).await);
+        }
         observer.remark(
             "warning: the backup is of another cluster, and its schemas are not restored. Unless the schema registry of this \
              cluster is a copy of the old one, ids in the restored records can name other schemas: compare the two before \

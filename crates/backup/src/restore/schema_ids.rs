@@ -11,7 +11,9 @@ use chronik_client::{Cluster, To, Uuid, message};
 use chronik_log::batch::batches;
 use chronik_log::records::{decompress, read_from};
 use chronik_operations::old_kafka::FETCH_BY_ID;
+use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
+use chronik_state::table::TABLE_CONFIG;
 use chronik_tier::backup::journal::slices;
 use chronik_tier::backup::{BackupError, Repository, Topic};
 use chronik_units::text::{harmless, listed};
@@ -88,6 +90,37 @@ pub(super) async fn warn(
     if let Some(lost) = lost {
         observer.remark(&harmless(&format!("warning: the restore does not bring back {lost}")));
     }
+}
+
+/// Switches off the tables of the `topics` whose schema ids name other schemas in this cluster, which would type their records at
+/// once. Returns a line for these topics; none if the registries cannot be compared.
+pub(super) async fn guard_other_meanings(
+    cluster: &Cluster,
+    repository: &Repository,
+    (saved, tail): (&Topic, &Tail),
+    topics: &mut [Topic],
+) -> Option<String> {
+    let (live, saved) = (read_live(cluster).await, read_saved(repository, saved, tail).await);
+    cluster.restart_deadline();
+    let (live, saved) = (live.ok()?, saved.ok()?);
+    let subjects = saved.subjects_with_other_meanings(&live);
+    let mut names = Vec::new();
+    for topic in topics {
+        let saved_name =
+            topic.configs.get(RESTORE_CONFIG).and_then(|label| label.split(' ').next()).unwrap_or_default();
+        // The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic.
+        if subjects.iter().any(|subject| subject.rsplit_once('-').is_some_and(|(name, _)| name == saved_name)) {
+            topic.configs.remove(TABLE_CONFIG);
+            names.push(topic.name.as_str());
+        }
+    }
+    (!names.is_empty()).then(|| {
+        format!(
+            "the schemas of {}, whose ids name other schemas in this cluster. Consumers would read wrong values, and no table is \
+             switched on",
+            listed("topic", &names)
+        )
+    })
 }
 
 async fn read_saved(repository: &Repository, saved: &Topic, tail: &Tail) -> Result<Versions, Error> {
@@ -171,6 +204,14 @@ impl Versions {
             Some(schema) => self.by_key.insert(key.to_vec(), schema),
             None => self.by_key.remove(key),
         };
+    }
+
+    fn subjects_with_other_meanings(&self, other: &Versions) -> BTreeSet<&str> {
+        let ids = BTreeSet::from_iter(other.by_key.values().map(|(_, id, _)| *id));
+        let meanings = BTreeSet::from_iter(other.by_key.values().map(|(_, id, text)| (*id, *text)));
+        let differing =
+            self.by_key.values().filter(|(_, id, text)| ids.contains(id) && !meanings.contains(&(*id, *text)));
+        differing.map(|(subject, ..)| subject.as_str()).collect()
     }
 
     fn subjects_missing_in(&self, other: &Versions) -> Vec<&str> {
