@@ -155,8 +155,8 @@ impl Partition {
     pub(crate) fn assign_at(self: &Arc<Self>, assignment: Assignment<'_>, pace: Pace) -> Option<RoleWait> {
         let was_alone = self.link.get().is_none();
         if assignment.agreed.replicas.len() > 1 {
-            // The first frame of a new replica may come before `set_catch_up`.
-            let catch_up = (!assignment.agreed.in_sync.contains(&assignment.broker_id)).then_some(CatchUp::Needed);
+            // The first frames of a new replica may come before `set_catch_up`. They too are synced, and pause without space.
+            let catch_up = (!assignment.agreed.in_sync.contains(&assignment.broker_id)).then_some(CatchUp::Spare);
             self.link.get_or_init(|| Box::new(Link { catch_up: catch_up.into(), ..Link::to(assignment.queue) }));
         }
         if assignment.needs_copy_source() {
