@@ -1,5 +1,6 @@
 """A replica that catches up leaves the other partitions of its disk their space."""
 
+import os
 import shutil
 from pathlib import Path
 
@@ -9,6 +10,7 @@ from harness.cluster import ChronikNode, Cluster
 from harness.context import equal, eventually
 from harness.disks import give, layout, with_tmpfs, write_to_each
 from harness.moves import reassign, wait_for_replicas
+from harness.node_log import wait_for_log
 from harness.registry import breadth, case
 from harness.status import problems, wait_for_problem, wait_for_status
 from harness.store import Directory
@@ -52,6 +54,20 @@ def start(cx, *disks, store=None):
     fill(cx, big, 40)
     write_to_each(cx, live, [0], b"a")
     return cluster[2], big, live
+
+
+def leave_too_little(cx, target, live):
+    """An idle node does not notice that another program has filled its disk. One that was full looks until it takes records again."""
+    # Two new spare files of the write-ahead log would take the disk below its reserve.
+    fill(cx, live, 4)
+    wal = target.filler("a").with_name("wal")
+    eventually(lambda: len(list(wal.iterdir())) >= 2, "the log has a second file")
+    target.leave_free("a", RESERVE_MIB - 4)
+    wait_for_problem(cx, "DISK_FULL")
+    wait_for_log(target, "produce requests are rejected")
+    filler = target.filler("a")
+    os.truncate(filler, filler.stat().st_size - ((RESERVE_MIB + 7 - target.free_mib("a")) << 20))
+    write_to_each(cx, live, [0], b"a")
 
 
 def move(cx, topic, *options, code):
@@ -108,10 +124,10 @@ def a_replica_that_outgrows_its_disk_moves_to_another(cx):
 
 @case(nodes=3, only_chronik=True)
 def a_replica_that_its_partition_needs_catches_up_on_a_nearly_full_disk(cx):
-    target, big, _ = start(cx, "a")
+    target, big, live = start(cx, "a")
     topic = placed_topic(cx, [[1, 3]], {"min.insync.replicas": "2"})
     fill(cx, topic, 3)
-    target.leave_free("a", RESERVE_MIB + 7)
+    leave_too_little(cx, target, live)
     reassign(cx.cluster[1], big, [2])
     wait_for_problem(cx, "CATCH_UP_PAUSED")
     reassign(cx.cluster[1], topic, [1, 3, 2])
