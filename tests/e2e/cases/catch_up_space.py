@@ -178,9 +178,9 @@ def a_needed_replica_leaves_half_of_the_reserve_and_then_moves_to_another_disk(c
 
 @case(nodes=3, only_chronik=True)
 def a_replica_that_lacks_little_gets_in_sync_beside_a_paused_one(cx):
-    target, big, _ = start(cx, "a")
+    target, big, live = start(cx, "a")
     write_to_each(cx, small := placed_topic(cx, [[1]]), [0], b"a")
-    target.leave_free("a", RESERVE_MIB + 7)
+    leave_too_little(cx, target, live)
     reassign(cx.cluster[1], big, [2])
     wait_for_problem(cx, "CATCH_UP_PAUSED")
     reassign(cx.cluster[1], small, [1, 2])
