@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_log::disk::DiskCalls;
-use chronik_log::{Storage, probe_disk};
+use chronik_log::{DATA_PROBE, Storage, WAL_PROBE, probe_disk};
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::thread;
@@ -32,9 +32,8 @@ pub(crate) struct Probe {
 pub(crate) fn spawn(config: &Config, storage: &Arc<Storage>, shutdown: &Arc<Shutdown>) -> io::Result<Arc<[Probe]>> {
     let probe =
         |root: &Path, file, has_wal| Probe { root: root.to_owned(), calls: DiskCalls::default(), file, has_wal };
-    // With a hidden file, a former `wal_dir` still counts as empty.
-    let of_wal = storage.wal_directory().map(|root| probe(root, root.join(".probe"), true));
-    let of_data = probe(&config.data_dir, config.data_dir.join("metadata/probe"), of_wal.is_none());
+    let of_wal = storage.wal_directory().map(|root| probe(root, root.join(WAL_PROBE), true));
+    let of_data = probe(&config.data_dir, config.data_dir.join(DATA_PROBE), of_wal.is_none());
     let probes = Arc::<[Probe]>::from_iter([of_data].into_iter().chain(of_wal));
     // The storage has the lock of the directory, which has to end with the node.
     let (own, disk, storage, node) =

@@ -8,6 +8,7 @@ use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
 use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::survey::LogReport;
+use chronik_state::metadata::verify::Verified;
 use chronik_state::partition::leader::{Outcome, Proposal};
 use chronik_wire::members::UnreachableNode;
 use futures_util::future::LocalBoxFuture;
@@ -74,6 +75,9 @@ pub trait LocalReplicas {
 
     /// Returns the next requests for replicas whose disk is or was offline.
     fn changes(&self) -> Vec<ReplicaChange>;
+
+    /// Returns the next reports of replicas for whose verification a move waits.
+    fn verified(&self) -> Vec<Verified>;
 
     /// Returns the leaders whose records do not arrive here, and the number of those whose records do.
     fn hearing(&self) -> Hearing;

@@ -5,6 +5,11 @@ use std::path::Path;
 
 use crate::disk::{Disk, OpenMode};
 
+/// The file for probes in `data_dir`.
+pub const DATA_PROBE: &str = "metadata/probe";
+/// The same in `wal_dir`. With a hidden file, a former `wal_dir` still counts as empty.
+pub const WAL_PROBE: &str = ".probe";
+
 /// Returns when the disk has answered.
 ///
 /// # Errors

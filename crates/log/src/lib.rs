@@ -45,7 +45,7 @@ mod write_back;
 pub use chunk::ChunkSlice;
 pub use copies::{CopyEvent, CopyingDisk};
 pub use damage::DamagedSegment;
-pub use disk_probe::probe_disk;
+pub use disk_probe::{DATA_PROBE, WAL_PROBE, probe_disk};
 pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError, WalDirectoryError};
 pub use guard::GuardedDisk;
 pub use options::StorageOptions;

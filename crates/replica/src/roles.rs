@@ -324,6 +324,7 @@ impl ReplicaManager {
         let is_throttled =
             || image.move_origin(id).is_some() && partition.counted_in_sync() >= partition.required_in_sync();
         held.set_move(partition.moving.clone());
+        self.partitions.verifications.set_wanted(id, partition.is_verified_by(broker_id));
         held.set_catch_up(chronik_state::stores::CatchUp::of(partition, broker_id).filter(|_| !self.config.follows()));
         held.set_throttled_move(partition.moving.clone().filter(|_| is_throttled()));
         if held.is_replicated() && !was_replicated {

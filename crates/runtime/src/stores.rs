@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_log::directories::{Directories, Directory, lost_records};
-use chronik_log::disk::DiskSpace;
-use chronik_log::{DamagedSegment, Lsn, Storage};
+use chronik_log::disk::{DiskSpace, is_full};
+use chronik_log::{DATA_PROBE, DamagedSegment, Lsn, Storage, WAL_PROBE, probe_disk};
 use chronik_state::health::{LostRecords, Shortage};
 use chronik_state::ids::LogId;
 use chronik_state::metadata::record::Room;
@@ -130,6 +130,18 @@ impl Stores {
         if let Some(Err(error)) = self.unsynced_end(store).map(|end| self.directories.note_wal_end(store.index, end)) {
             tracing::warn!("a start may not notice if {} has lost its unsynced records: {error}", store.path.display());
         }
+    }
+
+    /// Writes to the disks of a store, and returns whether they work. A full disk does. It blocks for as long as they hang.
+    pub fn answers_write(&self, index: StoreIndex) -> bool {
+        let store = self.at(index);
+        let probe = |file: PathBuf| probe_disk(store.storage.disk(), &file);
+        let written = match index {
+            FIRST_STORE => probe(store.path.join(DATA_PROBE))
+                .and_then(|()| store.storage.wal_directory().map_or(Ok(()), |root| probe(root.join(WAL_PROBE)))),
+            _ => self.directories.open[usize::from(index)].stamp(),
+        };
+        written.err().is_none_or(|error| is_full(&error)) && !store.is_offline()
     }
 
     /// Describes all directories, the offline ones too. It calls no disks but those of `data_dir` and `wal_dir`.

@@ -119,6 +119,9 @@ pub struct MemberReport {
     /// The last command, which this metadata leader has served a moment ago, has cancelled a rebalance.
     #[prost(bool, tag = "15")]
     pub is_rebalance_cancelled: bool,
+    /// The number of rebalances that this process has cancelled as the metadata leader.
+    #[prost(uint64, tag = "16")]
+    pub cancelled_rebalances: u64,
     /// From here on: the observations of the node that answers DescribeCluster.
     #[prost(message, repeated, tag = "20")]
     pub unreachable: Vec<UnreachableNode>,

@@ -1,9 +1,11 @@
 """Moves of partitions with damaged records neither wait in silence nor drop an intact copy."""
 
-from harness import commands, wire
+from harness import commands, disk, wire
 from harness.backups import records
 from harness.context import equal, eventually
-from harness.records import produce_all
+from harness.damage import SEGMENT_BYTES, turn_bits
+from harness.damage import VALUES as MANY_VALUES
+from harness.records import consume, produce_all
 from harness.registry import breadth, case
 from harness.status import wait_for_problem
 from harness.topics import placed_topic
@@ -36,6 +38,21 @@ def a_move_from_a_damaged_replica_says_that_it_waits(cx):
     move = ["cluster", "move", "-t", topic, "-p", 0, "--to", 1, "--timeout", "25s"]
     eventually(lambda: "do not grow" in commands.run(cx, *move, code=STILL_RUNNING).error, "the command says that it waits", timeout_s=120)
     assert "mend the damaged records" in wait_for_problem(cx, "MOVING_PARTITIONS")["fix"]
+
+
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def a_lower_replication_factor_waits_for_the_repair_of_unread_damage(cx):
+    cluster = cx.new_cluster(storage={"scrub_rate": "0B"}).start()
+    topic = placed_topic(cx, [[1, 3]], configs={"segment.bytes": str(SEGMENT_BYTES)})
+    produce_all(cx.producer(), topic, [(None, value) for value in MANY_VALUES])
+    topic_id = disk.topic_id(cx, topic)
+    cluster[3].stop()
+    intact = turn_bits(cluster[3], topic, topic_id)
+    cluster[3].start()
+    cluster.wait_in_sync(topic)
+    commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 3, "--yes")
+    equal([path for path, raw in intact.items() if path.read_bytes() != raw], [], "the files that are still damaged")
+    equal([message.value() for message in consume(cx.consumer(), topic, len(MANY_VALUES))], MANY_VALUES)
 
 
 @case(nodes=3, only_chronik=True, timeout_s=240)

@@ -253,6 +253,18 @@ def a_cancelled_removal_restores_the_assignment(cx):
 
 @breadth
 @case(nodes=3, only_chronik=True)
+def add_node_fails_if_its_rebalance_is_cancelled(cx):
+    cluster = ElasticCluster(cx).start()
+    filled_topic(cx, cluster, size=LARGE_RECORD_BYTES)
+    node = cluster.add(4, *CRAWL, wait=False)
+    with Terminal(cluster[1], "add-node", 4, *addresses(node)) as terminal:
+        terminal.shows("rebalancing: .* left")
+        cluster.command("rebalance", "--cancel")
+        terminal.ends(FAILED, "cancelled by another command")
+
+
+@breadth
+@case(nodes=3, only_chronik=True)
 def a_rebalance_is_planned_cancelled_and_followed_through_a_change_of_the_leader(cx):
     cluster = ElasticCluster(cx).start()
     topic, records = filled_topic(cx, cluster, [1, 2], LARGE_RECORD_BYTES)

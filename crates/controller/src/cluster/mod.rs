@@ -17,6 +17,7 @@ use chronik_runtime::config::{ClusterConfig, HostPort};
 use chronik_runtime::metrics::Elections;
 use chronik_state::health::Shortage;
 use chronik_state::ids::{BrokerId, Offset};
+use chronik_state::metadata::fitness::DamagedReplicas;
 use chronik_state::metadata::members::raft_id;
 use chronik_state::metadata::{Image, LastRun};
 use parking_lot::{Mutex, RwLock};
@@ -33,6 +34,8 @@ use sessions::Sessions;
 
 /// How long a response waits until every unfenced broker has applied its change.
 const SEEN_WITHIN: Duration = Duration::from_millis(1000);
+/// A decision that needs the reports of all nodes waits so long for one that is silent and not fenced yet.
+const REPORTS_WITHIN: Duration = Duration::from_secs(10);
 
 /// This node's view of its cluster: the members, the metadata leader, the brokers' sessions, and the control thread's queue.
 pub struct Cluster {
@@ -310,6 +313,24 @@ impl Cluster {
         // The control thread has ended if the event cannot be sent, and `tell` is gone with it.
         let _ = self.events.send(Event::AskGroupLags { leader, request, tell });
         told
+    }
+
+    /// Returns the damaged replicas once every active node has reported to this metadata leader, or else the first that has not.
+    pub(crate) async fn reported_damage(&self) -> Result<DamagedReplicas, BrokerId> {
+        let began = Instant::now();
+        loop {
+            let (silent, damaged) = {
+                let (image, sessions) = (self.known(), self.sessions.lock());
+                let conditions = &sessions.survey.conditions;
+                let silent = conditions.unreported(&image).find(|id| sessions.disk_silent_since(*id, began).is_none());
+                (silent, conditions.damaged().clone())
+            };
+            match silent.filter(|_| self.leads()) {
+                None => return Ok(damaged),
+                Some(id) if began.elapsed() >= REPORTS_WITHIN => return Err(id),
+                Some(_) => tokio::time::sleep(REPORTS_WITHIN / 500).await,
+            }
+        }
     }
 
     /// Returns once every unfenced broker has applied `index`, or after a second.

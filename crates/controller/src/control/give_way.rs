@@ -34,6 +34,11 @@ pub(super) fn note_reports(control: &Control, heartbeat: &HeartbeatRequest) {
     if hearing.is_none() && heartbeat.levels.is_some() {
         return;
     }
+    let id = heartbeat.node_id;
+    // An earlier version verifies nothing, so its moves end as they did there.
+    let unverified = || control.cluster.known().awaited_verifications().filter(|report| report.broker == id).collect();
+    let verified = heartbeat.verified.as_ref().map_or_else(unverified, |verified| verified.reports(id));
+    control.members.verified.borrow_mut().insert(id, verified);
     let mut sessions = control.cluster.sessions.lock();
     sessions.survey.conditions.note(heartbeat.node_id, hearing, heartbeat.shortage.is_some());
     let full_replicas = heartbeat.full_replicas.iter().filter_map(StoredReplica::log).collect();

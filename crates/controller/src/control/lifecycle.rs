@@ -240,6 +240,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         damaged: damaged_replicas(stores),
         replica_changes: control.replicas.changes().into_iter().map(StoredReplica::of_change).collect(),
         full_replicas: full_replicas(stores),
+        verified: Some(VerifiedReplicas::of(&control.replicas.verified())),
         room: Some(stores.room() as u32),
         has_metadata_space: Some(!stores.first().storage.is_scarce()),
         has_follower_space: stores.online().all(|store| !store.storage.is_scarce()),

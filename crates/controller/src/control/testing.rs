@@ -123,6 +123,10 @@ impl LocalReplicas for Absent {
         Vec::new()
     }
 
+    fn verified(&self) -> Vec<chronik_state::metadata::verify::Verified> {
+        Vec::new()
+    }
+
     fn changes(&self) -> Vec<ReplicaChange> {
         Vec::new()
     }

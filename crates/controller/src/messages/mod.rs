@@ -17,7 +17,7 @@ mod tier;
 mod voters;
 
 use chronik_consensus::Message as RaftMessage;
-use chronik_state::ids::{LogId, TopicId};
+use chronik_state::ids::LogId;
 use chronik_state::metadata::LevelRange;
 use prost::Message;
 
@@ -27,7 +27,7 @@ pub use self::origin::{Origin, RelayError};
 pub use self::search::{SearchRequest, SearchResponse};
 pub use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
 pub use self::site::SiteSettings;
-pub(crate) use self::stores::StoredReplica;
+pub(crate) use self::stores::{StoredReplica, VerifiedReplicas};
 pub use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};
 pub(crate) use voters::ProposedVoters;
 
@@ -360,6 +360,9 @@ pub(crate) struct HeartbeatRequest {
     /// Half of the reserve is left on each of its disks, so its followers take records.
     #[prost(bool, tag = "64")]
     pub(crate) has_follower_space: bool,
+    /// Absent from a version that verifies no replicas, and from the thread that watches the disk.
+    #[prost(message, optional, tag = "65")]
+    pub(crate) verified: Option<VerifiedReplicas>,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub cluster_id: Option<String>,
@@ -411,7 +414,7 @@ pub(crate) struct DamagedReplica {
 
 impl DamagedReplica {
     pub(crate) fn log(&self) -> Option<LogId> {
-        Some(LogId { topic: TopicId(self.topic_id.as_slice().try_into().ok()?), partition: self.partition })
+        stores::log_id(&self.topic_id, self.partition)
     }
 }
 

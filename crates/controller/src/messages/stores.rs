@@ -1,8 +1,33 @@
-//! The replicas on offline and full disks, in a heartbeat.
+//! The lists of replicas in a heartbeat.
 
-use chronik_state::ids::{LogId, TopicId};
+use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
+use chronik_state::metadata::verify::Verified;
 use prost::Message;
+
+/// The replicas that the sender has [verified](chronik_state::metadata::verify).
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct VerifiedReplicas {
+    #[prost(message, repeated, tag = "1")]
+    replicas: Vec<StoredReplica>,
+}
+
+impl VerifiedReplicas {
+    pub(crate) fn of(reports: &[Verified]) -> Self {
+        let replica = |report: &Verified| StoredReplica {
+            partition_epoch: report.partition_epoch,
+            ..StoredReplica::of_log(report.log)
+        };
+        VerifiedReplicas { replicas: reports.iter().map(replica).collect() }
+    }
+
+    pub(crate) fn reports(&self, broker: BrokerId) -> Vec<Verified> {
+        let report = |replica: &StoredReplica| {
+            Some(Verified { log: replica.log()?, broker, partition_epoch: replica.partition_epoch })
+        };
+        self.replicas.iter().filter_map(report).collect()
+    }
+}
 
 /// A replica of the sender, with the change that it asks for, if any.
 #[derive(Clone, PartialEq, Message)]
@@ -32,7 +57,7 @@ impl StoredReplica {
     }
 
     pub(crate) fn log(&self) -> Option<LogId> {
-        Some(LogId { topic: TopicId(self.topic_id.as_slice().try_into().ok()?), partition: self.partition })
+        log_id(&self.topic_id, self.partition)
     }
 
     pub(crate) fn change(&self) -> Option<ReplicaChange> {
@@ -40,4 +65,9 @@ impl StoredReplica {
         let event = events.into_iter().find(|event| *event as u32 == self.event)?;
         Some(ReplicaChange { log: self.log()?, partition_epoch: self.partition_epoch, event })
     }
+}
+
+/// Returns `None` unless the topic's ID has 16 bytes.
+pub(super) fn log_id(topic_id: &[u8], partition: i32) -> Option<LogId> {
+    Some(LogId { topic: TopicId(topic_id.try_into().ok()?), partition })
 }

@@ -233,6 +233,16 @@ impl Metadata {
         self.cluster.as_ref().map(reported).unwrap_or_default()
     }
 
+    /// The same for a decision that deletes or gives up replicas. A new metadata leader waits for the reports of all active nodes.
+    ///
+    /// # Errors
+    /// One of them has neither reported nor been fenced in time.
+    pub async fn all_damaged_replicas(&self) -> Result<DamagedReplicas, SubmitError> {
+        let Some(cluster) = &self.cluster else { return Ok(DamagedReplicas::new()) };
+        let unreported = |id| SubmitError::Busy(format!("node {id} has not reported whether its records are intact"));
+        cluster.reported_damage().await.map_err(unreported)
+    }
+
     /// Sends the next heartbeat early, if the node is a member of a cluster.
     pub fn hurry_heartbeat(&self) {
         self.cluster.iter().for_each(|cluster| cluster.hurry_heartbeat());

@@ -268,6 +268,8 @@ impl Node {
     pub(crate) fn spawn_repair(&self, store: &Store) -> io::Result<JoinHandle<()>> {
         repair::spawn(RepairHandles {
             config: Arc::clone(&self.runtime.config),
+            stores: Arc::clone(&self.runtime.stores),
+            store: store.index,
             storage: Arc::clone(&store.storage),
             shutdown: Arc::clone(&store.shutdown),
             transport: Arc::clone(&self.controller.transport),

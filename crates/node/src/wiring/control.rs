@@ -19,6 +19,7 @@ use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
 use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::survey::LogReport;
+use chronik_state::metadata::verify::Verified;
 use chronik_state::partition::leader::Drained;
 use chronik_wire::members::UnreachableNode;
 use futures_util::future::LocalBoxFuture;
@@ -58,6 +59,10 @@ impl LocalReplicas for Replicas {
 
     fn changes(&self) -> Vec<ReplicaChange> {
         self.manager.changes()
+    }
+
+    fn verified(&self) -> Vec<Verified> {
+        self.partitions.verifications.reports()
     }
 
     fn hearing(&self) -> Hearing {

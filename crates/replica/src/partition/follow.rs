@@ -7,6 +7,7 @@ use std::sync::Arc;
 use chronik_log::{CutError, Fatal};
 use chronik_runtime::reactor::Position;
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use chronik_state::metadata::configs::SyncPolicy;
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::partition::follower::{Follower, Misfit};
 use chronik_state::partition::stream::{Ack, Replicate, SessionId};
@@ -254,9 +255,20 @@ impl Partition {
         match &mut *self.role.lock() {
             // The leader takes the log end of a request as written. The confirmation of these batches releases the request.
             Role::Follower(following) if following.ask.is_some() && self.log.has_unwritten_references() => None,
+            Role::Follower(following) if self.asks_after_sync(following) => None,
             Role::Follower(following) if following.leader == peer => following.next_message(),
             _ => None,
         }
+    }
+
+    /// With `interval`, the log end in a request can end a move, which deletes the synced copies of these records.
+    fn asks_after_sync(&self, following: &Following) -> bool {
+        let Some(ask) = following.ask.filter(|ask| following.follower.durable_end_offset() < ask.log_end_offset) else {
+            return false;
+        };
+        let moving = self.link.get().and_then(|link| link.moving.load_full());
+        let is_added = moving.is_some_and(|moving| moving.adding.contains(&ask.broker_id));
+        is_added && following.last_ack.is_none() && self.settings().confirms() != SyncPolicy::Commit
     }
 
     /// Requests a new session, because the leader has ended this one.

@@ -40,6 +40,7 @@ mod tick;
 mod tiered;
 mod transactions;
 mod truncate;
+pub mod verifications;
 mod waiters;
 mod waiting;
 

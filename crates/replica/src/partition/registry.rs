@@ -9,6 +9,7 @@ use parking_lot::RwLock;
 use rustc_hash::FxHashMap;
 
 use super::Partition;
+use super::verifications::Verifications;
 
 /// Power of two; so that lookups of different partitions seldom meet.
 const SHARDS: usize = 16;
@@ -18,6 +19,8 @@ pub struct PartitionRegistry {
     is_read_only_follower: bool,
     shards: [RwLock<FxHashMap<LogId, Arc<Partition>>>; SHARDS],
     version: AtomicU64,
+    /// Those among them that a move waits for.
+    pub verifications: Verifications,
 }
 
 /// The reason why this node cannot serve a request for a partition.
@@ -35,7 +38,8 @@ pub enum LookupError {
 impl PartitionRegistry {
     /// Creates an empty registry. A read-only follower copies all partitions of a configured leader.
     pub fn new(is_read_only_follower: bool) -> Self {
-        PartitionRegistry { is_read_only_follower, shards: Default::default(), version: AtomicU64::new(0) }
+        let (shards, version, verifications) = Default::default();
+        PartitionRegistry { is_read_only_follower, shards, version, verifications }
     }
 
     /// Returns the partition if this node leads it.
@@ -94,6 +98,7 @@ impl PartitionRegistry {
     /// Removes the partition. Requests that hold it run to their end.
     pub fn remove(&self, id: LogId) -> Option<Arc<Partition>> {
         let removed = self.shard(&id).write().remove(&id);
+        self.verifications.set_wanted(id, false);
         self.version.fetch_add(1, Ordering::Release);
         removed
     }

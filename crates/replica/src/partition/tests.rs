@@ -129,6 +129,24 @@ fn with_interval_a_follower_syncs_before_it_confirms_until_it_is_in_sync() {
 }
 
 #[test]
+fn with_interval_the_new_replica_of_a_move_asks_again_only_after_its_sync() {
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
+        let configs = ConfigMap::from([("chronik.sync".to_owned(), "interval".to_owned())]);
+        partition.configure(Arc::new(TopicSettings::resolve(&configs, BrokerLayers::of_node(&ConfigMap::new()))));
+        assign_with(fixture, &partition, (LEADER, 0), &[LEADER], None);
+        partition.set_move(Some(Arc::new(chronik_state::metadata::Move { adding: [SELF].into(), removing: [LEADER].into() })));
+        let session = follow(fixture, &partition);
+        feed(&partition, session, 0, 1);
+        partition.on_session_ended(LEADER, session);
+        assert_eq!(partition.next_message_for(LEADER), None);
+        fixture.storage.commit().unwrap();
+        partition.confirm_rest();
+        assert_eq!(asked(&partition).log_end_offset, 1);
+    });
+}
+
+#[test]
 fn what_was_cut_does_not_count_as_durable_though_its_sync_comes_later() {
     on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
         let partition = partition(fixture);

@@ -17,6 +17,7 @@ mod leader;
 pub mod offline;
 mod peer;
 mod scrub;
+mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -33,6 +34,7 @@ use chronik_log::{Checked, DamagedSegment, MendError, PartitionLog, Place, Stora
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::stores::{StoreIndex, Stores};
 use chronik_security::nodes::Transport;
 use chronik_state::ids::{BrokerId, LogId, Offset};
 use chronik_state::metadata::Partition;
@@ -49,6 +51,7 @@ use copy::Transfer;
 use inventory::Inventory;
 use peer::Answer;
 use scrub::Scrub;
+use verify::Verifier;
 pub use peer::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 
 /// How often known damage is looked at. Without any, the thread sleeps until damage is found, or the inventory or the scrub is due.
@@ -65,6 +68,9 @@ const TURN: Duration = Duration::from_millis(200);
 /// The parts that the repair thread uses.
 pub struct RepairHandles {
     pub config: Arc<Config>,
+    pub stores: Arc<Stores>,
+    /// The store that this thread looks after, with its storage and its stop signal.
+    pub store: StoreIndex,
     pub storage: Arc<Storage>,
     pub shutdown: Arc<Shutdown>,
     pub transport: Arc<Transport>,
@@ -106,20 +112,26 @@ async fn work(handles: &RepairHandles) {
     let damage_found = Arc::new(Notify::new());
     let waker = Arc::clone(&damage_found);
     handles.storage.wake_on_damage_with(move || waker.notify_one());
+    let (mut verifier, mut verifications) = (Verifier::default(), handles.partitions.verifications.subscribe());
     // The first look covers damage that was known before the waker was set.
     let mut look_at = Some(Instant::now() + LOOK_EVERY);
     loop {
         let due_at = inventory.next_at.min(scrub.next_at().unwrap_or(inventory.next_at));
         match look_at {
             Some(at) => tokio::time::sleep_until(at.min(due_at).into()).await,
-            None => _ = tokio::time::timeout_at(due_at.into(), damage_found.notified()).await,
+            None => tokio::select! {
+                () = tokio::time::sleep_until(due_at.into()) => {}
+                () = damage_found.notified() => {}
+                _ = verifications.changed() => {}
+            },
         }
         as_class(IoClass::Scrub, || {
             inventory.step(&handles.storage, |id| display_name(&handles.metadata.image(), id));
             scrub.step(handles);
         });
-        let pause = if repair.look(handles).await { Duration::ZERO } else { LOOK_EVERY };
-        look_at = (!repair.is_idle()).then(|| Instant::now() + pause);
+        let reads_on = verifier.step(handles);
+        let pause = if repair.look(handles).await || reads_on { Duration::ZERO } else { LOOK_EVERY };
+        look_at = (!repair.is_idle() || !verifier.is_idle()).then(|| Instant::now() + pause);
     }
 }
 

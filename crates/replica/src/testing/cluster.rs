@@ -196,6 +196,7 @@ impl<N> Cluster<N> {
         let decision = self.controller.reassign_partitions(&[wanted]);
         assert_eq!(decision.reply, [Ok(())]);
         self.decide(decision.records);
+        self.decide(self.controller.end_verified_moves(self.controller.image().awaited_verifications()).records);
     }
 
     /// Changes a topic's config.

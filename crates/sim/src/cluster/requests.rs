@@ -116,7 +116,9 @@ impl Seat {
                     false => controller.restore_broker(id, epoch).records,
                 };
                 self.heard.insert(id, (epoch, now_ms));
-                Some((records, None))
+                // No simulated log has damage that its node does not know.
+                let verified = controller.image().awaited_verifications().filter(|report| report.broker == id);
+                Some((if records.is_empty() { controller.end_verified_moves(verified).records } else { records }, None))
             }
             (Request::ShutDown { epoch }, Some(id)) => {
                 let decision = controller.shut_down_broker(id, epoch);

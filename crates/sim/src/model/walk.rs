@@ -25,7 +25,7 @@ const MUCH: Bounds = Bounds {
 };
 
 /// Where a scenario misses a rule that neither walks nor clusters do: `crates/sim/tests/scenarios`.
-pub const BY_SCENARIO: [Rule; 37] = [
+pub const BY_SCENARIO: [Rule; 38] = [
     Rule::HungLeadNothing,
     Rule::OnlyCopyIsKept,
     Rule::SlowDisksAnswer,
@@ -49,6 +49,7 @@ pub const BY_SCENARIO: [Rule; 37] = [
     Rule::PreferredIsInSync,
     Rule::UncleanLeavesNobodyCertain,
     Rule::CalledOffWithTheRecords,
+    Rule::ShrinksAreVerified,
     Rule::MovesKeepWhoIsCertain,
     Rule::JoinsAsRegistered,
     Rule::OnlyEligibleJoin,

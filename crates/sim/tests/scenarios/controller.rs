@@ -5,6 +5,7 @@ use std::sync::Arc;
 use chronik_state::ids::{BrokerId, Offset};
 use chronik_state::metadata::elect::{Edit, Policy};
 use chronik_state::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, NO_LEADER, Record};
+use chronik_state::metadata::verify::Verified;
 use chronik_state::metadata::{
     BrokerRegistration, ClusterStart, ConfigChange, ConfigOperation, Controller, ElectionType, IncrementalAlterConfigs, LastRun, Partition, Reassignment,
     ResourceChanges,
@@ -254,4 +255,24 @@ fn has_the_records_after(replicas: Option<&[BrokerId]>) -> bool {
 fn a_move_leaves_the_partition_where_the_records_are() {
     told(Rule::CalledOffWithTheRecords, || has_the_records_after(None), true, false);
     told(Rule::MovesKeepWhoIsCertain, || has_the_records_after(Some(&[3, 1])), true, false);
+}
+
+fn shrinking() -> Controller {
+    let mut controller = on(&[1, 2]);
+    send(&mut controller, &[2]);
+    controller
+}
+
+#[test]
+fn a_move_that_adds_no_replica_waits_until_one_that_stays_has_read_its_log() {
+    told(Rule::ShrinksAreVerified, || partition(&shrinking()).replicas.contains(&1), true, false);
+
+    let mut controller = shrinking();
+    let report = controller.image().awaited_verifications().next().unwrap();
+    let late = Verified { partition_epoch: report.partition_epoch - 1, ..report };
+    assert_eq!(controller.end_verified_moves([late, Verified { broker: 1, ..report }]).records, []);
+    let records = controller.end_verified_moves([report, report]).records;
+    assert_eq!(records.len(), 1);
+    controller.apply(&records[0]);
+    assert_eq!((&*partition(&controller).replicas, partition(&controller).leader), (&[2][..], 2));
 }

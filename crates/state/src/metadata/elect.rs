@@ -53,12 +53,13 @@ pub struct Edit<'a> {
     anew: bool,
     /// Somebody has just said where it is to be.
     is_told: bool,
+    is_verified: bool,
 }
 
 impl<'a> Edit<'a> {
     /// Begins with what is agreed.
     pub fn of(partition: &'a Partition) -> Self {
-        Edit { before: partition, after: partition.clone(), lost: Vec::new(), crashed: Vec::new(), heirs: Vec::new(), anew: false, is_told: false }
+        Edit { before: partition, after: partition.clone(), lost: Vec::new(), crashed: Vec::new(), heirs: Vec::new(), anew: false, is_told: false, is_verified: false }
     }
 
     /// A new incarnation of the broker registered. `keeps_its_end`: all that it ever confirmed is still in its log. `may_lead`:
@@ -169,6 +170,11 @@ impl<'a> Edit<'a> {
     pub(super) fn reassign_unattended(&mut self, target: &[BrokerId]) {
         self.reassign(target);
         self.is_told = false;
+    }
+
+    /// A replica that stays has [verified](crate::metadata::verify) its log.
+    pub fn note_verified(&mut self) {
+        self.is_verified = true;
     }
 
     /// Gives up the records that only `broker` had. The first of the `survivors` that runs leads, now or when it returns. Without
@@ -308,7 +314,8 @@ impl<'a> Edit<'a> {
     fn complete_move(&mut self) {
         let is_in_sync = |id: BrokerId| self.after.in_sync.contains(&id) || !upheld(Rule::MovesWaitForAll);
         let has_voters = self.after.voters().is_some() && upheld(Rule::MovesEndWithoutVoters);
-        let waits = has_voters || (self.after.recovering && !self.is_told);
+        let is_verified = self.is_verified || !self.after.shrinks() || !upheld(Rule::ShrinksAreVerified);
+        let waits = has_voters || if self.after.recovering { !self.is_told } else { !is_verified };
         if self.after.moving.is_none() || waits || !self.after.target().all(is_in_sync) {
             return;
         }

@@ -35,6 +35,8 @@ pub struct Conditions {
     /// The nodes whose followers take records even on a full disk, because half of its reserve is left.
     with_reserve: BTreeSet<BrokerId>,
     damaged: DamagedReplicas,
+    /// The nodes that have said which of their replicas are damaged, if any.
+    damage_reporters: BTreeSet<BrokerId>,
     /// The time since which the records of one active node do not reach another.
     cuts: BTreeMap<(BrokerId, BrokerId), TimestampMs>,
     /// The nodes that most others do not hear.
@@ -73,6 +75,12 @@ impl Conditions {
     pub fn note_damaged(&mut self, id: BrokerId, logs: impl Iterator<Item = LogId>) {
         self.damaged.retain(|(_, node)| *node != id);
         self.damaged.extend(logs.map(|log| (log, id)));
+        self.damage_reporters.insert(id);
+    }
+
+    /// Returns the active nodes whose damage is unknown, as in the first moments of a metadata leader.
+    pub fn unreported<'a>(&'a self, image: &'a Image) -> impl Iterator<Item = BrokerId> {
+        image.active_brokers().map(|broker| broker.id).filter(|id| !self.damage_reporters.contains(id))
     }
 
     /// Returns the damaged replicas by the last report of each node.

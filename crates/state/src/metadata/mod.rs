@@ -43,6 +43,7 @@ pub mod survey;
 pub mod topic_name;
 mod topic_sizes;
 mod topics;
+pub mod verify;
 mod version;
 
 use alloc::string::String;

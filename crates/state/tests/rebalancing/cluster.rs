@@ -137,6 +137,8 @@ impl Cluster {
                 self.controller.apply(&Record::PartitionChange(change));
             }
         }
+        let ended = self.controller.end_verified_moves(self.image().awaited_verifications());
+        ended.records.iter().for_each(|record| self.controller.apply(record));
     }
 
     /// Takes steps until ten in a row change nothing.

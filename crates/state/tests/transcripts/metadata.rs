@@ -1,5 +1,5 @@
 //! Commands to the metadata controller: start, register, fence, unfence, shut-down, create, grow, delete, alter, replace,
-//! in-sync, elect, move, producer-ids, snapshot.
+//! in-sync, elect, move, verify, producer-ids, snapshot.
 //!
 //! Each says the reply, one line an item, and then the records, which are applied. Topic ids are counted up.
 
@@ -40,6 +40,10 @@ impl Machine for Session {
             "in-sync" => self.propose(command),
             "elect" => self.elect(command),
             "move" => self.reassign(command),
+            "verify" => {
+                let decision = self.controller.end_verified_moves(self.controller.image().awaited_verifications());
+                self.carry_out(decision.map(|()| vec![Ok::<(), MetadataError>(())]))
+            }
             "create" => self.create(command),
             "grow" => self.grow(command),
             "delete" => self.delete(command),

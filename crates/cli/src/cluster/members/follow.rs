@@ -25,7 +25,12 @@ pub(super) async fn follow(
     let (mut progress, mut is_stale) = (Progress::new(), false);
     let is_done = async || {
         if std::mem::replace(&mut is_stale, true) {
-            *report = client.describe().await?;
+            let before = std::mem::replace(report, client.describe().await?);
+            let is_cancelled = report.metadata_leader == before.metadata_leader
+                && report.cancelled_rebalances > before.cancelled_rebalances;
+            if is_cancelled && command.action() == Action::Rebalance {
+                return Err(cancelled());
+            }
         }
         Ok(phase(command, report)?.inspect(|phase| progress.show(phase, report)).is_none())
     };
@@ -35,24 +40,28 @@ pub(super) async fn follow(
 /// Returns the present step of the work, or none if it is done. Fails if another command has reversed this one.
 pub(super) fn phase(command: &MemberCommand, report: &MemberReport) -> Result<Option<String>, Failure> {
     let id = command.node_id;
-    let rebalancing = report.is_rebalancing.then(|| "rebalancing".to_owned());
+    let rebalancing = || match report.is_rebalance_cancelled {
+        true => Err(cancelled()),
+        false => Ok(report.is_rebalancing.then(|| "rebalancing".to_owned())),
+    };
     let in_stage = |node: &MemberNode| Ok(Some(format!("node {id} is {}", stage(node))));
     match (command.action(), find(report, id).map(|node| (node, node.stage()))) {
         (Action::Describe | Action::CancelRebalance, _) => Ok(None),
-        (Action::Rebalance, _) if report.is_rebalance_cancelled => {
-            Err(reversed("the rebalance was cancelled".to_owned()))
-        }
-        (Action::Rebalance, _) | (Action::RemoveNode, None) => Ok(rebalancing),
+        (Action::Rebalance, _) | (Action::RemoveNode, None) => rebalancing(),
         (Action::RemoveNode, Some((node, Stage::Leaving))) => in_stage(node),
         (Action::RemoveNode, Some(_)) => Err(reversed(format!("the removal of node {id} was cancelled"))),
         (_, None | Some((_, Stage::Leaving))) => Err(reversed(format!("the removal of node {id} was started"))),
         (_, Some((node, Stage::Member))) => {
             let is_learner = node.raft_role() == RaftRole::Learner;
-            Ok(rebalancing.or_else(|| is_learner.then(|| format!("node {id} is catching up with the metadata log"))))
+            Ok(rebalancing()?.or_else(|| is_learner.then(|| format!("node {id} is catching up with the metadata log"))))
         }
         (_, Some((_, Stage::Replacing))) => Ok(Some(format!("node {id} is being replaced"))),
         (_, Some((node, _))) => in_stage(node),
     }
+}
+
+fn cancelled() -> Failure {
+    reversed("the rebalance was cancelled".to_owned())
 }
 
 fn reversed(what: String) -> Failure {

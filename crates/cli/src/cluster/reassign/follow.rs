@@ -93,7 +93,13 @@ pub(super) async fn follow(
                 "the new replicas of {names} do not grow: check any throttle, and chronik-server cluster status"
             ));
         }
-        progress.show("moving", &report);
+        let is_verifying = |(id, moving): (&PartitionId, &requests::Move)| {
+            let is_kept =
+                |node: &i32| !moving.adding.contains(node) && now.get(id).is_some_and(|it| it.isr.contains(node));
+            moving.target().iter().all(is_kept)
+        };
+        let are_verifying = !moves.is_empty() && moves.iter().all(is_verifying);
+        progress.show(if are_verifying { "verifying the replicas that stay" } else { "moving" }, &report);
         Ok(false)
     };
     Ok((until_done(timeout, is_done).await?, ended))

@@ -74,16 +74,23 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
                 return Err(unavailable(SubmitError::Busy(format!("node {id} has not reported the ends of its logs"))));
             }
         };
+        let damaged = match command {
+            Command::RemoveNode { force: true, .. } | Command::ReplaceNode { .. } | Command::CancelRebalance => {
+                control.metadata.all_damaged_replicas().await.map_err(unavailable)?
+            }
+            _ => control.metadata.damaged_replicas(),
+        };
         let decide = |controller: &Controller| {
-            let lately = heard(control, controller.image());
-            let (throttle, damaged) = (request.throttle_bytes_per_second, control.metadata.damaged_replicas());
+            let (lately, throttle) = (heard(control, controller.image()), request.throttle_bytes_per_second);
             let decided = controller.change_members_by_logs(&command, throttle, &lately, &ends, &damaged);
             has_changed = !decided.records.is_empty();
             Decision { records: if request.dry_run { Vec::new() } else { decided.records }, reply: decided.reply }
         };
         control.metadata.submit_planned(&control.reactor, decide).await.map_err(unavailable)?.map_err(explain)?;
         if !request.dry_run && (has_changed || command != Command::CancelRebalance) {
-            control.members.cancelled_at.set((command == Command::CancelRebalance).then(Instant::now));
+            let (members, cancels) = (&control.members, command == Command::CancelRebalance);
+            members.cancelled_at.set(cancels.then(Instant::now));
+            members.cancellations.set(members.cancellations.get() + u64::from(cancels));
         }
         if has_changed && !request.dry_run {
             info!(?command, "command of an operator committed");
@@ -98,6 +105,7 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
         metadata_leader: control.node_config.node_id,
         has_changed,
         is_rebalance_cancelled: control.members.cancelled_at.get().is_some_and(|at| at.elapsed() < CANCELLATION_HOLDS),
+        cancelled_rebalances: control.members.cancellations.get(),
         throttle_bytes_per_second: throttle.unwrap_or(control.config.move_bytes_per_second),
         shared_settings: if shares_settings { control.config.shared_settings.clone() } else { String::new() },
         obstacles: refused_directories(control),

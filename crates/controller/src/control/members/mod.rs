@@ -18,6 +18,7 @@ use std::time::Instant;
 use chronik_runtime::config::ClusterConfig;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::members::{Reconciler, Refusal, Timeouts};
+use chronik_state::metadata::verify::Verified;
 
 /// An observer takes the vote of a node that has been fenced for so many session timeouts. A restart is shorter.
 const VOTER_GONE_SESSIONS: u64 = 10;
@@ -29,6 +30,10 @@ pub(super) struct Members {
     refused: RefCell<BTreeMap<BrokerId, (Instant, Refusal)>>,
     /// The time at which the last command has cancelled a rebalance, for the operator who waits for that.
     cancelled_at: Cell<Option<Instant>>,
+    /// Tells that operator also if another rebalance has begun since.
+    cancellations: Cell<u64>,
+    /// The last reports of each node that have not been acted on.
+    pub(super) verified: RefCell<BTreeMap<BrokerId, Vec<Verified>>>,
     /// Locked while a command is served, so that many clients cannot make the node plan many times at once.
     serving: tokio::sync::Mutex<()>,
 }
@@ -44,6 +49,8 @@ impl Members {
             reconciler: Reconciler::new(timeouts).into(),
             refused: RefCell::default(),
             cancelled_at: Cell::default(),
+            cancellations: Cell::default(),
+            verified: RefCell::default(),
             serving: Default::default(),
         }
     }

@@ -35,6 +35,7 @@ pub(in crate::control) async fn run(control: Rc<Control>) {
             if control.cluster.leads() { step(&control, image).await } else { Err(SubmitError::NotController) };
         if let Err(error) = stepped {
             control.members.reconciler.borrow_mut().forget_plan();
+            control.members.verified.take();
             match error {
                 SubmitError::TimedOut => warn!("Failed to rebalance partitions: {error}; trying again"),
                 SubmitError::NotController => {}
@@ -46,6 +47,11 @@ pub(in crate::control) async fn run(control: Rc<Control>) {
 }
 
 async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
+    let verified = Vec::from_iter(control.members.verified.take().into_values().flatten());
+    if !verified.is_empty() {
+        let end = |controller: &Controller| controller.end_verified_moves(verified.iter().copied());
+        control.metadata.submit_planned(&control.reactor, end).await?;
+    }
     let reconciler = &control.members.reconciler;
     if reconciler.borrow().needs_plan(&image, steady_ms()) {
         let (answers, image) = (sizes::ask(control, &image).await, Arc::clone(&image));
@@ -73,6 +79,10 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     let (next, milestone) = control.metadata.submit_step(&control.reactor, decide).await?;
     reconciler.replace(next);
     if let Some(milestone) = milestone {
+        if matches!(milestone, Milestone::Joined(_) | Milestone::Replaced(_) | Milestone::Removed(_)) {
+            // Each begins a rebalance.
+            control.members.cancelled_at.set(None);
+        }
         log_milestone(&image, milestone);
     }
     Ok(())

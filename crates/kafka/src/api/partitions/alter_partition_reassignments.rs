@@ -85,7 +85,10 @@ async fn reassign(request: &Request<'_, PartitionApis>, wanted: &[Reassignment])
         );
         return vec![Err(error.into()); wanted.len()];
     }
-    let damaged = apis.metadata.damaged_replicas();
+    let damaged = match apis.metadata.all_damaged_replicas().await {
+        Ok(damaged) => damaged,
+        Err(error) => return vec![Err(Failure::from(error)); wanted.len()],
+    };
     let decide = |controller: &Controller| controller.reassign_by_damage(wanted, &damaged);
     match apis.metadata.submit_planned(request.thread(), decide).await {
         Ok(results) => {

@@ -143,6 +143,7 @@ fn the_default_follows_a_change_of_the_replication_factor() {
         let replicas = Some(replicas.to_vec());
         let wanted = Reassignment { topic: "t".into(), partition: 0, replicas, may_change_count: true };
         cluster.commit(cluster.0.reassign_partitions(&[wanted]));
+        cluster.commit(cluster.0.end_verified_moves(cluster.0.image().awaited_verifications()));
         assert!(!cluster.is_quorum("t"));
     };
     reassign(&[1, 2]);

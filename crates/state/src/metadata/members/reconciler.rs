@@ -266,7 +266,10 @@ impl Execution {
             let mut edit = Edit::of(partition);
             match drops_log {
                 true => edit.reassign_unattended(&planned.to),
-                false => edit.reassign(&planned.to),
+                false => {
+                    edit.reassign(&planned.to);
+                    edit.note_verified();
+                }
             }
             records.extend(edit.into_record(log));
             self.started.push(planned.clone());

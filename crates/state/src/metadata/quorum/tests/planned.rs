@@ -16,7 +16,12 @@ fn only_changes_that_replace_the_leader_are_handovers() {
     let mut cluster = Cluster::of(3);
     let record = Partition { quorum: Quorum::default(), ..cluster.partition().clone() }.to_record(LOG.topic, 0);
     cluster.apply([Record::Partition(record)].into());
-    let handovers = |replicas| Vec::from_iter(cluster.controller.image().handovers(&reassign(&cluster, replicas)));
+    let handovers = |replicas| {
+        let mut moving = cluster.controller.clone();
+        reassign(&cluster, replicas).iter().for_each(|record| moving.apply(record));
+        let ended = moving.end_verified_moves(moving.image().awaited_verifications());
+        Vec::from_iter(moving.image().handovers(&ended.records))
+    };
     assert_eq!(handovers(&[2, 3]), [Handover { leader: 1, log: LOG, leader_epoch: 0 }]);
     assert_eq!(handovers(&[2, 1]), []);
 }

@@ -287,8 +287,14 @@ fn another_replica_leads_when_it_has_the_committed_records() {
 
 #[test]
 fn a_move_keeps_the_voters_until_it_can_end() {
-    let shrinks =
-        || Led::with_voters().append(20).confirm(2, 20).change(|edit| edit.reassign(&[3])).partition.replicas.len();
+    let shrinks = || {
+        let mut led = Led::with_voters();
+        led.append(20).confirm(2, 20).change(|edit| {
+            edit.reassign(&[3]);
+            edit.note_verified();
+        });
+        led.partition.replicas.len()
+    };
     needs(Rule::MovesEndWithoutVoters, shrinks, 3, 1);
 
     let mut led = Led::with_voters();

@@ -1,0 +1,67 @@
+//! A move that adds no replica ends only after one that stays has verified its log.
+//!
+//! A new replica reads every record from its leader, and so proves that a copy remains. An in-sync replica proves nothing: its records
+//! may have been damaged long ago, and the disk of an idle one may have failed unnoticed. Nothing of this is stored: a node finds its
+//! work in the image, and repeats its report until the move has ended.
+
+use alloc::collections::BTreeMap;
+
+use crate::ids::{BrokerId, LogId};
+use crate::metadata::elect::Edit;
+use crate::metadata::{Controller, Decision, Image, Partition};
+
+/// A node has read all records of its replica, and its disk has answered a write since.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Verified {
+    pub log: LogId,
+    pub broker: BrokerId,
+    /// The report holds only for this version of the partition, so a late one ends no later move.
+    pub partition_epoch: i32,
+}
+
+impl Partition {
+    /// Returns whether the move under way removes one of the original replicas, and adds none.
+    pub(super) fn shrinks(&self) -> bool {
+        let is_added = |id: BrokerId| self.adding().contains(&id);
+        self.removing().iter().any(|id| !is_added(*id)) && !self.target().any(is_added)
+    }
+
+    /// Returns whether this replica has to verify its log.
+    pub fn is_verified_by(&self, broker: BrokerId) -> bool {
+        self.shrinks() && self.in_sync.contains(&broker) && !self.removing().contains(&broker)
+    }
+
+    /// Returns whether a report would end the move now.
+    pub fn awaits_verification(&self) -> bool {
+        let has_arrived = self.target().all(|id| self.in_sync.contains(&id));
+        self.shrinks() && has_arrived && self.voters().is_none() && !self.recovering
+    }
+}
+
+impl Image {
+    /// Returns whether the move of a partition would delete a log. A node whose directory was given up has none.
+    pub fn move_deletes_log(&self, partition: &Partition) -> bool {
+        partition.removing().iter().any(|id| self.broker(*id).is_some_and(|node| node.raft_id().is_some()))
+    }
+
+    /// Returns each report that would end a move now. The time grows with all partitions.
+    pub fn awaited_verifications(&self) -> impl Iterator<Item = Verified> {
+        self.partitions().filter(|(_, partition)| partition.awaits_verification()).flat_map(|(log, partition)| {
+            partition.target().map(move |broker| Verified { log, broker, partition_epoch: partition.partition_epoch })
+        })
+    }
+}
+
+impl Controller {
+    /// Ends the moves that have waited for these reports.
+    pub fn end_verified_moves(&self, reports: impl IntoIterator<Item = Verified>) -> Decision<()> {
+        let record = |Verified { log, broker, partition_epoch }| {
+            let is_meant = |held: &&Partition| held.partition_epoch == partition_epoch && held.is_verified_by(broker);
+            let mut edit = Edit::of(self.image.partition(log.topic, log.partition).filter(is_meant)?);
+            edit.note_verified();
+            Some((log, edit.into_record(log)?))
+        };
+        let records: BTreeMap<_, _> = reports.into_iter().filter_map(record).collect();
+        Decision { records: records.into_values().collect(), reply: () }
+    }
+}
