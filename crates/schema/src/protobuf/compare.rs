@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 use prost_reflect::{Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, Syntax};
 
 use super::conflicts::declared;
-use super::layout::is_group;
+use super::layout::{is_group, is_required};
 use super::numbers::declared_number;
 use super::positions::declaring_file;
 use super::symbols::join;
@@ -90,7 +90,7 @@ impl Checker<'_> {
                     }
                     self.field(&step, &subject, &field, &written);
                 }
-                None if written.is_required() => {
+                None if is_required(&written) => {
                     self.differs("REQUIRED_FIELD_REMOVED", &step, &subject, "missing", "required");
                 }
                 None if oneof_of(&written).is_some_and(|oneof| kept.contains(oneof.name())) => {
@@ -99,7 +99,7 @@ impl Checker<'_> {
                 None => {}
             }
         }
-        for field in reader.fields().filter(|field| field.is_required() && writer.get_field(field.number()).is_none()) {
+        for field in reader.fields().filter(|field| is_required(field) && writer.get_field(field.number()).is_none()) {
             let subject = format!("The field '{}'", field.name());
             self.differs(
                 "REQUIRED_FIELD_ADDED",

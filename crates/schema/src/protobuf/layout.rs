@@ -146,7 +146,7 @@ impl Field {
         let shape = match () {
             () if field.is_map() && kind.as_message().is_some_and(is_entry) => Shape::Map,
             () if field.is_map() || field.is_list() => Shape::List { is_packed: is_packed(field) },
-            () if field.is_required() => Shape::Required,
+            () if is_required(field) => Shape::Required,
             () if field.supports_presence() && !has_implicit_presence(field) => Shape::Optional,
             () => Shape::Implicit,
         };
@@ -183,6 +183,12 @@ fn is_delimited(field: &FieldDescriptor) -> bool {
     const FEATURE_DELIMITED: i32 = 2;
     let is_in_map = field.is_map() || field.parent_message().is_map_entry();
     field.kind().as_message().is_some() && !is_in_map && feature(field, "message_encoding") == Some(FEATURE_DELIMITED)
+}
+
+/// An edition has a feature in the place of the label `required`.
+pub(super) fn is_required(field: &FieldDescriptor) -> bool {
+    const FEATURE_LEGACY_REQUIRED: i32 = 3;
+    field.is_required() || feature(field, "field_presence") == Some(FEATURE_LEGACY_REQUIRED)
 }
 
 /// In an edition, a feature gives a field the rule of proto3: it cannot be unset, and its default is not encoded.

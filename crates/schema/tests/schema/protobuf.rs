@@ -151,6 +151,7 @@ fn fields_are_compared_by_number_and_encoding() {
         str::to_owned,
         "message M {} => message M { required int32 a = 1; } => REQUIRED_FIELD_ADDED
          message M { required int32 a = 1; } => message M {} => REQUIRED_FIELD_REMOVED
+         edition = \"2023\"; message M {} => edition = \"2023\"; message M { int32 a = 1 [features.field_presence = LEGACY_REQUIRED]; } => REQUIRED_FIELD_ADDED
          message M {} message N {} => message N {} message M {} =>
          package a; message M { optional M m = 1; } => package b; message M { optional M m = 1; } => PACKAGE_CHANGED",
     );
