@@ -296,6 +296,7 @@ fn groups_of(replies: Replies) -> Option<Vec<Group>> {
             partition: found.index,
             offset: found.offset,
             metadata: found.metadata,
+            lost_records: None,
         }));
     }
     Some(groups.into_iter().map(|(name, offsets)| Group { name, is_share_group: false, offsets }).collect())

@@ -265,6 +265,7 @@ async fn write_all(
                 partition: log.partition,
                 offset: *offset,
                 metadata: metadata.clone(),
+                lost_records: None,
             })
         });
         let copy = Group { name: name.to_owned(), is_share_group, offsets: closed.collect() };

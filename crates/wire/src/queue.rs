@@ -44,6 +44,7 @@ impl QueueFigures {
     }
 
     /// The same for a copy of the group, which also needs its position in a partition that has had no record since it began.
+    /// Only a partition with [deleted](QueueFigures::deleted) records gets figures, and only that one.
     pub fn stored_question() -> TaggedFields {
         field(vec![1])
     }

@@ -9,6 +9,7 @@ from confluent_kafka.admin import NewPartitions, NewTopic
 from harness import acls, http, jobs, released
 from harness.acls import ALTER_CONFIGS, GROUP, READ, TOPIC, WRITE, Administrator, Right
 from harness.api import Api
+from harness.backups import Backups
 from harness.commands import FAILED, REFUSED, document, run
 from harness.console import drive
 from harness.context import equal, eventually
@@ -17,6 +18,7 @@ from harness.records import deliver, drain, produce_all
 from harness.registry import breadth, case, needs
 from harness.security import start_secured
 from harness.share import ACCEPT, REJECT, RELEASE, STATE_TOPIC, Group, Member
+from harness.store import Directory
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/first-queue.md"
 SETTINGS = {"group.share.min.record.lock.duration.ms": "1000", "share.coordinator.state.topic.num.partitions": "1"}
@@ -272,6 +274,10 @@ def deleted_jobs_are_a_problem_until_the_loss_is_accepted(cx):
     until_held(group, "3 unfinished records were deleted")
     assert "JOBS_DELETED" in str(http.document(cx.broker, "/clusterz"))
     equal((figures(group, "deleted"), http.scrape(cx.broker)("chronik_share_deleted_records")), ([3], 3))
+    backups = Backups(cx, Directory(cx))
+    backups("create")
+    warned = " ".join(backups.run("restore", topic, "--prefix", "copy.", "--dry-run").error.split())
+    assert "unfinished records were deleted before the backup (3)" in warned, warned
 
     member = Member(group)
     equal(eventually(lambda: member.fetch(1), "a record arrives"), {4: 1})

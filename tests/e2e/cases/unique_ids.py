@@ -90,6 +90,7 @@ def a_restored_topic_gets_no_table_from_the_schemas_of_another_cluster(cx):
     backups("create")
     destroy(cx, [node])
     node.start()
+    assert "which this restore leaves out" in " ".join(backups.run("restore", "same", "--dry-run").error.split())
     for name in "same", "users":
         Registry(node).register(f"{name}-value", avro(name, "a"))
     backups("restore", "same")

@@ -109,7 +109,7 @@ mod tests {
         assert!(has_changes(&|contents| _ = contents.topics[0].configs.insert("retention.ms".into(), "-1".into())));
         for topic in ["orders", "other"] {
             let offsets =
-                vec![GroupOffset { topic: topic.to_owned(), partition: 0, offset: 1, metadata: String::new() }];
+                vec![GroupOffset { topic: topic.to_owned(), partition: 0, offset: 1, ..GroupOffset::default() }];
             let group = Group { name: "billing".to_owned(), is_share_group: false, offsets };
             assert_eq!(has_changes(&|contents| contents.groups.push(group.clone())), topic == "orders");
         }

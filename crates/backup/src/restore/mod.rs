@@ -5,6 +5,7 @@
 
 mod changes;
 mod choice;
+mod cut;
 mod deleted_topics;
 mod deletions;
 mod earlier;
@@ -33,6 +34,7 @@ mod state;
 mod subjects;
 mod tail;
 mod topics;
+mod warnings;
 
 use chronik_client::Cluster;
 use chronik_operations::configs::{BROKER, TEAM};

@@ -10,38 +10,25 @@ use chronik_state::backup::exposure::Protection;
 use chronik_state::backup::journal::Head;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
-use chronik_tier::backup::{
-    BackupError, Contents, Manifest, Partition, Repository, Summary, Topic, first_after, has_earlier, has_marker_at,
-};
-use chronik_units::text::{harmless, listed};
+use chronik_tier::backup::{Contents, Manifest, Repository, Topic};
+use chronik_units::text::listed;
 use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::choice::{self, Choice};
-use super::earlier::{DISORDER_MS_MAX, Earlier, IN_FLIGHT_MS_MAX, Place, has_records, places};
+use super::cut::{End, cut, ended_early};
+use super::earlier::{Earlier, Place, has_records, places};
 use super::tail::Tail;
 use super::{
     expired_points, gaps, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state,
+    warnings,
 };
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
-use crate::point::parse_id;
 use crate::progress::Observer;
 use crate::schemas;
-
-/// The place at which `--until` ends a partition.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
-    InTime,
-    /// Much earlier records follow.
-    BeforeEarlier,
-    /// Records from just before that time follow, as from a second producer.
-    InDisorder,
-    /// The next record has a timestamp after its own backup, so it may have been written at any time.
-    AtWrongTime,
-}
 
 /// Also returns the saved ACLs, which the manifest keeps only if they are restored.
 pub(super) async fn make(
@@ -113,7 +100,7 @@ pub(super) async fn make(
         manifest.contents.topics.iter().filter(|topic| names.remove(&topic.id).is_none_or(|name| name != topic.name));
     let renamed = renamed.map(|topic| topic.id.clone()).collect();
     if has_until && !options.is_whole() {
-        warn_of_other_transactions(&manifest.contents.topics, &renamed, &tail, observer);
+        warnings::of_other_transactions(&manifest.contents.topics, &renamed, &tail, observer);
     }
     Box::pin(state::plan(&mut manifest, &renamed, is_successor, options, cluster, observer)).await?;
     let is_incomplete = |topic: &&Topic| tail.incomplete.as_ref().is_some_and(|ids| ids.contains(&topic.id));
@@ -144,12 +131,7 @@ pub(super) async fn make(
         let expired = retention::expired(manifest.contents.topics.iter(), options.until_ms, newest_ms);
         manifest.summary.lacks.extend(expired);
     }
-    let shares = manifest.contents.groups.iter().filter(|group| group.is_share_group);
-    let shares = Vec::from_iter(shares.map(|group| group.name.as_str()));
-    if !shares.is_empty() {
-        let names = listed("share group", &shares);
-        observer.remark(&format!("note: {names}: acknowledged records after the start offsets are delivered again"));
-    }
+    warnings::of_share_groups(&manifest.contents.groups, observer);
     tail.keep_topics(&manifest.contents.topics);
     Ok((manifest, tail, saved_acls))
 }
@@ -197,7 +179,7 @@ async fn reduce(
             observer.remark(&format!("warning: the restore leaves out up to a second of {line}"));
         }
         let emptied = contents.topics.iter().filter(|topic| filled.contains(&topic.id) && !has_records(topic));
-        warn_of_emptied(emptied.collect(), observer);
+        warnings::of_emptied(emptied.collect(), observer);
         let shortened = places(&contents.topics).zip(ends).filter(|((_, saved), end)| saved.end_offset < *end);
         let shortened: BTreeSet<Place> = shortened.map(|((place, _), _)| place).collect();
         let mut before =
@@ -244,7 +226,7 @@ async fn reduce(
     }
     let metadata = cluster.metadata(Topics::All).await?;
     let nodes = metadata.brokers.len() as i16;
-    warn(options, &summary, &contents.topics, nodes, observer);
+    warnings::of_topics(options, &summary, &contents.topics, nodes, observer);
     rename(options, &mut contents)?;
     let is_named = options.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
     let live = metadata.topics.get(SCHEMAS_TOPIC).filter(|topic| topic.is_internal);
@@ -278,14 +260,14 @@ async fn reduce(
     }
     contents.groups.retain(|group| options.restores(Part::Groups) && !group.offsets.is_empty());
     let is_same_cluster = metadata.cluster_id.as_deref() == Some(&*summary.cluster_id);
-    warn_of_group_configs(options, &contents, is_same_cluster, observer);
+    warnings::of_group_configs(options, &contents, is_same_cluster, observer);
     contents.settings.retain(|_| options.restores(Part::Settings));
     retired::adapt_settings(&mut contents.settings, observer);
     let restored: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
     if metadata.topics.values().any(|topic| !topic.is_internal && !restored.contains(&topic.name)) {
         crate::configs::leave_out_retention(&mut contents.settings, observer);
         crate::configs::warn_of_topic_defaults(&contents.settings, observer);
-        warn_of_other_clients(options, &contents, observer);
+        warnings::of_other_clients(options, &contents, observer);
     }
     contents.users.retain(|_| options.restores(Part::Users));
     contents.acls.retain(|_| options.restores(Part::Acls));
@@ -350,94 +332,6 @@ fn select(wanted: &[String], mut manifest: Manifest) -> Option<Manifest> {
     chosen.without_match.is_empty().then_some(manifest)
 }
 
-fn warn_of_other_clients(options: &RestoreOptions, contents: &Contents, observer: &dyn Observer) {
-    let parts = [
-        (Part::Acls, contents.acls.len(), "ACLs", "lock out"),
-        (Part::Quotas, contents.quotas.len(), "quotas", "slow"),
-    ];
-    for (_, _, name, effect) in parts.into_iter().filter(|(part, count, ..)| *count > 0 && options.restores(*part)) {
-        observer.remark(&format!(
-            "warning: the restore adds the saved {name} that the cluster lacks, which can {effect} clients of its other topics"
-        ));
-    }
-}
-
-/// A point is exact only as a whole. A renamed copy takes no part in the work of applications.
-fn warn_of_other_transactions(topics: &[Topic], renamed: &BTreeSet<String>, tail: &Tail, observer: &dyn Observer) {
-    let has_markers = |topic: &&Topic| {
-        let id = parse_id(&topic.id);
-        topic.chunks().any(|(_, chunk)| !chunk.first_markers.is_empty())
-            || tail.logs.range((id, 0)..=(id, i32::MAX)).any(|(_, log)| log.markers.iter().next().is_some())
-    };
-    let kept = topics.iter().filter(|topic| !renamed.contains(&topic.id) && !schemas::is_registry(topic));
-    let names = Vec::from_iter(kept.filter(has_markers).map(|topic| topic.name.as_str()));
-    if !names.is_empty() {
-        observer.remark(&format!(
-            "warning: {}: the other topics and the offsets that its transactions have written stay as they are. If they have \
-             gone on since --until, later transactions are there only in part",
-            listed("topic", &names)
-        ));
-    }
-}
-
-fn warn_of_emptied(topics: Vec<&Topic>, observer: &dyn Observer) {
-    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
-    if !names.is_empty() {
-        observer
-            .remark(&format!("warning: {}: all records in the backup are later than --until", listed("topic", &names)));
-    }
-}
-
-/// Names the topics with these IDs, in which a producer's clock may have been ahead.
-fn ended_early(topics: &[Topic], ids: &BTreeSet<String>, until_ms: i64) -> Option<String> {
-    let names = Vec::from_iter(topics.iter().filter(|topic| ids.contains(&topic.id)).map(|topic| topic.name.as_str()));
-    (!names.is_empty()).then(|| {
-        format!(
-            "records of {} from before {} that follow one with a later timestamp: a later --until, or none, restores them",
-            listed("topic", &names),
-            rfc3339(until_ms)
-        )
-    })
-}
-
-/// Ends a partition before its first record or marker after `until_ms`. `point_ms` is the time of the backup.
-async fn cut(
-    repository: &Repository,
-    budget: &Budget,
-    topic_id: &str,
-    index: i32,
-    partition: &mut Partition,
-    (until_ms, point_ms): (i64, i64),
-) -> Result<(String, End), Error> {
-    let (early_ms, mut end) = (until_ms.saturating_sub(IN_FLIGHT_MS_MAX), End::InTime);
-    for chunk in partition.chunks.iter().filter(|chunk| chunk.max_timestamp_ms > until_ms) {
-        let key = chunk.key(topic_id, index);
-        let _memory = budget.for_chunk(chunk.size_bytes).await;
-        let bytes = repository.read_chunk(&key, chunk).await?;
-        let found = first_after(&bytes, until_ms, partition.start_offset);
-        if let Some(offset) = found.map_err(|error| BackupError::damaged(&key, error))? {
-            let left_out = offset..partition.end_offset;
-            let mut later = partition.chunks.iter().filter(|later| left_out.contains(&later.start_offset));
-            let has_earlier_chunk = later.any(|later| (0..early_ms).contains(&later.max_timestamp_ms));
-            // A marker has the server's time. The records after it were written later, whatever their timestamps are.
-            if !left_out.is_empty() && !has_marker_at(&bytes, offset) {
-                let impossible = first_after(&bytes, point_ms.saturating_add(DISORDER_MS_MAX), offset);
-                if has_earlier_chunk || has_earlier(&bytes, early_ms, left_out.clone()) {
-                    end = End::BeforeEarlier;
-                } else if impossible.is_ok_and(|first| first == Some(offset)) {
-                    end = End::AtWrongTime;
-                } else if has_earlier(&bytes, until_ms, left_out) {
-                    end = End::InDisorder;
-                }
-            }
-            partition.end_offset = offset.min(partition.end_offset);
-            break;
-        }
-    }
-    partition.chunks.retain(|chunk| chunk.start_offset < partition.end_offset);
-    Ok((topic_id.to_owned(), end))
-}
-
 /// Renames topics and groups, and fits the offsets of the groups to the restored partitions.
 fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error> {
     let prefix = options.prefix.as_deref().unwrap_or_default();
@@ -467,44 +361,4 @@ fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error
         });
     }
     Ok(())
-}
-
-/// A share group without its configs discards its dead letters, and may deliver aborted records.
-fn warn_of_group_configs(
-    options: &RestoreOptions,
-    contents: &Contents,
-    is_same_cluster: bool,
-    observer: &dyn Observer,
-) {
-    let keeps_names = options.group_prefix.as_ref().or(options.prefix.as_ref()).is_none_or(String::is_empty);
-    let is_chosen = options.restores(Part::Settings) || options.transfer.skip.contains(&Part::Settings);
-    if is_chosen || (is_same_cluster && keeps_names) {
-        return;
-    }
-    let restored = BTreeSet::from_iter(contents.groups.iter().map(|group| group.name.as_str()));
-    let configured = contents.settings.iter().filter(|saved| saved.resource_type == GROUP && !saved.configs.is_empty());
-    let names = Vec::from_iter(configured.map(|saved| saved.name.as_str()).filter(|name| restored.contains(name)));
-    if !names.is_empty() {
-        observer.remark(&harmless(&format!(
-            "warning: the restore leaves out the configs of {}, such as a dead-letter topic. Set them before the consumers start, \
-             or add --include settings",
-            listed("group", &names)
-        )));
-    }
-}
-
-fn warn(options: &RestoreOptions, summary: &Summary, topics: &[Topic], nodes: i16, observer: &dyn Observer) {
-    let warn = |text: &str, applies: &dyn Fn(&Topic) -> bool| {
-        let names: Vec<&str> = topics.iter().filter(|topic| applies(topic)).map(|topic| topic.name.as_str()).collect();
-        if !names.is_empty() {
-            observer.remark(&format!("warning: {}: {text}", listed("topic", &names)));
-        }
-    };
-    warn("the cluster has fewer nodes than the backup has replicas", &|topic| {
-        options.replication_factor.is_none() && topic.replication_factor > nodes
-    });
-    warn("the backup is older than --until", &|_| options.until_ms.is_some_and(|time_ms| time_ms > summary.point_ms));
-    warn("compaction may have removed values that were current at --until", &|topic| {
-        topic.is_compacted() && options.until_ms.is_some_and(|time_ms| time_ms < summary.point_ms)
-    });
 }

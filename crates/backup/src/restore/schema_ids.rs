@@ -93,7 +93,7 @@ pub(super) async fn warn(
 }
 
 /// Switches off the tables of the `topics` whose schema ids name other schemas in this cluster, which would type their records at
-/// once. Returns a line for these topics; none if the registries cannot be compared.
+/// once, or all if the registries cannot be compared. Returns a line for these topics.
 pub(super) async fn guard_other_meanings(
     cluster: &Cluster,
     repository: &Repository,
@@ -102,7 +102,10 @@ pub(super) async fn guard_other_meanings(
 ) -> Option<String> {
     let (live, saved) = (read_live(cluster).await, read_saved(repository, saved, tail).await);
     cluster.restart_deadline();
-    let (live, saved) = (live.ok()?, saved.ok()?);
+    let (live, saved) = match (live, saved) {
+        (Ok(live), Ok(saved)) => (live, saved),
+        (Err(error), _) | (_, Err(error)) => return guard_all(topics, &error),
+    };
     let subjects = saved.subjects_with_other_meanings(&live);
     let mut names = Vec::new();
     for topic in topics {
@@ -118,6 +121,22 @@ pub(super) async fn guard_other_meanings(
         format!(
             "the schemas of {}, whose ids name other schemas in this cluster. Consumers would read wrong values, and no table is \
              switched on",
+            listed("topic", &names)
+        )
+    })
+}
+
+fn guard_all(topics: &mut [Topic], error: &Error) -> Option<String> {
+    let mut names = Vec::new();
+    for topic in topics {
+        if topic.configs.remove(TABLE_CONFIG).is_some_and(|mode| mode != "none") {
+            names.push(topic.name.as_str());
+        }
+    }
+    (!names.is_empty()).then(|| {
+        format!(
+            "the table of {}, because the saved schemas cannot be compared with those of this cluster ({error}). Set {TABLE_CONFIG} \
+             again if their ids are equal",
             listed("topic", &names)
         )
     })

@@ -168,6 +168,7 @@ async fn committed(cluster: &Cluster, group: &str, wanted: Wanted<'_>) -> Result
                 partition: found.partition_index,
                 offset: found.committed_offset,
                 metadata,
+                lost_records: None,
             });
         }
     }
@@ -192,8 +193,13 @@ async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset
             described.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |found| (topic, found)))
         {
             check(&action, found.error_code, None)?;
-            let (topic, metadata) = (topic.topic_name.to_string(), String::new());
-            offsets.push(GroupOffset { topic, partition: found.partition_index, offset: found.start_offset, metadata });
+            offsets.push(GroupOffset {
+                topic: topic.topic_name.to_string(),
+                partition: found.partition_index,
+                offset: found.start_offset,
+                metadata: String::new(),
+                lost_records: QueueFigures::from_fields(&found.unknown_tagged_fields).map(|figures| figures.deleted),
+            });
         }
     }
     Ok(offsets)

@@ -35,7 +35,7 @@ pub struct Step {
 impl Step {
     /// Returns the offset to commit.
     pub(super) fn offset(&self) -> GroupOffset {
-        GroupOffset { topic: self.topic.clone(), partition: self.index, offset: self.after, metadata: String::new() }
+        GroupOffset { topic: self.topic.clone(), partition: self.index, offset: self.after, ..GroupOffset::default() }
     }
 }
 

@@ -136,12 +136,15 @@ pub struct Group {
     pub offsets: Vec<GroupOffset>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct GroupOffset {
     pub topic: String,
     pub partition: i32,
     pub offset: i64,
     pub metadata: String,
+    /// The records that were deleted before a share group had finished them, unless an operator has accepted that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_records: Option<i64>,
 }
 
 /// The dynamic configs of a broker, of all brokers, of a group, or of a client metrics subscription.

@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn an_unread_group_keeps_no_offset_of_a_deleted_topic() {
         let mut stored = Snapshot::default();
-        let offset = GroupOffset { topic: "orders".to_owned(), partition: 0, offset: 50, metadata: String::new() };
+        let offset = GroupOffset { topic: "orders".to_owned(), partition: 0, offset: 50, ..GroupOffset::default() };
         let group = Group { name: "billing".to_owned(), is_share_group: false, offsets: vec![offset] };
         stored.groups.insert(group.name.clone(), group);
         assert_eq!(groups(&stored, &Point::default(), None), stored.groups);

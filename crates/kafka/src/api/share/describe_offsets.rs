@@ -63,11 +63,12 @@ async fn describe(request: &Request<'_, ShareApis>, asked: &AskedGroup) -> Resul
     let lists_unread = QueueFigures::unread_are_asked_for(&asked.unknown_tagged_fields);
     let entries = if lists_unread { apis.share_coordinator.with_unread(entries) } else { entries };
     let lags = apis.share_partitions.lags(&entries).await;
+    let lists_idle = QueueFigures::stored_are_asked_for(&asked.unknown_tagged_fields);
     let figures = match QueueFigures::are_asked_for(&asked.unknown_tagged_fields) {
         true => apis.share_partitions.figures(group_id, &entries).await,
+        false if lists_idle => losses(&entries),
         false => BTreeMap::new(),
     };
-    let lists_idle = QueueFigures::stored_are_asked_for(&asked.unknown_tagged_fields);
     let partition = |id: LogId| {
         let lag = lags.get(&id).copied();
         let entry = entries.get(&id).filter(|entry| lists_idle || !entry.is_initial || lag != Some(0));
@@ -100,4 +101,11 @@ async fn describe(request: &Request<'_, ShareApis>, asked: &AskedGroup) -> Resul
         message!(Topic { topic_name: topic.topic_name.clone(), topic_id, partitions })
     });
     Ok(topics.collect())
+}
+
+/// Returns the only figure that a backup keeps, for the partitions that have it.
+fn losses(entries: &Entries) -> BTreeMap<LogId, QueueFigures> {
+    let counts = entries.iter().map(|(id, entry)| (*id, entry.progress.loss().unaccepted()));
+    let lost = counts.filter(|(_, deleted)| *deleted > 0);
+    lost.map(|(id, deleted)| (id, QueueFigures { deleted, ..QueueFigures::default() })).collect()
 }

@@ -1,0 +1,121 @@
+//! Warns of the consequences of a restore that its plan alone shows.
+
+use std::collections::BTreeSet;
+
+use chronik_operations::configs::GROUP;
+use chronik_tier::backup::{Contents, Group, Summary, Topic};
+use chronik_units::text::{harmless, listed};
+
+use super::tail::Tail;
+use crate::options::{Part, RestoreOptions};
+use crate::point::parse_id;
+use crate::progress::Observer;
+use crate::schemas;
+
+pub(super) fn of_other_clients(options: &RestoreOptions, contents: &Contents, observer: &dyn Observer) {
+    let parts = [
+        (Part::Acls, contents.acls.len(), "ACLs", "lock out"),
+        (Part::Quotas, contents.quotas.len(), "quotas", "slow"),
+    ];
+    for (_, _, name, effect) in parts.into_iter().filter(|(part, count, ..)| *count > 0 && options.restores(*part)) {
+        observer.remark(&format!(
+            "warning: the restore adds the saved {name} that the cluster lacks, which can {effect} clients of its other topics"
+        ));
+    }
+}
+
+/// A point is exact only as a whole. A renamed copy takes no part in the work of applications.
+pub(super) fn of_other_transactions(
+    topics: &[Topic],
+    renamed: &BTreeSet<String>,
+    tail: &Tail,
+    observer: &dyn Observer,
+) {
+    let has_markers = |topic: &&Topic| {
+        let id = parse_id(&topic.id);
+        topic.chunks().any(|(_, chunk)| !chunk.first_markers.is_empty())
+            || tail.logs.range((id, 0)..=(id, i32::MAX)).any(|(_, log)| log.markers.iter().next().is_some())
+    };
+    let kept = topics.iter().filter(|topic| !renamed.contains(&topic.id) && !schemas::is_registry(topic));
+    let names = Vec::from_iter(kept.filter(has_markers).map(|topic| topic.name.as_str()));
+    if !names.is_empty() {
+        observer.remark(&format!(
+            "warning: {}: the other topics and the offsets that its transactions have written stay as they are. If they have \
+             gone on since --until, later transactions are there only in part",
+            listed("topic", &names)
+        ));
+    }
+}
+
+pub(super) fn of_emptied(topics: Vec<&Topic>, observer: &dyn Observer) {
+    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
+    if !names.is_empty() {
+        observer
+            .remark(&format!("warning: {}: all records in the backup are later than --until", listed("topic", &names)));
+    }
+}
+
+/// A share group without its configs discards its dead letters, and may deliver aborted records.
+pub(super) fn of_group_configs(
+    options: &RestoreOptions,
+    contents: &Contents,
+    is_same_cluster: bool,
+    observer: &dyn Observer,
+) {
+    let keeps_names = options.group_prefix.as_ref().or(options.prefix.as_ref()).is_none_or(String::is_empty);
+    let is_chosen = options.restores(Part::Settings) || options.transfer.skip.contains(&Part::Settings);
+    if is_chosen || (is_same_cluster && keeps_names) {
+        return;
+    }
+    let restored = BTreeSet::from_iter(contents.groups.iter().map(|group| group.name.as_str()));
+    let configured = contents.settings.iter().filter(|saved| saved.resource_type == GROUP && !saved.configs.is_empty());
+    let names = Vec::from_iter(configured.map(|saved| saved.name.as_str()).filter(|name| restored.contains(name)));
+    if !names.is_empty() {
+        observer.remark(&harmless(&format!(
+            "warning: the restore leaves out the configs of {}, such as a dead-letter topic. Set them before the consumers start, \
+             or add --include settings",
+            listed("group", &names)
+        )));
+    }
+}
+
+pub(super) fn of_topics(
+    options: &RestoreOptions,
+    summary: &Summary,
+    topics: &[Topic],
+    nodes: i16,
+    observer: &dyn Observer,
+) {
+    let warn = |text: &str, applies: &dyn Fn(&Topic) -> bool| {
+        let names: Vec<&str> = topics.iter().filter(|topic| applies(topic)).map(|topic| topic.name.as_str()).collect();
+        if !names.is_empty() {
+            observer.remark(&format!("warning: {}: {text}", listed("topic", &names)));
+        }
+    };
+    warn("the cluster has fewer nodes than the backup has replicas", &|topic| {
+        options.replication_factor.is_none() && topic.replication_factor > nodes
+    });
+    warn("the backup is older than --until", &|_| options.until_ms.is_some_and(|time_ms| time_ms > summary.point_ms));
+    warn("compaction may have removed values that were current at --until", &|topic| {
+        topic.is_compacted() && options.until_ms.is_some_and(|time_ms| time_ms < summary.point_ms)
+    });
+}
+
+/// A restored share group has only its start offsets.
+pub(super) fn of_share_groups(groups: &[Group], observer: &dyn Observer) {
+    let names = |applies: &dyn Fn(&Group) -> bool| {
+        let names = Vec::from_iter(groups.iter().filter(|group| applies(group)).map(|group| group.name.as_str()));
+        (!names.is_empty()).then(|| harmless(&listed("share group", &names)))
+    };
+    if let Some(names) = names(&|group| group.is_share_group) {
+        observer.remark(&format!("note: {names}: acknowledged records after the start offsets are delivered again"));
+    }
+    if let Some(names) = names(&|group| group.offsets.iter().any(|saved| saved.lost_records.is_some())) {
+        let offsets = groups.iter().flat_map(|group| &group.offsets);
+        let count = offsets.filter_map(|saved| saved.lost_records).fold(0, i64::saturating_add);
+        observer.remark(&format!(
+            "warning: {names}: unfinished records were deleted before the backup ({count}), and no operator had accepted \
+             that loss. The restored group does not count them: produce these jobs again if they are needed"
+        ));
+    }
+}
